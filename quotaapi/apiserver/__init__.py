@@ -1,1 +1,1 @@
-"""The API server: everything between the HTTPS port and admission or storage. Start reading at `composition`."""
+"""The generic API server: everything between the HTTPS listener and admission or storage. Start with `composition`."""

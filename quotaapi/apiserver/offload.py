@@ -1,14 +1,15 @@
 """Keeps long computations from blocking the event loop, in one of two ways.
 
-*A large object is processed in a thread.* Decoding, defaults, validation and patches take some milliseconds per 10 KiB.
-For an ordinary object that is cheaper than a thread; for one of a megabyte it would block the loop for a second:
+*Large objects are processed in a thread.* Decoding, defaulting, validation and patching take a few
+milliseconds per 10 KiB. For a typical object, that is cheaper than switching to a thread, but a one-megabyte
+object would block the loop for a second:
 
     found = await offload.run_if_large(size, function, obj)
 
-Such a function must be pure: it changes nothing but the object of its own request, and uses no locks or caches that
-belong to the event loop. Expensive CEL expressions run in the same threads.
+The function must be self-contained: it may modify only the object of its own request, and must not use locks
+or caches that belong to the event loop. Expensive CEL expressions run in the same threads.
 
-*A long list is processed in parts*, and other tasks run in between:
+*Long lists are processed in chunks*, and other tasks get to run in between:
 
     async for some in in_parts(records): ...
 """
@@ -28,27 +29,32 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 LARGE_BYTES: Final = 16 * 1024
-"""The size as JSON from which an object counts as large. The worst content takes 1.6 ms per KiB."""
+"""An object counts as large if its JSON is at least this long. In the worst case, processing takes 1.6 ms per KiB."""
 
 MAX_ARRIVING_BYTES: Final = 48 * 1024 * 1024
-"""The limit for all large bodies that are still being received."""
+"""The maximum total size of the large request bodies that are still being received."""
 
 MAX_WAITING_BYTES: Final = 16 * 1024 * 1024
-"""The limit for all large bodies that are being processed. A decoded body takes ten times its bytes."""
+"""The maximum total size of the large request bodies being processed. Decoding makes a body ten times larger
+in memory.
+"""
 
 _THREADS: Final = 2
-"""The threads share one interpreter. The second only lets a body of 100 KiB overtake one of 3 MiB."""
+"""The number of threads. They share one interpreter, so the second one only serves to let a 100 KiB body
+overtake a 3 MiB one.
+"""
 
 _SWITCH_SECONDS: Final = 0.001
 _TOO_MANY: Final = "Too many large requests, please try again later."
 
 
 class ThreadOffload:
-    """A thread pool, and the count of the bytes that large requests hold in memory."""
+    """A thread pool for large requests, which also tracks how many bytes those requests keep in memory."""
 
     def __init__(self, *, max_waiting_bytes: int = MAX_WAITING_BYTES) -> None:
         self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="offload")
-        # Callers wait here, because the executor's queue would keep the arguments of cancelled calls.
+        # Callers wait here rather than in the executor's queue, which would keep the arguments of cancelled
+        # calls in memory.
         self._free_threads = asyncio.Semaphore(_THREADS)
         self._max_waiting_bytes = max_waiting_bytes
         self._closed = False
@@ -58,7 +64,10 @@ class ThreadOffload:
     async def begin(
         self, size: int, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Runs the first function of a request. Raises 429 if too many bytes are waiting, and 503 after `close`."""
+        """Like `run`, but first checks that the pool has capacity for a new request.
+
+        Raises a 429 error if too many bytes are waiting, and a 503 error after `close`.
+        """
         if self._closed:
             raise errors.service_unavailable("the server is shutting down")
         if self.waiting_bytes and self.waiting_bytes + size > self._max_waiting_bytes:
@@ -68,11 +77,14 @@ class ThreadOffload:
     async def run(
         self, size: int, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Runs a function that works on `size` bytes in a thread. Raises ConnectionError after `close`."""
+        """Runs a function in a thread, counting `size` bytes as waiting until it returns. Raises
+        ConnectionError after `close`.
+        """
         with self.count_waiting(size):
             async with self._free_threads:
                 if self._closed:
-                    # The request's write may have been stored: no response is better than one that denies it.
+                    # The request's change may already have been stored, so it's better to send no response
+                    # than to report a failure.
                     raise ConnectionError("the server is torn down")
                 call = partial(function, *args, **kwargs)
                 return await asyncio.wrap_future(self._threads.submit(call))
@@ -80,15 +92,16 @@ class ThreadOffload:
     async def run_if_large(
         self, size: int, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Runs a function in a thread if `size` is at least LARGE_BYTES, else directly."""
+        """Runs a function in a thread if `size` is at least LARGE_BYTES, and calls it directly otherwise."""
         if size < LARGE_BYTES:
             return function(*args, **kwargs)
         return await self.run(size, function, *args, **kwargs)
 
     def count_arriving(self, size: int) -> None:
-        """Counts bytes of a large body that is being received. Raises 429 if there are too many.
+        """Adds to the count of bytes in large bodies that are being received. Raises a 429 error if that
+        exceeds the limit.
 
-        Call it with the negative total once the body is complete or abandoned.
+        Once the body is complete or abandoned, call this again with the negated total.
         """
         if size > 0 and self.arriving_bytes + size > MAX_ARRIVING_BYTES:
             raise errors.too_many_requests(_TOO_MANY)
@@ -104,7 +117,7 @@ class ThreadOffload:
             self.waiting_bytes -= size
 
     def close(self) -> None:
-        """Lets running functions return, and starts no new ones."""
+        """Shuts down the pool. Running functions are allowed to finish, but no new ones are started."""
         self._closed = True
         self._threads.shutdown(wait=False, cancel_futures=True)
 
@@ -112,9 +125,9 @@ class ThreadOffload:
 async def in_parts(
     records: Sequence[Record], *, max_records: int = 100, max_bytes: int = 256 * 1024
 ) -> AsyncIterator[Sequence[Record]]:
-    """Yields the records in order, a few at a time, and lets other tasks run in between.
+    """Yields the records in order, in small chunks, and lets other tasks run between chunks.
 
-    A record that is larger than `max_bytes` is a part of its own.
+    A record that is larger than `max_bytes` gets a chunk to itself.
     """
     start = size = 0
     for at, record in enumerate(records):
@@ -129,8 +142,9 @@ async def in_parts(
 
 
 def shorten_switch_interval() -> None:
-    """Makes threads yield the interpreter sooner, since a request needs the event loop several times.
+    """Makes threads release the interpreter lock sooner, because each request needs the event loop several
+    times.
 
-    This affects the whole process, and costs nothing while only one thread computes.
+    This affects the whole process, but has no cost while only one thread is computing.
     """
     sys.setswitchinterval(_SWITCH_SECONDS)

@@ -1,1 +1,1 @@
-"""The inputs of admission: webhook configurations, policies, params, namespaces and stored objects."""
+"""Provides the data that admission needs: webhook configurations, policies, params, namespaces and stored objects."""

@@ -1,4 +1,4 @@
-"""A copy of a collection of the cluster that admission reads by namespace."""
+"""A cached copy of one of the cluster's collections, which admission can query by namespace."""
 
 from collections.abc import Callable, Iterator, Sequence
 
@@ -9,7 +9,7 @@ from quotaapi.kube.keys import Key
 
 
 class ClusterCollection(Informer[Object]):
-    """An informer of whole objects, with an index of their namespaces. It is empty until the cluster serves it."""
+    """An informer that keeps whole objects, indexed by namespace. It is empty until the cluster serves the resource."""
 
     def __init__(
         self, client: KubeClient, path: str, updated: Callable[[], None] = lambda: None
@@ -23,7 +23,9 @@ class ClusterCollection(Informer[Object]):
         return iter(self.values.values())
 
     def in_namespace(self, namespace: str) -> Sequence[Object]:
-        """Returns the objects of a namespace by name, or the cluster-scoped ones if `namespace` is empty."""
+        """Returns the objects in a namespace, sorted by name. Pass an empty `namespace` to get cluster-scoped
+        objects.
+        """
         return [self.values[key] for key in sorted(self._by_namespace.get(namespace, ()))]
 
     def _index(self, key: Key, _before: Object | None) -> None:

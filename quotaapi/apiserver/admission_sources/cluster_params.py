@@ -1,8 +1,10 @@
-"""Watches the params of policies, which may be of any kind that the cluster serves.
+"""Watches the parameter objects (params) of admission policies, which can be of any kind that the cluster
+serves.
 
-Most policies of a cluster are for other API groups, so nothing is watched until a request needs it. Params are usually
-in one namespace, and caching all ConfigMaps of a cluster takes much memory, so the first few namespaces get a watch
-each. Each watch takes a connection, so all further namespaces share one cluster-wide watch.
+Most policies in a cluster are for other API groups, so nothing is watched until a request needs it. Params
+usually live in a single namespace, and caching all ConfigMaps in a cluster takes a lot of memory, so the
+first few namespaces each get their own watch. But every watch uses a connection, so any further namespaces
+share one cluster-wide watch.
 """
 
 import asyncio
@@ -24,20 +26,21 @@ from quotaapi.kube.review_cache import TTL_SECONDS, ReviewCache
 SEPARATE_NAMESPACES: Final = 3
 """The number of namespaces per kind that get a watch of their own."""
 SYNC_SECONDS: Final = 10.0
-"""How long a request waits for the first list."""
+"""How long a request waits for an informer's initial list."""
 _DISCOVERED_KINDS: Final = 1000
 
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
-"""Starts a task that is cancelled when the server stops. Raises StatusError after that."""
+"""A function that starts a task, which is cancelled when the server stops. Once stopped, it raises StatusError."""
 
 
 class ClusterParams:
-    """Starts informers on demand, and serves params from them."""
+    """Serves policy params from informers, which it starts on demand."""
 
     def __init__(self, client: KubeClient, spawn: Spawn) -> None:
         self._client = client
         self._spawn = spawn
-        # Its failures are tracked separately: another aggregated server that is down must not make this one unready.
+        # Use a separate health tracker, because an outage of another aggregated API server must not make this
+        # one unready.
         self._api = MonitoredKubeApi(client, KubeApiserverHealth())
         self._discovery = ReviewCache[ParamKind, Object | None](
             lambda _kind: TTL_SECONDS, size=_DISCOVERED_KINDS, monotonic=time.monotonic, spawn=spawn
@@ -88,8 +91,9 @@ class ClusterParams:
         return watches[path][0]
 
     async def _last_known(self, kind: ParamKind) -> Object | None:
-        """Discovers a kind, falling back to the last result: an error would disable a policy with `failurePolicy:
-        Ignore`.
+        """Looks up a kind in API discovery, and falls back to the last known result if that fails.
+
+        Without the fallback, a discovery error would disable any policy that has `failurePolicy: Ignore`.
         """
         try:
             self._resources[kind] = await self._discover(kind)
@@ -99,10 +103,13 @@ class ClusterParams:
         return self._resources[kind]
 
     async def _discover(self, kind: ParamKind) -> Object | None:
-        """Returns a kind's APIResource, or None. Subresources have the same kind, but cannot be watched."""
+        """Returns the APIResource for a kind, or None if the cluster doesn't serve it.
+
+        Subresources can have the same kind, and are told apart by the fact that they can't be watched.
+        """
         resources = list_at(await self._api.find(_root(kind)), "resources")
-        same = (each for each in resources if each["kind"] == kind.kind)
-        return next((each for each in same if "watch" in (each["verbs"] or ())), None)
+        same = (resource for resource in resources if resource["kind"] == kind.kind)
+        return next((resource for resource in same if "watch" in (resource["verbs"] or ())), None)
 
 
 def _root(kind: ParamKind) -> str:

@@ -1,7 +1,7 @@
-"""Reads admission configuration from the cluster, for a server behind kube-apiserver.
+"""Reads admission configuration from the cluster when the server runs behind kube-apiserver.
 
-Only what a plugin follows is watched, so a disabled plugin needs no rights. While kube-apiserver is unreachable, the
-last known configuration applies.
+A resource is only watched if a plugin asks for it, so a disabled plugin needs no permissions. While
+kube-apiserver is unreachable, the last known configuration stays in effect.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -31,7 +31,7 @@ _WATCH_UP = metrics.sampled(
 
 
 class ClusterSource:
-    """A ConfigurationSource backed by informers, and the collector of their health."""
+    """A ConfigurationSource backed by informers. It also collects metrics about their health."""
 
     def __init__(self, client: KubeClient, spawn: Spawn) -> None:
         self._client = client
@@ -55,15 +55,17 @@ class ClusterSource:
         return await self._params.get(kind, namespace)
 
     def require(self, path: str, changed: Callable[[], None] = lambda: None) -> ClusterCollection:
-        """Watches a collection without which the server is not ready."""
+        """Starts watching a collection and returns it. The server isn't ready until the collection has synced."""
         if path not in self._informers:
             self._informers[path] = ClusterCollection(self._client, path, changed)
             self._spawn(self._informers[path].run())
         return self._informers[path]
 
     def check(self) -> str:
-        """Returns why /readyz fails, or an empty string. Params are not checked: a wrong one must affect only its
-        policy.
+        """Returns the reason why /readyz should fail, or an empty string if all required collections have
+        synced.
+
+        Params aren't checked, because a misconfigured param should affect only its own policy.
         """
         for informer in self._informers.values():
             if not informer.synced.is_set():
@@ -72,7 +74,7 @@ class ClusterSource:
 
     def collect(self) -> Iterable[Metric]:
         informers = (*self._informers.values(), *self._params.informers())
-        yield _WATCH_UP.by({(each.path,): int(not each.fault) for each in informers})
+        yield _WATCH_UP.by({(informer.path,): int(not informer.fault) for informer in informers})
 
     def _forget_unused_params(self, policies: Sequence[Object]) -> None:
         named = (policy["spec"].get("paramKind") for policy in policies)

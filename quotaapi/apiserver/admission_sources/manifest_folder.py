@@ -1,9 +1,9 @@
 """Reads the admission configuration of a stand-alone server from `--admission-manifests-dir`.
 
-The folder is polled, which works on every file system and with every way to replace a file. A change is loaded when
-two reads in a row agree, so that files which are being written are left alone. It is loaded as a whole or not at all.
-
-Skipping an invalid file would turn its policies off, and admit what they refuse.
+The folder is polled, because polling works on every file system and no matter how a file is replaced. A
+change is loaded only when two consecutive reads agree, which avoids loading files that are still being
+written. The folder is loaded completely or not at all, because skipping an invalid file would turn off its
+policies and admit requests that they should refuse.
 """
 
 import asyncio
@@ -53,7 +53,7 @@ _VALID = metrics.sampled(
 
 
 class ManifestSource(Followers):
-    """A ConfigurationSource and NamespaceSource. It has no objects until `replace` is called."""
+    """A ConfigurationSource and NamespaceSource that serves parsed manifests. It is empty until `replace` is called."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -83,7 +83,9 @@ class ManifestSource(Followers):
         return {name: self._namespace(name) for name in self._manifests.named(NAMESPACE)}
 
     def _namespace(self, name: str) -> Object:
-        """Returns the folder's Namespace of this name, or an empty one, with the defaults of kube-apiserver."""
+        """Returns the named Namespace from the folder, or a blank one if there is none, with kube-apiserver's
+        defaults.
+        """
         given = self._manifests.named(NAMESPACE).get(name, {})
         metadata = given.get("metadata", {})
         labels = {**metadata.get("labels", {}), "kubernetes.io/metadata.name": name}
@@ -98,7 +100,11 @@ class ManifestSource(Followers):
 
 @dataclass(frozen=True, slots=True)
 class FolderContent:
-    """The manifest files of a folder, sorted by name. `ignored` names the other files, and `fault` a read error."""
+    """The manifest files in a folder, sorted by name.
+
+    `ignored` lists the files that aren't manifests, and `fault` is the error message if the folder couldn't
+    be read.
+    """
 
     files: Mapping[str, bytes]
     ignored: tuple[str, ...] = ()
@@ -107,7 +113,8 @@ class FolderContent:
     @classmethod
     def read(cls, folder: Path) -> "FolderContent":
         try:
-            # The kubelet replaces this link of a ConfigMap's volume at once, but the visible links one by one.
+            # In a ConfigMap volume, the kubelet replaces the `..data` link atomically, but updates the
+            # visible links one by one.
             if (current := folder / "..data").is_dir():
                 folder = current.resolve()
             paths = sorted(path for path in folder.iterdir() if not path.name.startswith("."))
@@ -122,17 +129,17 @@ class FolderContent:
         return sha256(fsencode("".join(lines))).hexdigest()
 
     def parse(self, served: Sequence[Resource]) -> Manifests:
-        """Parses and validates the files. Raises ManifestError."""
+        """Parses and validates the files. Raises ManifestError if they are unreadable or invalid."""
         if self.fault:
             raise ManifestError(self.fault)
         return parse_manifests(self.files, served)
 
 
 class ManifestFolder:
-    """Polls a folder, loads its changes into a source, and collects the metrics about that."""
+    """Polls a folder, loads any changes into a ManifestSource, and collects metrics about the reloads."""
 
     def __init__(self, path: Path, source: ManifestSource, served: Sequence[Resource]) -> None:
-        """Loads the folder. Raises ConfigFileError."""
+        """Loads the folder for the first time. Raises ConfigFileError if it is invalid."""
         self._path = path
         self._source = source
         self._served = served

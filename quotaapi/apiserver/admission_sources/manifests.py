@@ -1,7 +1,8 @@
-"""Parses and validates the files of `--admission-manifests-dir`. Pure.
+"""Parses and validates the files in `--admission-manifests-dir`. This module does no I/O.
 
-No kube-apiserver has checked these objects, and a mistake must not turn a policy off unnoticed. So unknown fields,
-objects that nothing uses and bindings without their policy are errors. What is valid but has no effect is a warning.
+These objects haven't been checked by kube-apiserver, and a mistake must not silently turn off a policy. So
+unknown fields, unused objects, and bindings whose policy is missing are all errors. Configuration that is
+valid but has no effect produces a warning.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -44,12 +45,12 @@ _BUILT_IN: Final = {
 
 
 class ManifestError(ValueError):
-    """The manifests are invalid. The message lists the errors with their files."""
+    """Raised when the manifests are invalid. The message lists each error along with its file."""
 
 
 @dataclass(frozen=True, slots=True)
 class Manifests:
-    """The parsed objects by kind, namespace (empty if they have none) and name."""
+    """The parsed objects, indexed by kind, namespace (empty for cluster-scoped objects) and name."""
 
     objects: dict[ParamKind, dict[str, dict[str, Object]]] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
@@ -61,14 +62,15 @@ class Manifests:
         return kind in _BUILT_IN or kind in self.objects
 
     def is_namespaced(self, kind: ParamKind) -> bool:
-        """Reports whether a kind is namespaced. For a custom kind, that is inferred from its objects."""
+        """Returns whether a kind is namespaced. For a custom kind, this is inferred from its objects."""
         return kind == CONFIG_MAP if kind in _BUILT_IN else any(self.objects[kind])
 
 
 def parse_manifests(files: Mapping[str, bytes], served: Sequence[Resource]) -> Manifests:
-    """Parses files, given by name, for a server of the kinds `served`.
+    """Parses manifest files and applies kube-apiserver's defaults.
 
-    Applies kube-apiserver's defaults. Raises ManifestError.
+    `files` maps file names to their contents, and `served` lists the resources that this server serves.
+    Raises ManifestError if any manifest is invalid.
     """
     found = [(name, obj) for name, data in files.items() for obj in _objects(name, data)]
     found = [(f'{name}: {o["kind"]} "{o["metadata"].get("name", "")}"', o) for name, o in found]
@@ -88,7 +90,9 @@ def parse_manifests(files: Mapping[str, bytes], served: Sequence[Resource]) -> M
         ]
     )
     for where, obj in found:
-        manifests.warnings.extend(f"{where}: {each}" for each in _warnings(obj, manifests, served))
+        manifests.warnings.extend(
+            f"{where}: {warning}" for warning in _warnings(obj, manifests, served)
+        )
     return manifests
 
 
@@ -118,7 +122,7 @@ def _items(where: str, value: Any) -> Iterator[Object]:
         case {"apiVersion": version, "kind": str(kind), "items": list(items)} if kind.endswith(
             "List"
         ):
-            # kube-apiserver's lists state the kind of their items only once.
+            # Lists from kube-apiserver give the kind only on the list itself, not on each item.
             implied = {} if kind == "List" else {"apiVersion": version, "kind": kind[:-4]}
             for index, item in enumerate(items):
                 whole = implied | item if isinstance(item, dict) else item
@@ -130,7 +134,7 @@ def _items(where: str, value: Any) -> Iterator[Object]:
 
 
 def _faults(obj: Object) -> list[str]:
-    """Applies an object's defaults and returns its errors, regardless of other objects."""
+    """Applies defaults to an object, and returns the errors that can be found without looking at other objects."""
     kind = _kind(obj)
     faults = [f"metadata: {fault}" for fault in schema_faults(obj["metadata"], _METADATA)]
     if kind in _BUILT_IN:
@@ -166,7 +170,7 @@ def _warnings(obj: Object, manifests: Manifests, served: Sequence[Resource]) -> 
     if _kind(obj) in _CONFIGURATIONS:
         yield from unmatched_rules(obj, served)
     if _kind(obj) == _POLICY:
-        bound = (each["spec"]["policyName"] for each in manifests.named(_BINDING).values())
+        bound = (binding["spec"]["policyName"] for binding in manifests.named(_BINDING).values())
         if obj["metadata"]["name"] not in bound:
             yield "has no effect, because no binding refers to it"
         kind = _param_kind(obj)

@@ -1,7 +1,7 @@
 """Caches the cluster's namespaces for the admission plugins that need them.
 
-The watch may lag behind. So, as in kube-apiserver's NamespaceLifecycle plugin, kube-apiserver is asked if a namespace
-is not in the cache, or if one that recently terminated seems to be active again.
+The watch can lag behind the cluster. So, like kube-apiserver's NamespaceLifecycle plugin, we do a live lookup
+if a namespace isn't in the cache, or if one that recently terminated appears to be active again.
 """
 
 from collections.abc import Callable, Mapping
@@ -25,33 +25,37 @@ if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library
 PATH: Final = "/api/v1/namespaces"
 
 FORCE_LIVE_LOOKUP_SECONDS: Final = 30.0
-"""How long the cache is not trusted to say that a terminated namespace is active, as in kube-apiserver."""
+"""For this long after a namespace terminates, we don't trust the cache if it says "active". kube-apiserver
+does the same.
+"""
 MAX_TERMINATED: Final = 1000
 
 
 class NamespaceSource(Namespaces, Protocol):
-    """The Namespaces of the cluster, or of `--admission-manifests-dir`."""
+    """Provides Namespace objects, either from the cluster or from `--admission-manifests-dir`."""
 
     on_change: Callable[[], None]
-    """Is called when a Namespace has changed."""
+    """A callback that is called whenever a Namespace changes."""
 
     async def live_namespace(self, name: str) -> Object | None:
-        """Returns what `namespace` does, but not older than this call."""
+        """Like `namespace`, but bypasses any cache, so the result is at least as recent as this call."""
 
     def known_namespaces(self) -> Mapping[str, Object] | None:
-        """Returns the Namespaces by name, or None while changes may be missed."""
+        """Returns all Namespaces by name, or None if the cache may currently be missing changes."""
 
 
 @valueclass
 class Namespace:
-    """A cached namespace. `obj` lacks managedFields."""
+    """A cached namespace. `obj` is the Namespace object without its managedFields."""
 
     phase: NamespacePhase
     obj: Object
 
 
 class ClusterNamespaces:
-    """Answers the lookups of plugins and namespace selectors. Its owner runs `informer`."""
+    """Looks up the cluster's namespaces for admission plugins and namespace selectors. The caller must run
+    `informer`.
+    """
 
     def __init__(
         self,
@@ -73,7 +77,11 @@ class ClusterNamespaces:
         )
 
     def check(self) -> str:
-        """Returns why /readyz fails, or an empty string. One list is enough, since absent namespaces are looked up."""
+        """Returns the reason why /readyz should fail, or an empty string if the namespaces have been listed.
+
+        One successful list is enough, because a namespace that is missing from the cache is looked up
+        directly.
+        """
         return "" if self.informer.synced.is_set() else self.informer.fault
 
     async def phase(self, name: str) -> NamespacePhase | None:
@@ -89,13 +97,17 @@ class ClusterNamespaces:
         return None if found is None else found.obj
 
     async def live_namespace(self, name: str) -> Object | None:
-        # It shares no lookup, since one that is under way may be older than this call.
+        # Don't share a lookup that is already in progress, because its result may predate this call.
         found = None if dns1123_label(name) else await self._look_up(name)
         return None if found is None else found.obj
 
     def known_namespaces(self) -> Mapping[str, Object] | None:
         values = self.informer.values
-        return None if self.informer.fault else {key.name: it.obj for key, it in values.items()}
+        return (
+            None
+            if self.informer.fault
+            else {key.name: cached.obj for key, cached in values.items()}
+        )
 
     async def _find(self, name: str) -> Namespace | None:
         cached = self.informer.values.get(Key("", name))

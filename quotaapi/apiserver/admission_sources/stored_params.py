@@ -1,6 +1,6 @@
-"""Serves policy params of this server's own kinds from the watch cache.
+"""Serves policy params from the local watch cache when they are of a kind that this server stores.
 
-If it read them through kube-apiserver, the server would watch itself.
+Reading them through kube-apiserver would make the server watch itself.
 """
 
 from collections.abc import Iterable, Mapping
@@ -19,11 +19,17 @@ from storage.interface import ListOptions, Reader
 
 
 def stored_kinds(resources: Iterable[Resource]) -> Mapping[ParamKind, Resource]:
-    return {ParamKind(each.api_version, each.kind): each for each in resources if each.is_stored}
+    return {
+        ParamKind(resource.api_version, resource.kind): resource
+        for resource in resources
+        if resource.is_stored
+    }
 
 
 class WithStoredParams:
-    """A ConfigurationSource that serves params of stored kinds, and delegates everything else."""
+    """A ConfigurationSource that serves params of this server's own kinds, and delegates everything else to
+    `source`.
+    """
 
     def __init__(
         self, source: ConfigurationSource, reader: Reader, resources: Iterable[Resource]
@@ -48,4 +54,4 @@ class WithStoredParams:
         records = self._reader.cached(prefix)
         if records is None:
             records = (await self._reader.list(prefix, ListOptions())).records
-        return Params([self._objects.of_record(each) for each in records], resource.namespaced)
+        return Params([self._objects.of_record(record) for record in records], resource.namespaced)

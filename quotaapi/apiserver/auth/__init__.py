@@ -1,1 +1,1 @@
-"""Authentication and authorization: `delegated` to a kube-apiserver, or by a `stand_alone` server itself."""
+"""Authentication and authorization, either by kube-apiserver (`delegated`) or by this server (`stand_alone`)."""

@@ -1,8 +1,7 @@
-"""The authorities that the cluster trusts, from ConfigMap kube-system/extension-apiserver-authentication.
+"""Tracks the CAs that the cluster trusts, from the ConfigMap kube-system/extension-apiserver-authentication.
 
-It is read at the start, when a watch reports a change, and every minute in any case. If it cannot be
-read, the last version stays in effect. Until it is read for the first time, no client certificate is
-trusted.
+The ConfigMap is read at startup, whenever a watch reports a change, and once a minute regardless. If it can't
+be read, the last version stays in effect. No client certificate is trusted until it has been read once.
 """
 
 import logging
@@ -26,12 +25,14 @@ NAMESPACE: Final = "kube-system"
 NAME: Final = "extension-apiserver-authentication"
 COLLECTION: Final = f"/api/v1/namespaces/{NAMESPACE}/configmaps"
 REREAD_SECONDS: Final = 60
-"""Each read also tells `KubeApiserverHealth` whether kube-apiserver responds, while no request does."""
+"""How often the ConfigMap is reread. Each read also updates `KubeApiserverHealth`, even when the server is idle."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterAuthenticationInfo:
-    """The CAs of users (`client`) and of kube-apiserver's front proxy (`proxy`), and the headers that the proxy sets."""
+    """The CAs for users (`client`) and for kube-apiserver's front proxy (`proxy`), and the headers that the
+    proxy sets.
+    """
 
     client: Authorities
     proxy: Authorities
@@ -39,7 +40,7 @@ class ClusterAuthenticationInfo:
 
 
 class MalformedConfigMap(ValueError):
-    """A value of the ConfigMap cannot be parsed."""
+    """Raised when a value in the ConfigMap can't be parsed."""
 
 
 NO_AUTHORITIES: Final = ClusterAuthenticationInfo(Authorities(), Authorities(), None)
@@ -48,10 +49,10 @@ NO_AUTHORITIES: Final = ClusterAuthenticationInfo(Authorities(), Authorities(), 
 def parse(
     data: Mapping[str, str], before: ClusterAuthenticationInfo
 ) -> tuple[ClusterAuthenticationInfo, str]:
-    """Returns the content of the ConfigMap, and its faults.
+    """Parses the ConfigMap's data, and returns the result along with a description of any errors.
 
-    The client CAs and the front proxy's settings are independent: if one is malformed, it keeps its
-    value from `before`. Without a requestheader CA, request headers do not authenticate anyone.
+    The client CAs and the front proxy's settings are parsed independently, and a malformed one keeps its
+    value from `before`. If there is no requestheader CA, request headers don't authenticate anyone.
     """
     client = before.client
     proxy = before.proxy
@@ -69,9 +70,10 @@ def parse(
 
 
 def _front_proxy(data: Mapping[str, str]) -> tuple[Authorities, RequestHeaders | None]:
-    """Parses the proxy's CAs and headers. Raises MalformedConfigMap if any part is invalid.
+    """Parses the front proxy's CAs and headers. Raises MalformedConfigMap if any of them is invalid.
 
-    They must change together: CAs without their allowed names would trust too many certificates.
+    They must be updated together, because using the CAs without their allowed names would trust too many
+    certificates.
     """
     proxy = _authorities(data, "requestheader-client-ca-file")
     if not proxy.pem:
@@ -106,9 +108,10 @@ def _names(data: Mapping[str, str], key: str) -> tuple[str, ...]:
 
 
 class ClusterAuthenticationWatcher:
-    """Follows the ConfigMap while its owner runs `informer`.
+    """Keeps the cluster's authentication settings up to date. The caller must run `informer`.
 
-    `changed` is called with each new content, and may raise OSError if TLS rejects it.
+    `changed` is called with each new version of the settings, and may raise OSError if the TLS library
+    rejects them.
     """
 
     def __init__(
@@ -130,7 +133,9 @@ class ClusterAuthenticationWatcher:
         self._data: Mapping[str, str] | None = None
         self._trust = NO_AUTHORITIES
         self._unready = "not read yet"
-        """Empty once the whole ConfigMap has been valid; later faults do not make the server unready."""
+        """Why the server isn't ready. Once the whole ConfigMap has been valid, this stays empty despite later
+        errors.
+        """
 
     def headers(self) -> RequestHeaders | None:
         return self._trust.headers

@@ -34,9 +34,10 @@ from quotaapi.kube.availability import KubeApiserverHealth, MonitoredKubeApi
 
 
 class AnonymousAuthenticator:
-    """Treats a request without credentials as one of `system:anonymous`.
+    """Authenticates a request without credentials as `system:anonymous`.
 
-    It comes last. Like kube-apiserver, it rejects a client certificate that has authenticated nobody.
+    This authenticator runs last. Like kube-apiserver, it rejects a request whose client certificate wasn't
+    accepted by any of the earlier authenticators.
     """
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
@@ -49,7 +50,10 @@ Spawn = Callable[[Coroutine[Any, Any, None]], object]
 
 
 class DelegatedAuth:
-    """Access control by a cluster. Other parts that read the cluster share `client`, `health` and `namespaces`."""
+    """Delegates authentication and authorization to a cluster.
+
+    Other components that read from the cluster share this object's `client`, `health` and `namespaces`.
+    """
 
     def __init__(
         self,
@@ -59,9 +63,11 @@ class DelegatedAuth:
         spawn: Spawn,
         trust_in_tls: Callable[[bytes], None],
     ) -> None:
-        """Raises OSError or TokenFileError.
+        """Sets up the authenticators and the authorizer. Raises OSError or TokenFileError if the token file
+        is unusable.
 
-        `spawn` runs reviews as tasks. `trust_in_tls` sets the CAs (DER) whose certificates pass the handshake.
+        `spawn` runs each review as a task. `trust_in_tls` sets the CAs (in DER format) whose client
+        certificates the TLS handshake accepts.
         """
         self._token_file = config.token_auth_file
         self._trust_in_tls = trust_in_tls
@@ -105,7 +111,7 @@ class DelegatedAuth:
     def _authenticators(
         self, info: ClusterAuthenticationWatcher, reviews: TokenReviewAuthenticator
     ) -> tuple[Authenticator, ...]:
-        """Returns the authenticators in kube-apiserver's order."""
+        """Returns the authenticators in the order in which kube-apiserver tries them."""
         file = self._token_file
         tokens = () if file is None else (TokenFileAuthenticator.of_file(file, known_only=True),)
         return (
@@ -121,9 +127,12 @@ class DelegatedAuth:
         self._trust()
 
     def _trust(self) -> None:
-        """Lets TLS accept the certificates of all CAs. `PeerVerifier` tells them apart."""
+        """Makes TLS accept certificates from all of the CAs. `PeerVerifier` later determines which CA signed
+        each one.
+        """
         client = Authorities(b"\n".join((self._client_ca.pem, self._cluster.client.pem)))
         proxy = self._cluster.proxy
-        # This comes first, since a CA that was removed must lose its effect even if TLS rejects the new set.
+        # Update the verifier first, because a removed CA must stop being trusted even if TLS rejects the new
+        # set.
         self._peers.trust(client=client, proxy=proxy)
         self._trust_in_tls(client.der + proxy.der)

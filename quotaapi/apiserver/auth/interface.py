@@ -1,4 +1,4 @@
-"""The contracts of authentication and authorization, as in k8s.io/apiserver's authenticator and authorizer."""
+"""The interfaces for authentication and authorization, modeled on k8s.io/apiserver's authenticator and authorizer."""
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,7 +14,7 @@ from apis.meta.values import valueclass
 AUTHENTICATED = "system:authenticated"
 UNAUTHENTICATED = "system:unauthenticated"
 MASTERS = "system:masters"
-"""Members pass every authorizer and every in-flight limit, so that they can always repair a cluster."""
+"""Users in this group bypass authorization and in-flight limits, so that they can always repair a cluster."""
 
 Subject = tuple[str, tuple[str, ...]]
 """The common name and the organizations of a certificate."""
@@ -22,10 +22,11 @@ Subject = tuple[str, tuple[str, ...]]
 
 @valueclass
 class PeerIdentity:
-    """The subject of a connection's client certificate, by the CA that signed it.
+    """The subject of a connection's client certificate, classified by which CA signed it.
 
-    A client CA vouches for a user (`client`), the requestheader CA for a front proxy (`proxy`). Both are set only if
-    one CA serves both purposes. If neither signed the certificate, it is `untrusted`.
+    `client` is set if a client CA signed it, which identifies a user. `proxy` is set if the requestheader CA
+    signed it, which identifies a front proxy. Both are set only if one CA serves both purposes. If neither CA
+    signed the certificate, `untrusted` is true.
     """
 
     client: Subject | None = None
@@ -38,25 +39,25 @@ NO_CERTIFICATE = PeerIdentity()
 
 @valueclass
 class Credentials:
-    """Everything in a request that can authenticate it. `headers` are case-insensitive."""
+    """The parts of a request that can be used to authenticate it. `headers` are case-insensitive."""
 
     headers: MultiMapping[str]
     peer: PeerIdentity = NO_CERTIFICATE
 
 
 class Authenticator(Protocol):
-    """One method of authentication. The server tries them in order, and the first user found counts."""
+    """An authentication method. The server tries its authenticators in order until one returns a user."""
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
         """Returns the user, or None if the request has no credentials for this method.
 
-        Raises 401 for invalid credentials; later authenticators are not tried.
+        Raises a 401 error if the credentials are invalid, in which case no further authenticators are tried.
         """
         ...
 
 
 class AuthorizationAttributes(Protocol):
-    """The action that a user asks for. `resource` is empty for a path that names none."""
+    """Describes the action that a user wants to perform. `resource` is empty for a non-resource path."""
 
     @property
     def verb(self) -> str: ...
@@ -78,7 +79,7 @@ class AuthorizationAttributes(Protocol):
 
 @valueclass
 class Decision:
-    """An authorizer's answer. `reason` becomes part of the message of a 403."""
+    """An authorizer's decision. If the request is denied, `reason` is included in the 403 message."""
 
     allowed: bool
     reason: str = ""
@@ -88,10 +89,10 @@ ALLOWED = Decision(allowed=True)
 
 
 class Authorizer(Protocol):
-    """Denies what nothing explicitly allows."""
+    """Decides whether users may perform actions. Anything that isn't explicitly allowed is denied."""
 
     async def authorize(self, user: UserInfo, attributes: AuthorizationAttributes) -> Decision:
-        """Decides whether the user may do this. Raises 503 if no decision is possible at the moment."""
+        """Decides whether the user may perform the action. Raises a 503 error if it can't decide right now."""
         ...
 
 
@@ -101,14 +102,16 @@ def authenticated(
     uid: str = "",
     extra: Mapping[str, tuple[str, ...]] | None = None,
 ) -> UserInfo:
-    """Returns a user who is also in `system:authenticated`, unless the credentials name the anonymous user."""
+    """Builds a UserInfo, adding the `system:authenticated` group unless the credentials name the anonymous user."""
     if name != ANONYMOUS.name and AUTHENTICATED not in groups and UNAUTHENTICATED not in groups:
         groups = (*groups, AUTHENTICATED)
     return UserInfo(name, groups, uid, extra or {})
 
 
 def is_text(header: str) -> bool:
-    """Returns whether a header is valid UTF-8. Invalid bytes arrive as lone surrogates, which JSON cannot hold."""
+    """Returns whether a header is valid UTF-8. Invalid bytes arrive as lone surrogates, which can't be
+    encoded as JSON.
+    """
     try:
         header.encode()
     except UnicodeEncodeError:
@@ -117,7 +120,7 @@ def is_text(header: str) -> bool:
 
 
 Identify = Callable[[web.BaseRequest], PeerIdentity]
-"""Verifies the client certificate of the request's connection."""
+"""A function that verifies the client certificate of a request's connection and returns its identity."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +133,6 @@ class AccessControl:
     namespaces: NamespaceLookup
     identify: Identify
     checks: Mapping[str, Callable[[], str]] = field(default_factory=dict)
-    """Checks for /readyz by name. Each returns its failure, or an empty string."""
+    """The checks for /readyz, by name. Each returns the reason for its failure, or an empty string if it passes."""
     running: Mapping[str, Callable[[], Coroutine[Any, Any, None]]] = field(default_factory=dict)
-    """Tasks by name, which the server runs as long as it serves."""
+    """Background tasks, by name, that the server runs for as long as it is serving."""

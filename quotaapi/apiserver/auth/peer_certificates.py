@@ -1,8 +1,9 @@
-"""Verifies the client certificates of connections, and finds out which authority signed each.
+"""Verifies the client certificates of connections, and determines which CA signed each one.
 
-TLS accepts certificates of all authorities. Which one signed a certificate decides what it is good for:
-a client CA vouches for users, the requestheader CA for front proxies. A certificate identifies somebody only if it
-has passed both OpenSSL and the verification here, which uses the CAs that are trusted now.
+The TLS layer accepts certificates from all configured CAs. The signing CA determines what a certificate can
+be used for: a client CA identifies users, and the requestheader CA identifies front proxies. A certificate
+only counts as an identity if it passes both OpenSSL's verification and the verification here, which uses the
+currently trusted CAs.
 """
 
 import logging
@@ -30,7 +31,7 @@ from quotaapi.apiserver.certificates.authorities import Authorities, UntrustedCe
 _log = logging.getLogger(__name__)
 
 _MAX_LOGGED: Final = 1000
-"""The number of untrusted certificates that are remembered, so that each is logged once."""
+"""How many untrusted certificates to remember, so that each one is logged only once."""
 
 _NEVER = datetime.max.replace(tzinfo=UTC)
 
@@ -45,7 +46,7 @@ _CERTIFICATE_EXPIRATION = metrics.histogram(
 
 @valueclass
 class _Verified:
-    """An identity that was verified with the authorities of `generation`; valid until `expires`."""
+    """A cached verification result. It is valid until `expires`, and only for this `generation` of the trusted CAs."""
 
     peer: PeerIdentity
     generation: int
@@ -53,7 +54,7 @@ class _Verified:
 
 
 class PeerVerifier:
-    """Verifies a connection's certificate once, and again when the authorities change or it expires."""
+    """Verifies each connection's client certificate once, and again when the CAs change or the certificate expires."""
 
     def __init__(self, clock: Callable[[], datetime]) -> None:
         self._clock = clock
@@ -64,13 +65,13 @@ class PeerVerifier:
         self._verified: WeakKeyDictionary[ssl.SSLObject, _Verified] = WeakKeyDictionary()
 
     def trust(self, *, client: Authorities, proxy: Authorities) -> None:
-        """Replaces the authorities, for open connections too."""
+        """Replaces the trusted CAs. The change also applies to connections that are already open."""
         self._client = client
         self._proxy = proxy
         self._generation += 1
 
     def of_request(self, request: web.BaseRequest) -> PeerIdentity:
-        """Returns the identity that the certificate of the request's connection proves."""
+        """Returns the identity established by the client certificate of the request's connection."""
         transport = request.transport
         connection = transport.get_extra_info("ssl_object") if transport is not None else None
         if connection is None:
@@ -107,7 +108,9 @@ class PeerVerifier:
 
 
 def subject_of(certificate: Mapping[str, Any]) -> Subject:
-    """Returns the subject of a certificate that `ssl` has decoded. As in Go, the last CN counts."""
+    """Returns the subject of a certificate that `ssl` has decoded. As in Go, the last CN is used if there are
+    several.
+    """
     name = ""
     groups = []
     for relative_name in certificate.get("subject", ()):
@@ -122,7 +125,7 @@ def subject_of(certificate: Mapping[str, Any]) -> Subject:
 def _expiry(
     authorities: Authorities, chain: list[bytes], now: datetime
 ) -> tuple[datetime | None, str]:
-    """Returns the expiry of a trusted chain, or None and the reason why it is not trusted."""
+    """Verifies a chain. Returns (expiry time, "") if it is trusted, and (None, reason) if it isn't."""
     try:
         return authorities.verify(chain, now), ""
     except UntrustedCertificate as error:
@@ -130,10 +133,10 @@ def _expiry(
 
 
 def _sent_chain(connection: ssl.SSLObject) -> list[bytes]:
-    """Returns the certificates that the client sent, in DER, its own first.
+    """Returns the certificates that the client sent, in DER format, starting with its own.
 
-    Before Python 3.13 only a private attribute has the intermediate certificates. Without them,
-    verification can fail, but never accept an untrusted certificate.
+    Before Python 3.13, the intermediate certificates are only available through a private attribute. If they
+    are unavailable, verification may fail, but it will never accept an untrusted certificate.
     """
     leaf = connection.getpeercert(binary_form=True)
     if leaf is None:
@@ -145,12 +148,14 @@ def _sent_chain(connection: ssl.SSLObject) -> list[bytes]:
         inner = getattr(connection, "_sslobj", None)
         private = getattr(inner, "get_unverified_chain", None)
         der = 2  # _ssl.ENCODING_DER
-        sent = [each.public_bytes(der) for each in (private() or ())] if private else []
+        sent = (
+            [certificate.public_bytes(der) for certificate in (private() or ())] if private else []
+        )
     return [leaf, *(certificate for certificate in sent if certificate != leaf)]
 
 
 class ClientCertificateAuthenticator:
-    """Authenticates a certificate of a client CA: its CN is the user's name, and each O is a group."""
+    """Authenticates users by a certificate from a client CA. The CN is the username, and each O is a group."""
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
         subject = credentials.peer.client

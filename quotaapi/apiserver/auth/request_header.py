@@ -1,7 +1,8 @@
-"""Authenticates the users that kube-apiserver's aggregation layer names in request headers.
+"""Authenticates users from the request headers that kube-apiserver's aggregation layer (the front proxy)
+sets.
 
-The headers count only if the requestheader CA signed the connection's client certificate, and the
-certificate has an allowed name. On all other connections they are ignored.
+The headers are trusted only if the connection's client certificate was signed by the requestheader CA and has
+an allowed name. On all other connections, they are ignored.
 """
 
 import logging
@@ -21,12 +22,12 @@ from quotaapi.apiserver.auth.interface import Credentials, authenticated, is_tex
 _log = logging.getLogger(__name__)
 
 _MAX_LOGGED: Final = 100
-"""The number of names that are remembered, so that each is logged once."""
+"""How many refused certificate names to remember, so that each one is logged only once."""
 
 
 @dataclass(frozen=True, slots=True)
 class RequestHeaders:
-    """The names of the headers, and the CNs that may set them. An empty `allowed_names` allows any CN."""
+    """The names of the front proxy's headers, and the CNs that may set them. An empty `allowed_names` allows any CN."""
 
     allowed_names: frozenset[str] = frozenset()
     user: tuple[str, ...] = ()
@@ -36,20 +37,23 @@ class RequestHeaders:
 
 
 class RequestHeaderAuthenticator:
-    """Trusts the front proxy's headers. `names` returns the current configuration, if there is one."""
+    """Authenticates users by the front proxy's headers. `names` returns the current header configuration, if any."""
 
     def __init__(self, names: Callable[[], RequestHeaders | None]) -> None:
         self._names = names
         self._logged: LRUCache[str, None] = LRUCache(_MAX_LOGGED)
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
-        """Returns the user that the headers name. Raises 400 for invalid UTF-8, which no SubjectAccessReview can hold."""
+        """Returns the user named in the front proxy's headers, or None if there are no trusted headers.
+
+        Raises a 400 error for invalid UTF-8, which couldn't be sent in a SubjectAccessReview.
+        """
         proxy = credentials.peer.proxy
         names = self._names() if proxy is not None else None
         if proxy is None or names is None:
             return None
         if names.allowed_names and proxy[0] not in names.allowed_names:
-            # If one CA signs both, the certificate may be a user's.
+            # If the same CA signs both kinds of certificate, this one may simply belong to a user.
             if credentials.peer.client is None:
                 self._log_once(proxy[0], names)
             return None
@@ -76,7 +80,9 @@ class RequestHeaderAuthenticator:
 
 
 def _first(headers: MultiMapping[str], names: Sequence[str]) -> str:
-    """Returns the first value that is not empty. As with Go's `Header.Get`, only the first header of each name counts."""
+    """Returns the first non-empty value of the named headers. Like Go's `Header.Get`, it ignores repeats of a
+    header.
+    """
     for name in names:
         if values := headers.getall(name, ()):
             value: str = values[0]
@@ -90,7 +96,9 @@ def _all(headers: MultiMapping[str], names: Sequence[str]) -> list[str]:
 
 
 def _extra(headers: MultiMapping[str], prefixes: Sequence[str]) -> dict[str, tuple[str, ...]]:
-    """Returns the user's extra fields. The values of a key are in the order of the prefixes."""
+    """Returns the user's extra fields from the headers. Each key's values are ordered by the prefix that they
+    matched.
+    """
     found: dict[str, tuple[str, ...]] = {}
     for prefix in map(str.lower, prefixes):
         for name, value in headers.items():
@@ -102,7 +110,7 @@ def _extra(headers: MultiMapping[str], prefixes: Sequence[str]) -> dict[str, tup
 
 
 def _unescape(key: str) -> str:
-    """Percent-decodes a key. As in Go, one with an invalid escape sequence is left unchanged."""
+    """Percent-decodes a key. As in Go, a key with an invalid escape sequence is left unchanged."""
     if "%" not in key:
         return key
     parts = key.split("%")[1:]

@@ -1,4 +1,4 @@
-"""Access control of a server without a cluster: every authenticated user may do everything."""
+"""Access control for a server that runs without a cluster. Every authenticated user has full access."""
 
 from pathlib import Path
 
@@ -17,7 +17,10 @@ from quotaapi.apiserver.auth.token_file import TokenFileAuthenticator
 
 
 def stand_alone(token_auth_file: Path | None, peers: PeerVerifier) -> AccessControl:
-    """Returns access control by client certificates and a token file. Raises OSError or TokenFileError."""
+    """Returns access control that authenticates users by client certificate or token file.
+
+    Raises OSError or TokenFileError if the token file is unusable.
+    """
     authenticators: list[Authenticator] = [ClientCertificateAuthenticator()]
     if token_auth_file is not None:
         authenticators.append(TokenFileAuthenticator.of_file(token_auth_file))
@@ -31,7 +34,7 @@ def stand_alone(token_auth_file: Path | None, peers: PeerVerifier) -> AccessCont
 
 
 class AllowAuthenticated:
-    """Allows authenticated users everything, and others nothing."""
+    """An authorizer that allows all requests from authenticated users and denies all others."""
 
     async def authorize(self, user: UserInfo, attributes: AuthorizationAttributes) -> Decision:  # noqa: ARG002 -- the Protocol's
         if AUTHENTICATED in user.groups:
@@ -40,7 +43,7 @@ class AllowAuthenticated:
 
 
 class UncheckedReferences:
-    """A `ReferenceChecker` that does not know which secrets exist."""
+    """A `ReferenceChecker` that allows any authenticated user's references, and can't tell whether a secret exists."""
 
     async def may(
         self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str

@@ -1,4 +1,4 @@
-"""Authorization by kube-apiserver: a SubjectAccessReview for every request and every reference."""
+"""Delegates authorization to kube-apiserver, using a SubjectAccessReview for each request and object reference."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -15,17 +15,20 @@ PATH: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 
 CACHED_DECISIONS: Final = 8192
 MAX_CACHED_LENGTH: Final = 10_000
-"""The size of the largest cached review, in characters. As in kube-apiserver, longer ones are not cached, so that clients cannot
-exhaust the memory with long names."""
+"""The maximum size of a cached review, in characters. As in kube-apiserver, longer reviews aren't cached, so
+that clients can't exhaust memory by sending long names.
+"""
 
 Extra = tuple[tuple[str, tuple[str, ...]], ...]
 Target = tuple[str, str, str, str, str, str]
-"""(group, version, resource, subresource, namespace, name), all empty for a path."""
+"""The target of a request: (group, version, resource, subresource, namespace, name). All empty for a
+non-resource path.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Review:
-    """Everything that a decision depends on; the key of the cache."""
+    """All inputs that an authorization decision depends on. This is used as the cache key."""
 
     user: str
     uid: str
@@ -43,7 +46,7 @@ class Review:
 
 
 class SubjectAccessReviewAuthorizer:
-    """Asks kube-apiserver, and caches its decisions for a short time."""
+    """An authorizer that sends SubjectAccessReviews to kube-apiserver and briefly caches the decisions."""
 
     def __init__(
         self,
@@ -133,7 +136,7 @@ def _ttl_seconds(review: Review) -> float:
 
 
 def _weight(review: Review) -> int:
-    """Returns the cache slots that a review takes: one for each thousand characters, which can be 4 KB."""
+    """Returns how many cache slots a review uses: one per thousand characters, which can take up to 4 KB."""
     return 1 + review.length // 1000
 
 

@@ -1,4 +1,4 @@
-"""Bearer tokens from a CSV file in kube-apiserver's format; a line is `token,user,uid,"group1,group2"`."""
+"""Authenticates bearer tokens from a CSV file in kube-apiserver's format: `token,user,uid,"group1,group2"`."""
 
 import csv
 from collections.abc import Iterable, Mapping
@@ -11,20 +11,25 @@ from quotaapi.apiserver.auth.interface import Credentials, authenticated, is_tex
 
 
 class TokenFileError(ValueError):
-    """A token file with an invalid line."""
+    """Raised when a token file contains an invalid line."""
 
 
 class TokenFileAuthenticator:
-    """Stores and compares hashes, so that the duration of a lookup reveals nothing about a token."""
+    """Authenticates bearer tokens that are listed in a token file.
+
+    It stores and compares only hashes, so that the timing of a lookup reveals nothing about a token.
+    """
 
     def __init__(self, users: Mapping[bytes, UserInfo], *, known_only: bool = False) -> None:
-        """Leaves unknown tokens to the next authenticator if `known_only` is set."""
+        """If `known_only` is set, unknown tokens are passed on to the next authenticator instead of being rejected."""
         self._users = users
         self._known_only = known_only
 
     @classmethod
     def of_file(cls, path: Path, *, known_only: bool = False) -> "TokenFileAuthenticator":
-        """Reads the file. Raises TokenFileError or OSError."""
+        """Creates an authenticator from a token file. Raises TokenFileError if it is invalid, or OSError if
+        unreadable.
+        """
         with path.open(newline="", encoding="utf-8") as file:
             return cls(_users(file, str(path)), known_only=known_only)
 
@@ -39,7 +44,10 @@ class TokenFileAuthenticator:
 
 
 def bearer_token(header: str) -> str:
-    """Returns the token of an Authorization header, or "" for another scheme. Raises 401 if it is not valid UTF-8."""
+    """Returns the bearer token in an Authorization header, or "" if the header uses another scheme.
+
+    Raises a 401 error if the token isn't valid UTF-8.
+    """
     scheme, _, token = header.partition(" ")
     if scheme.lower() != "bearer":
         return ""

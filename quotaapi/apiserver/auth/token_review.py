@@ -1,4 +1,4 @@
-"""Bearer tokens that kube-apiserver verifies, by TokenReview."""
+"""Authenticates bearer tokens by sending a TokenReview to kube-apiserver."""
 
 from collections.abc import Callable, Mapping
 from hashlib import sha256
@@ -17,7 +17,7 @@ CACHED_TOKENS: Final = 4096
 
 
 class TokenReviewAuthenticator:
-    """Asks kube-apiserver whose token it is, and caches the answer for a short time."""
+    """Asks kube-apiserver which user a token belongs to, and caches the answer for a short time."""
 
     def __init__(
         self, api: KubeApi, *, monotonic: Callable[[], float], spawn: Callable[..., object]
@@ -34,7 +34,7 @@ class TokenReviewAuthenticator:
         token = bearer_token(credentials.headers.get("Authorization", ""))
         if not token:
             return None
-        # The cache has hashes, so that a memory dump contains no valid tokens.
+        # The cache is keyed by hash, so that a memory dump contains no valid tokens.
         digest = sha256(token.encode()).digest()
         user = await self._reviews.get(digest, lambda: self._review(token))
         if user is None:

@@ -1,4 +1,7 @@
-"""The administrator's kubeconfig of a stand-alone server. It embeds the certificates, so it can be copied."""
+"""Writes the administrator's kubeconfig for a stand-alone server.
+
+The certificates are embedded in the file, so that it can be copied elsewhere.
+"""
 
 from base64 import b64encode
 from dataclasses import dataclass
@@ -15,7 +18,7 @@ _LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "127.0.0.1"}  # noqa: S104 -- nothing
 
 @dataclass(frozen=True, slots=True)
 class AdminAccess:
-    """The URL and the files with which the administrator reaches the server."""
+    """The URL and credential files that the administrator uses to connect to the server."""
 
     url: str
     ca: Path
@@ -29,7 +32,7 @@ class AdminAccess:
         files = CertificateFiles.of(directory)
         return cls(
             url=server_url(config, port),
-            # The CA of --tls-cert-file is unknown, so clients trust the certificate itself.
+            # We don't know which CA signed --tls-cert-file, so clients trust the certificate itself.
             ca=(config.tls_cert_file or files.ca_cert).resolve(),
             cert=files.admin_cert,
             key=files.admin_key,
@@ -37,7 +40,7 @@ class AdminAccess:
         )
 
     def write_kubeconfig(self) -> None:
-        """Writes the kubeconfig, unless it is up to date. Raises OSError."""
+        """Writes the kubeconfig file, unless it is already up to date. Raises OSError on failure."""
         cluster = {"server": self.url, "certificate-authority-data": _inline(self.ca)}
         user = {"client-certificate-data": _inline(self.cert), "client-key-data": _inline(self.key)}
         content = codec.encode_yaml(
@@ -55,7 +58,7 @@ class AdminAccess:
 
 
 def server_url(config: Config, port: int) -> str:
-    """Returns a URL of the server for which its certificate is valid."""
+    """Returns the server's URL, using a host name or address that its certificate is valid for."""
     address = _LOOPBACK.get(config.bind_address, config.bind_address)
     host = _certified_host(config.tls_cert_file, address) if config.tls_cert_file else address
     return f"https://{f'[{host}]' if ':' in host else host}:{port}"

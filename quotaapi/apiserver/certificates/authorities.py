@@ -19,9 +19,9 @@ from cryptography.x509.verification import (
 from quotaapi.apiserver.certificates import fallback_verifier
 from quotaapi.apiserver.certificates.fallback_verifier import MALFORMED, is_for, may_sign
 
-# The library's default profile requires alternative names and key identifiers, which client certificates
-# of clusters usually lack. Validity, signatures, path lengths and name constraints are still verified.
-# This leaves key usages to `_valid_until`.
+# The library's default profile requires alternative names and key identifiers, which cluster client
+# certificates usually lack. These relaxed policies still verify validity periods, signatures, path lengths
+# and name constraints. Key usages are checked separately, in `_valid_until`.
 _ANY_LEAF = ExtensionPolicy.permit_all()
 _ANY_AUTHORITY = ExtensionPolicy.permit_all().require_present(
     x509.BasicConstraints, Criticality.AGNOSTIC, None
@@ -31,14 +31,14 @@ _REJECTIONS = (VerificationError, *MALFORMED)
 
 
 class UntrustedCertificate(Exception):
-    """None of the authorities vouches for the certificate; the message says why."""
+    """Raised when a certificate can't be verified against any of the CAs. The message gives the reason."""
 
 
 class Authorities:
     """A bundle of CA certificates. An empty one trusts nothing."""
 
     def __init__(self, pem: bytes = b"") -> None:
-        """Raises ValueError for an invalid bundle."""
+        """Parses a PEM bundle. Raises ValueError if it is invalid."""
         certificates = x509.load_pem_x509_certificates(pem) if pem.strip() else []
         self.pem = pem
         self.der = b"".join(c.public_bytes(serialization.Encoding.DER) for c in certificates)
@@ -46,7 +46,7 @@ class Authorities:
         self._store = Store(certificates) if certificates else None
 
     def vouch_for_server(self, chain: Sequence[bytes], now: datetime) -> bool:
-        """Returns whether the chain of a serving certificate is trusted."""
+        """Returns whether these CAs trust a certificate chain for use as a serving certificate."""
         try:
             self.verify(chain, now, ExtendedKeyUsageOID.SERVER_AUTH)
         except UntrustedCertificate:
@@ -59,9 +59,10 @@ class Authorities:
         now: datetime,
         purpose: x509.ObjectIdentifier = ExtendedKeyUsageOID.CLIENT_AUTH,
     ) -> datetime:
-        """Verifies a chain and returns its earliest expiry. Raises UntrustedCertificate.
+        """Verifies a certificate chain and returns its earliest expiry time.
 
-        `chain` has the leaf and the certificates that were sent with it, in DER. `purpose` is an extended key usage.
+        `chain` contains the leaf followed by the certificates that were sent with it, in DER format.
+        `purpose` is the required extended key usage. Raises UntrustedCertificate if verification fails.
         """
         if self._store is None or not chain:
             raise UntrustedCertificate("no CA is configured")
@@ -93,10 +94,12 @@ def _valid_until(
         .build_client_verifier()
     )
     chain = verifier.verify(leaf, sent).chain
-    # TLS has checked the usages too, but perhaps along a chain to another bundle's CA.
-    if not all(is_for(each, purpose) for each in chain) or not all(map(may_sign, chain[1:])):
+    # TLS has also checked the key usages, but possibly along a chain that leads to a CA in another bundle.
+    if not all(is_for(certificate, purpose) for certificate in chain) or not all(
+        map(may_sign, chain[1:])
+    ):
         raise VerificationError("the key usages in the chain do not allow this purpose")
-    return min(each.not_valid_after_utc for each in chain)
+    return min(certificate.not_valid_after_utc for certificate in chain)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,14 +111,16 @@ class ServerCertificate:
 
     @classmethod
     def all_of(cls, pem: bytes) -> "list[ServerCertificate]":
-        """Returns the certificates of a PEM bundle. Raises ValueError."""
+        """Returns all certificates in a PEM bundle. Raises ValueError if the bundle is invalid."""
         found = x509.load_pem_x509_certificates(pem) if pem.strip() else []
         return [cls(c.public_bytes(serialization.Encoding.DER), _names_of(c)) for c in found]
 
     def is_valid_for(self, name: str) -> bool:
-        """Returns whether it covers the name. A wildcard matches only the first label (RFC 6125)."""
+        """Returns whether the certificate is valid for a host name. A wildcard matches only the first label
+        (RFC 6125).
+        """
         wildcard = f"*.{name.partition('.')[2]}"
-        return any(each.lower() in (name, wildcard) for each in self.names)
+        return any(listed.lower() in (name, wildcard) for listed in self.names)
 
 
 def _names_of(certificate: x509.Certificate) -> Sequence[str]:
@@ -124,11 +129,14 @@ def _names_of(certificate: x509.Certificate) -> Sequence[str]:
     except (x509.ExtensionNotFound, *_REJECTIONS):
         return ()
     addresses = found.get_values_for_type(x509.IPAddress)
-    return (*found.get_values_for_type(x509.DNSName), *(str(each) for each in addresses))
+    return (*found.get_values_for_type(x509.DNSName), *(str(address) for address in addresses))
 
 
 def first_expiry(pem: bytes) -> datetime | None:
-    """Returns the earliest expiry in a file, or None if it is empty or in a format that only OpenSSL reads."""
+    """Returns the earliest expiry time of the certificates in a PEM file.
+
+    Returns None if the file is empty or in a format that only OpenSSL can read.
+    """
     with suppress(ValueError):
-        return min(each.not_valid_after_utc for each in x509.load_pem_x509_certificates(pem))
+        return min(cert.not_valid_after_utc for cert in x509.load_pem_x509_certificates(pem))
     return None

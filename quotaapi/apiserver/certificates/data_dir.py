@@ -1,11 +1,12 @@
-"""The certificates in the data directory, created on first start and reused afterwards:
+"""Manages the certificates in the data directory, which are created at the first startup and reused
+afterwards.
 
-    ca.crt ca.key            the CA that signs the other two; valid for ten years, the others for one
-    server.crt server.key    serving certificate for localhost, the loopback addresses and the bind address
-    admin.crt admin.key      client certificate of the administrator: CN admin, O system:masters
+    ca.crt ca.key            the CA that signs the other two; it is valid for ten years, the others for one
+    server.crt server.key    the serving certificate for localhost, the loopback addresses and the bind address
+    admin.crt admin.key      the administrator's client certificate (CN admin, O system:masters)
 
-A start renews certificates that have expired, expire soon, or lack the bind address. A running server renews
-them, too. The directory has mode 0700, the files 0600.
+Certificates that have expired, are about to expire, or don't cover the bind address are renewed, both at
+startup and while the server runs. The directory has mode 0700, and the files have mode 0600.
 """
 
 import ipaddress
@@ -72,7 +73,7 @@ def ensure_certificates(
 
 
 def write_private(path: Path, content: bytes) -> None:
-    """Replaces a file atomically. Only the owner can ever read it."""
+    """Writes a file atomically, with permissions that let only its owner read it, even while it is being written."""
     temporary = path.with_name(f".{path.name}.new")
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(descriptor, "wb") as file:
@@ -98,7 +99,7 @@ def _ensure_leaf(
 
 
 def _matches(leaf: KeyPair, authority: KeyPair, template: LeafTemplate) -> bool:
-    """Returns whether this CA issued the leaf, and for all names of the template."""
+    """Returns whether the leaf certificate was issued by this CA and covers all the names in the template."""
     if not is_issued_by(leaf.cert, authority.cert):
         return False
     if not template.names:
@@ -111,7 +112,7 @@ def _matches(leaf: KeyPair, authority: KeyPair, template: LeafTemplate) -> bool:
 
 
 def _load(data_dir: Path, stem: str) -> KeyPair | None:
-    """Returns a stored pair, or None if a file is missing or malformed, or the key does not match."""
+    """Loads a certificate and its key. Returns None if a file is missing or malformed, or if the two don't match."""
     try:
         cert = x509.load_pem_x509_certificate((data_dir / f"{stem}.crt").read_bytes())
         key = serialization.load_pem_private_key((data_dir / f"{stem}.key").read_bytes(), None)

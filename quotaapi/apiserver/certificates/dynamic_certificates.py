@@ -25,10 +25,11 @@ Contents = Mapping[Path, bytes]
 
 
 class FileReloader:
-    """Calls `load` with the contents of some files: at once, and again whenever they have changed.
+    """Calls `load` with the contents of some files, first immediately and then whenever `reload` finds a
+    change.
 
-    `load` raises OSError if it cannot use them. The constructor passes that on. Later it is only logged, as in
-    kube-apiserver: a file that is being written must not lock anybody out.
+    `load` should raise OSError if it can't use the files. The constructor propagates that error. Later
+    failures are only logged, as in kube-apiserver, because a partially written file must not lock anyone out.
     """
 
     def __init__(self, name: str, paths: Sequence[Path], load: Callable[[Contents], None]) -> None:
@@ -40,7 +41,7 @@ class FileReloader:
         load(self._contents)
 
     def reload(self) -> bool:
-        """Returns whether the files were loaded again."""
+        """Loads the files again if they have changed, and returns whether it did."""
         try:
             contents = self._read()
             if contents == self._contents and not self._failure:
@@ -68,10 +69,10 @@ async def keep_reloading(reload: Callable[[], object]) -> None:
 
 
 class DynamicServingCertificate(ServingContext):
-    """The TLS settings of the port, which follow the files of its certificate."""
+    """The listener's TLS settings, which are reloaded when the certificate or key file changes."""
 
     def __init__(self, cert: Path, key: Path, client_cas: bytes = b"") -> None:
-        """Raises OSError if the files cannot be used."""
+        """Loads the certificate and key. Raises OSError if the files can't be used."""
         self._cert = cert
         self._key = key
         self._client_cas = client_cas
@@ -79,12 +80,15 @@ class DynamicServingCertificate(ServingContext):
         super().__init__(self.current)
 
     def trust(self, client_cas: bytes) -> None:
-        """Sets the CAs (DER) whose client certificates pass the handshake. Raises OSError if they are invalid."""
+        """Sets the CAs (DER) whose client certificates the TLS handshake accepts. Raises OSError if they are
+        invalid.
+        """
         try:
             self.current = server_context(self._cert, self._key, client_cas)
         except OSError:
-            # No context can be built while certificate or key is unusable, and Python cannot remove a CA from one.
-            # Until the next reload, clients of a removed CA pass the handshake, and `PeerVerifier` rejects them.
+            # We can't build a new context while the certificate or key is unusable, and Python can't remove a
+            # CA from an existing one. Until the next reload, clients of a removed CA pass the handshake, but
+            # `PeerVerifier` rejects them.
             if client_cas:
                 self.current.load_verify_locations(cadata=client_cas)
         self._client_cas = client_cas
@@ -95,10 +99,13 @@ class DynamicServingCertificate(ServingContext):
 
 
 class DynamicClientCA:
-    """The client CAs of several files. An invalid file keeps its earlier content and does not affect the others."""
+    """The client CAs from several files, which are reloaded when the files change.
+
+    If a file becomes invalid, its previous contents stay in effect, and the other files aren't affected.
+    """
 
     def __init__(self, paths: Sequence[Path]) -> None:
-        """Raises OSError if a file is invalid."""
+        """Loads the CA files. Raises OSError if any of them is invalid."""
         self._bundles: dict[Path, bytes] = {}
         self._files = [FileReloader("client CA bundle", [path], self._load) for path in paths]
 
@@ -107,13 +114,13 @@ class DynamicClientCA:
         return Authorities(b"\n".join(self._bundles.values()))
 
     def reload(self) -> bool:
-        """Returns whether `current` may have changed."""
+        """Reloads any files that have changed, and returns whether `current` may have changed as a result."""
         reloaded = [file.reload() for file in self._files]
         return any(reloaded)
 
     @property
     def expires(self) -> datetime | None:
-        """The time at which the first CA expires, or None if there is none."""
+        """The earliest expiry time of any of the CAs, or None if there are no CAs."""
         return first_expiry(b"\n".join(self._bundles.values()))
 
     def _load(self, contents: Contents) -> None:
@@ -128,10 +135,13 @@ class DynamicClientCA:
 
 
 class DynamicEtcdCertificate:
-    """The TLS settings of connections to etcd. CAs that were loaded once stay trusted until the next start."""
+    """The TLS settings for connections to etcd, which are reloaded when their files change.
+
+    Once a CA has been loaded, it stays trusted until the server restarts.
+    """
 
     def __init__(self, config: Config) -> None:
-        """Raises OSError if a file cannot be used."""
+        """Loads the files. Raises OSError if any of them can't be used."""
         self._ca = config.etcd_cafile
         self._cert = config.etcd_certfile
         self._key = config.etcd_keyfile
@@ -144,7 +154,7 @@ class DynamicEtcdCertificate:
         return tls_context(ca_file=ca, cert_file=cert, key_file=key)
 
     def _load(self, contents: Contents) -> None:
-        self._new_context()  # a trial, because a failure would leave the real context without a key
+        self._new_context()  # Try it first: a failure would leave the real context keyless.
         if self._cert:
             self.context.load_cert_chain(self._cert, self._key)
         if self._ca:

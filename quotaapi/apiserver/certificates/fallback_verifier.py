@@ -1,8 +1,9 @@
-"""Verifies chains that Go, and therefore kube-apiserver, accepts and the `cryptography` library does not.
+"""Verifies certificate chains that Go, and therefore kube-apiserver, accepts but the `cryptography` library
+rejects.
 
-These have a CA with an Ed25519 key, or X.509 version 1, which `openssl x509 -req` issues when it is given no extensions.
-The rules are Go's, except that name constraints and unknown critical extensions are rejected. Decision 11 lists the other
-differences.
+These are chains whose CA has an Ed25519 key, and chains with X.509 version 1 certificates, which `openssl
+x509 -req` issues when it is given no extensions. This module follows Go's rules, except that it rejects name
+constraints and unknown critical extensions. Decision 11 lists the other differences.
 """
 
 from collections.abc import Sequence
@@ -15,7 +16,9 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 MAX_SENT: Final = 8
-"""The limit of intermediate certificates in a chain. It also limits how many signatures a client makes us verify."""
+"""The maximum number of intermediate certificates in a chain. This limits how many signatures a client can
+make us verify.
+"""
 
 MALFORMED: Final = (
     KeyError,
@@ -25,7 +28,7 @@ MALFORMED: Final = (
     x509.InvalidVersion,
     x509.UnsupportedGeneralNameType,
 )
-"""The library parses names and extensions on demand, and raises any of these for a malformed one."""
+"""The exceptions that the library can raise for a malformed name or extension, which it parses lazily."""
 
 _Extension = TypeVar("_Extension", bound=x509.ExtensionType)
 
@@ -40,16 +43,16 @@ def valid_until(
     now: datetime,
     purpose: x509.ObjectIdentifier,
 ) -> datetime | None:
-    """Returns the earliest expiry in the chain from `leaf` to one of `roots`.
+    """Returns the earliest expiry time in the certificate chain from `leaf` to one of `roots`.
 
-    Returns None if no chain is valid `now` for `purpose`, which is an extended key usage.
+    Returns None if there is no chain that is currently valid for `purpose`, which is an extended key usage.
     """
     if len(sent) > MAX_SENT or not _is_valid(leaf, now) or not _allows(leaf, purpose):
         return None
-    roots = [each for each in roots if _allows(each, purpose)]
-    left = [each for each in sent if _allows(each, purpose)]
+    roots = [root for root in roots if _allows(root, purpose)]
+    left = [certificate for certificate in sent if _allows(certificate, purpose)]
     reached = [(leaf, leaf.not_valid_after_utc)]
-    for below in range(MAX_SENT + 1):  # the number of certificates between leaf and issuer
+    for below in range(MAX_SENT + 1):  # The number of certificates between leaf and issuer.
         for certificate, ends in reached:
             for root in roots:
                 if _may_issue(root, below, now, trusted=True) and _issued(root, certificate):
@@ -58,7 +61,7 @@ def valid_until(
         for issuer in list(left):
             if not _may_issue(issuer, below, now, trusted=False):
                 continue
-            signed = next((end for each, end in reached if _issued(issuer, each)), None)
+            signed = next((end for cert, end in reached if _issued(issuer, cert)), None)
             if signed is not None:
                 left.remove(issuer)
                 further.append((issuer, min(signed, issuer.not_valid_after_utc)))
@@ -71,7 +74,11 @@ def _is_valid(certificate: x509.Certificate, now: datetime) -> bool:
 
 
 def _may_issue(issuer: x509.Certificate, below: int, now: datetime, *, trusted: bool) -> bool:
-    """Returns whether it is a valid CA. Version 1 has no basic constraints, so it counts only if it is `trusted`."""
+    """Returns whether `issuer` is a valid CA for a chain with `below` certificates between it and the leaf.
+
+    A version 1 certificate has no basic constraints, so it is accepted as a CA only if it is a `trusted`
+    root.
+    """
     if not _is_valid(issuer, now):
         return False
     if issuer.version is x509.Version.v1:
@@ -89,22 +96,24 @@ def _allows(certificate: x509.Certificate, purpose: x509.ObjectIdentifier) -> bo
         extensions = certificate.extensions
     except MALFORMED:
         return False
-    for each in extensions:
-        if isinstance(each.value, x509.NameConstraints):
+    for extension in extensions:
+        if isinstance(extension.value, x509.NameConstraints):
             return False
-        if each.critical and not isinstance(each.value, _CHECKED):
+        if extension.critical and not isinstance(extension.value, _CHECKED):
             return False
     return is_for(certificate, purpose)
 
 
 def is_for(certificate: x509.Certificate, purpose: x509.ObjectIdentifier) -> bool:
-    """Returns whether its extended key usages, if it has any, include `purpose`."""
+    """Returns whether the certificate may be used for `purpose`. Without extended key usages, any purpose is
+    allowed.
+    """
     usage = _extension(certificate, x509.ExtendedKeyUsage)
     return usage is None or purpose in usage or ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE in usage
 
 
 def may_sign(issuer: x509.Certificate) -> bool:
-    """Returns whether its key usages, if it has any, allow it to sign certificates."""
+    """Returns whether the issuer's key usages allow it to sign certificates. Without key usages, it may."""
     usage = _extension(issuer, x509.KeyUsage)
     return usage is None or usage.key_cert_sign
 
@@ -117,7 +126,7 @@ def _extension(certificate: x509.Certificate, kind: type[_Extension]) -> _Extens
 
 
 def _issued(issuer: x509.Certificate, certificate: x509.Certificate) -> bool:
-    """Returns whether the name and the signature match. Signatures over SHA-1 and older hashes do not count."""
+    """Returns whether `issuer` signed the certificate. Signatures that use SHA-1 or older hashes are rejected."""
     if certificate.issuer != issuer.subject:
         return False
     try:

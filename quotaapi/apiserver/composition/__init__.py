@@ -1,1 +1,1 @@
-"""The composition root: `server` wires a server from the other modules here, and `lifecycle` starts and stops it."""
+"""Assembles the API server. `server` connects the components, and `lifecycle` starts and stops them."""

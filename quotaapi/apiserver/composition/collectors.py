@@ -1,4 +1,4 @@
-"""Collectors of the state that a server reports when it is scraped."""
+"""Prometheus collectors that report the server's state each time it is scraped."""
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -110,7 +110,7 @@ _STORAGE_OBJECTS = metrics.sampled(
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ServerCollector:
-    """Reports the release, readiness, and the writes in progress."""
+    """Reports the server's version, its readiness, and the number of mutating requests in progress."""
 
     mutations: Mutations
     ready: Callable[[], bool]
@@ -141,7 +141,7 @@ class TlsCollector:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class EtcdCollector:
-    """Reports etcd's size and the statistics of the client and the group commit."""
+    """Reports the size of etcd's database, and statistics from the etcd client and the group commit."""
 
     storage: Storage
 

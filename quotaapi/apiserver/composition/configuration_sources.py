@@ -1,4 +1,4 @@
-"""Wires the source of webhook configurations, policies, params and namespaces: the cluster, or a folder."""
+"""Sets up the source of webhook configurations, policies, params and namespaces, which is the cluster or a folder."""
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Sources:
-    """The objects that configure admission, with the tasks, /readyz checks and metrics of their source."""
+    """The sources of admission configuration, along with their background tasks, /readyz checks and metrics."""
 
     configuration: ConfigurationSource
     namespaces: NamespaceSource
@@ -30,9 +30,9 @@ class Sources:
     checks: Mapping[str, Callable[[], str]] = field(default_factory=dict)
     collectors: Sequence[Collector] = ()
     cluster: "ClusterSource | None" = None
-    """Watches further collections for plugins. None for a stand-alone server."""
+    """Lets plugins watch additional collections in the cluster. This is None for a stand-alone server."""
     exist: bool = True
-    """False if there is neither a cluster nor a folder, and so no webhook or policy."""
+    """False if there is neither a cluster nor a manifest folder, in which case there can be no webhooks or policies."""
 
 
 def build_sources(
@@ -42,7 +42,10 @@ def build_sources(
     cluster: "DelegatedAuth | None",
     tasks: ClusterTasks,
 ) -> Sources:
-    """Chooses the source. Raises ConfigFileError if the folder is invalid."""
+    """Builds the admission sources from the cluster if there is one, and otherwise from the manifest folder.
+
+    Raises ConfigFileError if the folder is invalid.
+    """
     if cluster is not None:
         return _of_cluster(served, reader, cluster, tasks)
     source = ManifestSource()

@@ -15,7 +15,7 @@ TIMEOUT_SECONDS: Final = 2.0
 
 
 class EtcdHealthCheck:
-    """Asks etcd regularly, so that a health check need not wait for it and causes no load."""
+    """Polls etcd in the background, so that health probes neither wait for etcd nor add load to it."""
 
     def __init__(self, store: EtcdStore) -> None:
         self._store = store
@@ -33,7 +33,7 @@ class EtcdHealthCheck:
     async def check_once(self) -> None:
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
-                # A linearizable read, which only an etcd with a leader answers.
+                # This is a linearizable read, so it only succeeds if etcd has a leader.
                 await self._store.current_revision()
                 await self._store.space_alarm.check()
         except TimeoutError:

@@ -1,15 +1,15 @@
-"""Starts a server, and shuts it down.
+"""Starts a server and shuts it down.
 
-The port opens before the watch cache is filled; /readyz fails until then.
+The port opens before the watch cache has synced, and /readyz fails until it has.
 
-Shutdown has this order, so that no write that was accepted is lost:
+Shutdown happens in the following order, so that no accepted change is lost:
 
-1. /readyz fails; the controllers stop, and another replica may become leader; watches end with a last bookmark;
-   no more connections are accepted, and open ones may send one more request for a second.
-2. Running requests get `--shutdown-grace`, then their connections are closed. Writes that are still running get the
-   same time again. The Helm chart relies on these two grace periods.
-3. Admission finishes its batches. Then the tasks that read and write etcd are cancelled.
-4. The connections to etcd are closed, and the embedded etcd ends.
+1. /readyz starts failing. The controllers stop, so another replica can become the leader. Watches end with a
+   final bookmark. No new connections are accepted, and open ones have one second to send a last request.
+2. Running requests get `--shutdown-grace` to finish, and then their connections are closed. Mutating requests
+   that are still running get the same amount of time again. The Helm chart relies on these two grace periods.
+3. Admission finishes its batches, and then the tasks that read from and write to etcd are cancelled.
+4. The connections to etcd are closed, and the embedded etcd is stopped.
 """
 
 import asyncio
@@ -47,7 +47,8 @@ async def serve(
 ) -> None:
     """Serves an API group until `stop` is set, or until one of the server's tasks fails.
 
-    `implement` is called once, before the port opens. `clock` gives the time that objects state.
+    `implement` is called once, before the port opens. `clock` provides the timestamps that are recorded in
+    objects.
     """
     async with AsyncExitStack() as at_exit:
         endpoints = config.etcd_servers
@@ -91,7 +92,8 @@ async def _run_server(
             hooks.append(tasks.create_task(implementation.post_start(port), name="post-start hook"))
             await stop.wait()
         finally:
-            # This also runs if a background task failed: accepted writes are completed if possible.
+            # This also runs after a background task fails, so that accepted changes are completed if
+            # possible.
             server.shutting_down.set()
             _log.info("stopping")
             for hook in hooks:
@@ -102,7 +104,7 @@ async def _run_server(
             cluster_tasks.cancel()
             for task in (admission, *background):
                 task.cancel()
-            # Writes that wait for each other would otherwise still run one after the other.
+            # Otherwise, mutating requests that are waiting for each other would still run one by one.
             server.mutations.cut_off()
             server.controller_writes.cut_off()
 

@@ -1,4 +1,4 @@
-"""Wires the audit log and tracing, if they are configured."""
+"""Sets up the audit log and tracing, if they are configured."""
 
 import time
 from collections.abc import Callable
@@ -21,12 +21,12 @@ from quotaapi.apiserver.options.config_file import ConfigFileError
 _MIB: Final = 1024 * 1024
 
 _LAST_SECONDS: Final = 5.0
-"""The time that each of the two gets at shutdown, to write what it has buffered."""
+"""How long the audit log and the span recorder each get to flush their buffers at shutdown."""
 
 
 @dataclass(frozen=True, slots=True)
 class Recorders:
-    """The audit log and the recorder of spans. Each is None unless it is configured."""
+    """The audit log and the recorder of tracing spans. Each is None unless it is configured."""
 
     audit: Audit | None
     spans: SpanRecorder | None
@@ -35,7 +35,10 @@ class Recorders:
 def build_recorders(
     config: Config, clock: Callable[[], datetime], at_exit: AsyncExitStack
 ) -> Recorders:
-    """Starts both, and lets `at_exit` close them. Raises ConfigFileError or OSError if a file cannot be used."""
+    """Starts the audit log and tracing if they are configured, and registers their cleanup with `at_exit`.
+
+    Raises ConfigFileError or OSError if a file can't be used.
+    """
     audit = spans = None
     if config.tracing_config_file is not None:
         spans = _build_spans(config.tracing_config_file)
@@ -58,14 +61,14 @@ def _build_audit(policy: Path, config: Config, clock: Callable[[], datetime]) ->
         compress=config.audit_log_compress,
     )
     file = LogFile(Path(config.audit_log_path), rotation, clock)
-    file.write(b"")  # a wrong path must not go unnoticed until the first request
+    file.write(b"")  # Detect a wrong path now, rather than at the first request.
     return Audit(evaluate, AuditLog(file))
 
 
 def _build_spans(path: Path) -> SpanRecorder:
     configuration = read_configuration(path)
     try:
-        # Imported here: it takes 20 MB, and needs optional packages.
+        # Imported here, because it uses 20 MB of memory and requires optional packages.
         from quotaapi.apiserver.observability.tracing.spans import Spans
     except ImportError as error:
         advice = "install the extra `tracing`: pip install 'quotaapi[tracing]'"

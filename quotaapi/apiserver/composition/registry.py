@@ -1,4 +1,4 @@
-"""Builds what the registry stores of all kinds share."""
+"""Builds the dependencies that the registry stores of all kinds share."""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
@@ -17,12 +17,14 @@ from quotaapi.apiserver.webhooks.https_client import WebhookClient
 from storage.stack import Stack
 
 _WEBHOOK_CALLS = 256
-"""The limit of concurrent calls of one webhook, unless the in-flight limit is higher. A deletecollection makes 32."""
+"""The maximum number of concurrent calls to one webhook, unless the in-flight limit is higher. For
+comparison, one deletecollection request makes 32 calls at a time.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Registry:
-    """The dependencies of stores and admission plugins that are the same for any API group."""
+    """The dependencies of stores and admission plugins that aren't specific to an API group."""
 
     resources: Sequence[Resource]
     stack: Stack
@@ -33,7 +35,7 @@ class Registry:
     def store_options(
         self, plugins: Chain, final_admission: FinalAdmission, *, for_controllers: bool = False
     ) -> Mapping[str, StoreOptions]:
-        """Returns the options for the `Store` of each stored kind, by its plural."""
+        """Returns the `Store` options for each stored kind, keyed by the resource's plural name."""
         return {
             resource.plural: StoreOptions(
                 resource=resource,
@@ -60,7 +62,7 @@ def build_registry(
     at_exit: AsyncExitStack,
     clock: Callable[[], datetime],
 ) -> Registry:
-    """Builds the shared parts. `at_exit` closes their threads and their connections to webhooks."""
+    """Builds the `Registry`. Its threads and webhook connections are closed by `at_exit`."""
     offload = ThreadOffload()
     webhook_client = WebhookClient()
     at_exit.callback(offload.close)

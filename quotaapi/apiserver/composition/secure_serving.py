@@ -1,4 +1,4 @@
-"""Sets up TLS, authentication and authorization: for a stand-alone server, or behind kube-apiserver."""
+"""Sets up TLS, authentication and authorization, either for a stand-alone server or for one behind kube-apiserver."""
 
 import asyncio
 import logging
@@ -33,7 +33,9 @@ RENEWAL_CHECK_SECONDS: Final = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class SecureServing:
-    """The port's certificates and access control. `trust` gets the client CAs whenever their files have changed."""
+    """The server's TLS certificates and access control. `trust` is called with the client CAs when their
+    files change.
+    """
 
     access: AccessControl
     certificate: DynamicServingCertificate
@@ -42,7 +44,7 @@ class SecureServing:
     delegated: "DelegatedAuth | None" = None
 
     def reload(self) -> None:
-        """Reloads the files that have changed. One that is invalid does not affect the others."""
+        """Reloads any certificate files that have changed. An invalid file doesn't affect the others."""
         self.certificate.reload()
         if self.client_cas.reload():
             try:
@@ -52,7 +54,7 @@ class SecureServing:
 
 
 class ClusterTasks:
-    """Tasks that wait for kube-apiserver: reviews and watches. `cancel` ends them at shutdown."""
+    """Owns the tasks that wait for kube-apiserver, such as reviews and watches. `cancel` ends them at shutdown."""
 
     def __init__(self, tasks: asyncio.TaskGroup) -> None:
         self._tasks = tasks
@@ -60,9 +62,9 @@ class ClusterTasks:
         self._cancelled = False
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        """Starts a task. Raises StatusError 503 after `cancel`."""
+        """Starts a task. Raises a StatusError with code 503 if `cancel` has already been called."""
         if not self._cancelled:
-            # RuntimeError: the group accepts no tasks after one of the server's tasks has failed.
+            # The task group raises RuntimeError if one of the server's tasks has already failed.
             with suppress(RuntimeError):
                 task = self._tasks.create_task(work, name="kube-apiserver")
                 self._running.add(task)
@@ -83,9 +85,10 @@ async def build_secure_serving(
     cluster_tasks: ClusterTasks,
     at_exit: AsyncExitStack,
 ) -> SecureServing:
-    """Sets up either mode. `at_exit` closes the connections to kube-apiserver.
+    """Sets up TLS and access control for a stand-alone or delegated server, depending on `config`.
 
-    Raises OSError, TokenFileError or ClusterAccessError.
+    The connections to kube-apiserver are closed by `at_exit`. Raises OSError, TokenFileError or
+    ClusterAccessError if a file or the cluster credentials can't be used.
     """
     if config.delegated:
         return await _delegated(config, clock, cluster_tasks, at_exit)
@@ -111,8 +114,8 @@ async def _delegated(
     cluster_tasks: ClusterTasks,
     at_exit: AsyncExitStack,
 ) -> SecureServing:
-    # Imported here: the kubernetes client takes 40 MB, and more time to load than everything else together.
-    # A stand-alone server does not need it.
+    # Imported here, because the kubernetes client uses 40 MB and takes longer to load than everything else
+    # combined. A stand-alone server doesn't need it.
     from quotaapi.apiserver.auth.delegated import DelegatedAuth
     from quotaapi.kube.api_client import KubeClient
 
@@ -144,13 +147,13 @@ def _cluster_pair(config: Config, clock: Callable[[], datetime]) -> tuple[Path, 
 
 
 def write_admin_kubeconfig(config: Config, port: int) -> None:
-    """Writes the administrator's kubeconfig if the server stands alone. Raises OSError."""
+    """Writes the administrator's kubeconfig if this is a stand-alone server. Raises OSError on failure."""
     if not config.delegated:
         AdminAccess.of(config, port).write_kubeconfig()
 
 
 async def keep_renewing(config: Config, port: int, clock: Callable[[], datetime]) -> None:
-    """Renews the certificates in the data directory before they expire, and the kubeconfig with them."""
+    """Renews the certificates in the data directory before they expire, and updates the kubeconfig to match."""
     if config.delegated and config.tls_cert_file is not None:
         return
     while True:
@@ -159,5 +162,5 @@ async def keep_renewing(config: Config, port: int, clock: Callable[[], datetime]
             ensure_certificates(config.data_dir, config.bind_address, clock)
             write_admin_kubeconfig(config, port)
         except OSError as error:
-            # There is a month left to correct it, and an alert.
+            # Logging is enough, because there is still a month to fix the problem, and an alert covers it.
             _log.error("certificates cannot be renewed: %s", error)

@@ -1,16 +1,17 @@
-"""Constructs the parts of a generic server and connects them. `lifecycle` runs them.
+"""Constructs the components of a generic API server and connects them. `lifecycle` then runs them.
 
-The server is built for an `ApiGroup`. From the finished `Server`, the group's owner builds the `Implementation` that
-serves it, as a Go program builds the storages that it passes to InstallAPIGroup.
+A server is built for one `ApiGroup`. The code that defines the group takes the finished `Server` and builds
+an `Implementation` from it, much as a Go program builds the storages that it passes to InstallAPIGroup.
 
-A create takes this path to etcd:
+A create request takes the following path to etcd:
 
 1. `quotaapi.https.listener` reads the request and calls the filters (`filters.handler_chain`).
-2. `endpoints.routes` finds its handler, which calls the registry store of the kind.
-3. The store runs the admission plugins. The final admission comes last: it makes one transaction of the object and
-   all that depends on it, which `storage` writes to etcd.
+2. `endpoints.routes` finds the request's handler, which calls the registry store for the kind.
+3. The store runs the admission plugins. The last step, called the final admission, combines the object and
+   everything that depends on it into one transaction, which `storage` writes to etcd.
 
-The event comes back through one watch of etcd, which feeds the watch cache and through it `endpoints.watch`.
+The resulting event comes back through a single etcd watch. That watch feeds the watch cache, which in turn
+feeds `endpoints.watch`.
 """
 
 import asyncio
@@ -68,7 +69,10 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """The parts of a server. Writes run in tasks of their own, which continue if their clients disconnect."""
+    """The components of a server.
+
+    Mutating requests run in their own tasks (`mutations`), which continue even if the client disconnects.
+    """
 
     config: Config
     group: ApiGroup
@@ -80,7 +84,7 @@ class Server:
     recorders: Recorders
     mutations: Mutations
     controller_writes: Mutations
-    """These do not count towards the in-flight limit of clients."""
+    """Runs the changes that controllers make. They don't count towards the in-flight limit for clients."""
     watches: OpenWatches
     etcd_health: EtcdHealthCheck
     event_loop: EventLoopMonitor = field(default_factory=EventLoopMonitor)
@@ -89,13 +93,15 @@ class Server:
 
 @dataclass(frozen=True, slots=True)
 class Implementation:
-    """What an API group hands to the server.
+    """The handlers and hooks that an API group provides to the server.
 
-    * `rests` and `subresources` serve the requests; see `Api`.
-    * `post_start` runs once the port is open, and gets its number. A shutdown cancels it first.
-    * `admission` runs the final admission, if that needs a task. It must return soon after `close_admission`,
-      which a shutdown calls when the requests have ended.
-    * `collectors` are read on the event loop for each scrape. The result of `slow_metrics` is iterated in a thread.
+    * `rests` and `subresources` serve the requests. See `Api`.
+    * `post_start` is called with the port number once the port is open. It is the first thing cancelled at
+      shutdown.
+    * `admission` runs the final admission step, if that needs a background task. It must return soon after
+      `close_admission`, which is called at shutdown once all requests have ended.
+    * `collectors` are read on the event loop for each scrape. The result of `slow_metrics` is iterated in a
+      thread.
     """
 
     rests: Mapping[str, Rest]
@@ -116,7 +122,10 @@ async def build(
     at_exit: AsyncExitStack,
     clock: Callable[[], datetime],
 ) -> Server:
-    """Builds everything above etcd. `tasks` owns the writes, and `at_exit` closes files, threads and connections."""
+    """Builds all of the server's components on top of `storage`.
+
+    Mutating requests run in the `tasks` group. Files, threads and connections are closed by `at_exit`.
+    """
     recorders = build_recorders(config, utc_now, at_exit)
     serving = await build_secure_serving(config, utc_now, cluster_tasks, at_exit)
     sources = build_sources(
@@ -144,7 +153,7 @@ async def build(
 
 
 def build_handler(server: Server, implementation: Implementation) -> WebHandler:
-    """Returns the handler of all requests: the filters, and behind them the endpoints."""
+    """Returns the server's top-level request handler, which consists of the endpoints wrapped in the filter chain."""
     config = server.config
     access = server.serving.access
     checks = {**access.checks, **server.sources.checks}
@@ -188,7 +197,7 @@ def _filters(server: Server, health: Health, request_metrics: RequestMetrics) ->
         audit=recorders.audit,
         spans=recorders.spans,
         log_requests=config.log_requests,
-        # These lines complement kube-apiserver's audit log, unless this server has its own.
+        # Log mutating requests to complement kube-apiserver's audit log, unless this server has its own.
         log_writes=config.delegated and recorders.audit is None,
     )
 
@@ -210,7 +219,7 @@ def _collectors(server: Server, health: Health) -> CollectorRegistry:
 
 
 def _pages(group: ApiGroup, health: Health, metrics_page: Handler) -> Mapping[str, Handler]:
-    """Returns the handlers of OpenAPI, discovery and metrics by path. The root path lists them all."""
+    """Returns the handlers for OpenAPI, discovery and metrics, keyed by path. The root path lists all of them."""
     described = openapi.pages(group)
     listed = discovery.pages(group, (*health.paths, "/metrics", *described))
     return {

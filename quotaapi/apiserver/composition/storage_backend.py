@@ -1,4 +1,7 @@
-"""Wires everything that uses etcd: client -> store -> group commit -> watch cache and transactor. Starts nothing."""
+"""Connects the storage layers without starting them.
+
+From the bottom up, they are the etcd client, the store, the group commit, and the watch cache and transactor.
+"""
 
 import random
 import time
@@ -19,16 +22,16 @@ from storage.etcd.store import EtcdStore
 from storage.etcd.txn_merging import TxnLimits
 
 _REQUEST_SHARE = 0.9
-"""The part of etcd's --max-request-bytes that a group of transactions may fill. The rest is for framing."""
+"""The fraction of etcd's --max-request-bytes that a group of transactions may use. The rest is left for framing."""
 
 
 @dataclass(frozen=True, slots=True)
 class Storage:
-    """The connection to etcd and the layers above it. They exist before the server, and end after it."""
+    """The etcd connection and the storage layers on top of it. They are created before the server and outlive it."""
 
     client: Client
     certificate: DynamicEtcdCertificate | None
-    """None if etcd is reached without TLS."""
+    """The TLS settings for etcd, or None if the connection doesn't use TLS."""
     store: EtcdStore
     group_commit: GroupCommit
     compaction: Compaction
@@ -38,7 +41,7 @@ class Storage:
 def build_storage(
     config: Config, resources: Sequence[Resource], endpoints: tuple[str, ...]
 ) -> Storage:
-    """Builds the layers. This needs a running event loop."""
+    """Builds the storage layers. This requires a running event loop."""
     uses_tls = any(endpoint.startswith("https://") for endpoint in endpoints)
     certificate = DynamicEtcdCertificate(config) if uses_tls else None
     client = Client(endpoints, tls=certificate.context if certificate is not None else None)

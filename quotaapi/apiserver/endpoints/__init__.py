@@ -1,1 +1,1 @@
-"""HTTP endpoints, as in apiserver's pkg/endpoints: from a request to its handler, and back to a response."""
+"""The HTTP endpoints, which route a request to its handler and encode the response, like apiserver's pkg/endpoints."""

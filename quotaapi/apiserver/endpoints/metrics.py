@@ -12,10 +12,14 @@ from quotaapi.apiserver.endpoints.response import respond
 
 
 def page(state: CollectorRegistry, slow: Callable[[], Iterable[Metric]]) -> Handler:
-    """Returns a handler that reports the metrics of the process, the state of one server, and what `slow` yields."""
+    """Returns the handler for /metrics.
+
+    It reports the process-wide metrics, this server's metrics in `state`, and the metrics that `slow` yields.
+    """
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
-        # The state is read on the event loop, which owns it. All else may take long, and runs in a thread.
+        # Read the server's state on the event loop, which owns it. Everything else can be slow, so it runs in
+        # a thread.
         families = chain(REGISTRY.collect(), list(state.collect()), slow())
         body = await exchange.offload.run(0, exposition, families)
         return respond.raw(exchange, body, content_type=CONTENT_TYPE)

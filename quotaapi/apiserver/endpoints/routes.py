@@ -41,10 +41,10 @@ _NAMED: Final = frozenset({"update", "patch"})
 
 
 def dispatcher(api: Api, pages: Mapping[str, Handler], find: Find = nothing) -> Handler:
-    """Returns the handler at the end of the filter chain.
+    """Returns the handler at the end of the filter chain, which routes each request to its endpoint.
 
-    `pages` has the handlers of documents such as discovery, by exact path. `find` finds those of other paths
-    outside the API group, for any method.
+    `pages` maps exact paths to the handlers for documents such as discovery. `find` looks up handlers for all
+    other paths outside the API group, with any HTTP method.
     """
 
     async def dispatch(exchange: Exchange) -> web.StreamResponse:
@@ -67,10 +67,11 @@ def dispatcher(api: Api, pages: Mapping[str, Handler], find: Find = nothing) -> 
 
 
 def _has_path(resource: Resource, info: RequestInfo) -> bool:
-    """Returns whether the path exists for a kind of this scope.
+    """Returns whether the request path is valid for the resource's scope (namespaced or cluster-scoped).
 
-    A cluster-scoped collection has no path below a namespace: else the deletion of a namespace's content would delete
-    the cluster's objects. Without a namespace, a namespaced kind can only be listed and watched.
+    A cluster-scoped resource has no path within a namespace. Otherwise, deleting a namespace's contents would
+    delete cluster-scoped objects. A namespaced resource can only be listed and watched if the path has no
+    namespace.
     """
     if not info.valid:
         return False
@@ -95,7 +96,7 @@ def _verb(api: Api, resource: Resource, info: RequestInfo) -> Verb:
 def _subresource_verbs(api: Api, resource: Resource, info: RequestInfo) -> Mapping[str, Verb]:
     if info.subresource == "status" and resource.has_status:
         return STATUS_VERBS
-    declared = {each.name: each for each in api.group.subresources_of(resource)}
+    declared = {sub.name: sub for sub in api.group.subresources_of(resource)}
     if info.subresource not in declared:
         known = ["status", *declared] if resource.has_status else list(declared)
         raise errors.no_subresource(resource, info.name, info.subresource, known)

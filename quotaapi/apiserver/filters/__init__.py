@@ -1,1 +1,1 @@
-"""The filters that every request passes before it reaches an endpoint. `handler_chain` has their order."""
+"""The filters that every request passes through before it reaches an endpoint. `handler_chain` defines their order."""

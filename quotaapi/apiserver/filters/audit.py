@@ -1,4 +1,4 @@
-"""Records requests in the audit log, as the audit policy demands."""
+"""Records requests in the audit log according to the audit policy."""
 
 import asyncio
 from collections.abc import Callable
@@ -36,14 +36,16 @@ _LEVELS = metrics.counter(
 
 @dataclass(frozen=True, slots=True)
 class Audit:
-    """The policy and the log of a server that records requests."""
+    """A server's audit policy and audit log."""
 
     evaluate: Evaluate
     log: AuditLog
 
 
 def with_audit(inner: Handler, audit: Audit) -> Handler:
-    """Records requests. It comes after authentication, since the policy depends on the user."""
+    """Wraps a handler to audit its requests. This must run after authentication, because the policy depends
+    on the user.
+    """
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
         context = _begin(exchange, exchange.user, audit)
@@ -75,7 +77,7 @@ def with_audit(inner: Handler, audit: Audit) -> Handler:
 
 
 def with_failed_authentication_audit(inner: Handler, audit: Audit) -> Handler:
-    """Records the requests that authentication refuses, and therefore comes before it."""
+    """Wraps a handler to audit requests that fail authentication. This must run before authentication."""
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
         try:
@@ -92,7 +94,7 @@ def with_failed_authentication_audit(inner: Handler, audit: Audit) -> Handler:
 
 
 def _begin(exchange: Exchange, user: UserInfo, audit: Audit) -> AuditContext | None:
-    """Begins the record of a request. Returns None if the policy does not want one."""
+    """Starts the audit record for a request. Returns None if the policy says not to record it."""
     recording = audit.evaluate(user, exchange.info)
     _LEVELS.labels(LEVEL_NAMES[recording.level]).inc()
     if recording.level is Level.NONE:
@@ -117,7 +119,7 @@ def _begin(exchange: Exchange, user: UserInfo, audit: Audit) -> AuditContext | N
 
 
 def _reference(info: RequestInfo) -> Object:
-    """Returns the object of a request, as far as its path names it."""
+    """Returns the audit event's object reference, with the fields that can be derived from the request path."""
     reference = {"resource": info.resource, "apiGroup": info.group, "apiVersion": info.version}
     if info.namespace:
         reference["namespace"] = info.namespace
@@ -129,9 +131,11 @@ def _reference(info: RequestInfo) -> Object:
 
 
 def _when_written(complete: Callable[[Exception | None], None]) -> None:
-    """Writes the last event once the write has ended.
+    """Calls `complete` to log the final audit event, waiting first for the request's change to finish if it
+    has one.
 
-    A write continues after a timeout or without its client, and the event must have admission's annotations.
+    A change continues after a timeout or a client disconnect, and the event must include the annotations that
+    admission adds in the meantime.
     """
     noted = trace.current()
     if noted is not None and noted.writes:
@@ -145,7 +149,7 @@ def _complete(exchange: Exchange, context: AuditContext, code: int) -> None:
 
 
 def _complete_unheard(exchange: Exchange, context: AuditContext, failure: Exception | None) -> None:
-    """Completes the record of a request whose client has disconnected, given the failure of its write if any."""
+    """Completes the audit record after the client has disconnected. `failure` is the error of its change, if any."""
     if isinstance(failure, StatusError):
         _fail(context, failure)
         _complete(exchange, context, failure.code)

@@ -1,4 +1,4 @@
-"""Finds the user of a request. Requests without credentials, or with invalid ones, are answered 401."""
+"""Determines which user sent a request. Requests with missing or invalid credentials get a 401 response."""
 
 import time
 from collections.abc import Callable, Sequence

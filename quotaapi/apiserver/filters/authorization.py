@@ -1,4 +1,4 @@
-"""Checks whether the user is allowed to make the request, before anything is read for it."""
+"""Checks whether the user is allowed to make a request, before any data is read on its behalf."""
 
 import time
 from collections.abc import Collection, Iterator, Mapping
@@ -19,10 +19,12 @@ from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 _COLLECTION_VERBS: Final = frozenset({"list", "watch", "deletecollection"})
 
 _LONGEST_NARROWING: Final = 512
-"""A longer field selector needs permission for the whole collection. Parsing it would let anybody block the event loop."""
+"""Longer field selectors aren't parsed here, because that would let anyone block the event loop. A request
+with such a selector needs permission for the whole collection.
+"""
 
 _IMPERSONATION: Final = "\nimpersonate-"
-"""The start of the names of all impersonation headers (-User, -Group, -Uid, -Extra-…), after a line break."""
+"""The common prefix of all impersonation headers (-User, -Group, -Uid, -Extra-…), preceded by a line break."""
 
 _ATTEMPTS = metrics.counter(
     "authorization_attempts_total",
@@ -40,7 +42,10 @@ _DURATION = metrics.histogram(
 def with_authorization(
     inner: Handler, authorizer: Authorizer, resources: Mapping[str, Resource]
 ) -> Handler:
-    """Refuses unauthorized requests with 403. `resources` has the kinds by plural, for the message."""
+    """Wraps a handler to refuse unauthorized requests with a 403.
+
+    `resources` maps plural names to resources, and is used to build the error message.
+    """
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
         _refuse_impersonation(exchange)
@@ -71,7 +76,10 @@ def _annotate(annotations: dict[str, str], decision: Decision) -> None:
 
 
 class _AnyField(Collection[str]):
-    """Accepts every field selector: the endpoint checks the fields later, and only one matters here."""
+    """A set of allowed selector fields that contains every field.
+
+    Authorization only cares about `metadata.name`, and the endpoint validates the other fields later.
+    """
 
     def __contains__(self, _field: object) -> bool:
         return True
@@ -87,9 +95,10 @@ _ANY_FIELD = _AnyField()
 
 
 def _narrowed(info: RequestInfo) -> RequestInfo:
-    """Adds the name to a list or watch whose field selector names one object, as kube-apiserver does.
+    """Sets the object name on a list or watch request whose field selector matches one name, as
+    kube-apiserver does.
 
-    This lets users list an object for which alone they have permission.
+    This lets users list or watch an object even if they only have permission for that one object.
     """
     if info.verb not in _COLLECTION_VERBS or info.name or "fieldSelector" not in info.query:
         return info
@@ -99,14 +108,14 @@ def _narrowed(info: RequestInfo) -> RequestInfo:
     try:
         name = FieldSelector.parse(text, _ANY_FIELD).exact("metadata.name")
     except ValueError:
-        return info  # the endpoint reports the error
+        return info  # The endpoint will report the error.
     return replace(info, name=name) if name and not dns1123_subdomain(name) else info
 
 
 def _refusal(
     user: str, info: RequestInfo, decision: Decision, resources: Mapping[str, Resource]
 ) -> errors.StatusError:
-    """Returns the 403, with kube-apiserver's message."""
+    """Returns the 403 error for a denied request, with the same message as kube-apiserver."""
     reason = f": {decision.reason}" if decision.reason else ""
     resource = resources.get(info.resource)
     if resource is None:
@@ -121,10 +130,11 @@ def _refusal(
 
 
 def _refuse_impersonation(exchange: Exchange) -> None:
-    """Refuses the headers by which a client asks kube-apiserver to impersonate another user.
+    """Refuses a request that contains impersonation headers.
 
-    kube-apiserver removes them before it forwards a request. A client that sends them here wants another
-    user's rights, mostly fewer ones, so the request must not run with its own.
+    kube-apiserver removes these headers before it forwards a request. A client that sends them directly to
+    this server expects to act with another user's permissions, which are usually narrower, so the request
+    must not run with the client's own.
     """
     if _IMPERSONATION in "\n".join(("", *exchange.request.headers)).lower():
         raise errors.forbidden_path("impersonation only works through a kube-apiserver")

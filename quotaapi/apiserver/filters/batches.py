@@ -1,19 +1,23 @@
-"""Serves several requests that arrive as one, which spares each its way through kube-apiserver.
+"""Serves batches of API requests, which saves each request its own round trip through kube-apiserver.
 
-A batch is a POST to `COLLECTION/-/batch`. No object is named `-`, and RBAC sees the verb create on the subresource
-`batch`. That right allows nothing by itself. Each item is a request of the batch's user, and passes every filter but
-authentication: it is logged, counted, audited, limited, authorized, timed and admitted alone. Its audit ID is the
-batch's, followed by its index.
+A batch is a POST to `COLLECTION/-/batch`. No object can be named `-`, and RBAC sees the request as a `create`
+on the `batch` subresource. That permission allows nothing by itself. Each item is treated as a separate
+request from the same user, and passes through every filter except authentication: it is logged, counted,
+audited, limited, authorized, timed and admitted on its own. Its audit ID is the batch's ID followed by the
+item's index.
 
-One thing differs. An item is authorized without its name, so that one cached decision serves a verb in a whole namespace.
-Like deletecollection, it thus needs a right to all objects there.
+There is one difference from an ordinary request. An item is authorized without its object name, so that one
+cached decision covers a verb for a whole namespace. Like deletecollection, it therefore requires permission
+for all objects in that namespace.
 
-The items run side by side, in no order, and are no transaction. Each is answered as soon as it ends, by one line:
+The items run concurrently, in no particular order, and don't form a transaction. As soon as an item finishes,
+its result is sent as one line of the response. Here are a request body and a response line:
 
     [{"method": "PATCH", "path": "/apis/…/NAME?dryRun=All", "contentType": "…", "body": "{…}"}, …]
     {"index": 0, "code": 200, "warnings": ["299 - …"], "body": {…}}
 
-An item without a line may or may not have been carried out, like a request without a response.
+If no line arrives for an item, it may or may not have been carried out, just like a request that got no
+response.
 """
 
 import asyncio
@@ -38,20 +42,22 @@ _VERBS: Final = ("get", "create", "update", "patch", "delete")
 
 
 def with_batches(inner: Handler, serve_item: Handler) -> Handler:
-    """Serves batches, and passes other requests on. `serve_item` must turn errors into responses."""
+    """Wraps a handler to serve batch requests, passing all others on. `serve_item` must turn errors into responses."""
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
         info = exchange.info
         if (info.subresource, info.name, info.verb) != (BATCH, "-", "create") or not info.valid:
             return await inner(exchange)
-        items = [_item(exchange, *each) for each in enumerate(await _read(exchange))]
+        items = [_item(exchange, *numbered) for numbered in enumerate(await _read(exchange))]
         response = web.StreamResponse(headers=respond.headers(exchange, "application/jsonl"))
         async with asyncio.TaskGroup() as tasks:
-            running = {tasks.create_task(_answer(serve_item, *each)) for each in enumerate(items)}
+            running = {
+                tasks.create_task(_answer(serve_item, *numbered)) for numbered in enumerate(items)
+            }
             while running:
                 ended, running = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
                 write = response.write if running else response.write_eof
-                with suppress(ConnectionError):  # The items go on without their client.
+                with suppress(ConnectionError):  # The items continue if the client is gone.
                     await response.prepare(exchange.request)
                     await write(b"".join(task.result() for task in ended))
         return response
@@ -60,7 +66,9 @@ def with_batches(inner: Handler, serve_item: Handler) -> Handler:
 
 
 async def _read(batch: Exchange) -> list[Any]:
-    """Returns the items of a batch. Raises 400, and what `read_body` raises."""
+    """Reads the items of a batch. Raises a 400 error if the batch is invalid, and propagates errors from
+    `read_body`.
+    """
     if "dryRun" in batch.request.query:
         raise errors.bad_request("a batch cannot be a dry run, but each of its items can")
     try:
@@ -73,7 +81,7 @@ async def _read(batch: Exchange) -> list[Any]:
 
 
 def _item(batch: Exchange, index: int, item: Any) -> Exchange:
-    """Returns the request that an item stands for. Raises 400 if it does not belong in this batch."""
+    """Builds the request for one batch item. Raises a 400 error if the item isn't allowed in this batch."""
     within = batch.info
     served = GroupVersion(within.group, within.version)
     info = request_info.parse(text_at(item, "method"), text_at(item, "path"), served)
@@ -95,7 +103,7 @@ async def _answer(serve_item: Handler, index: int, item: Exchange) -> bytes:
     """Serves an item, and returns its line of the response."""
     try:
         response = await serve_item(item)
-    except ConnectionError:  # The server has stopped during the write.
+    except ConnectionError:  # The server stopped while the change was in progress.
         return b""
     body = response.body if isinstance(response, web.Response) else None
     is_json = response.headers["Content-Type"] == JSON

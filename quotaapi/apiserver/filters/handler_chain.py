@@ -1,4 +1,4 @@
-"""The order in which a request passes the filters, like DefaultBuildHandlerChain in kube-apiserver."""
+"""Defines the order in which a request passes through the filters, like kube-apiserver's DefaultBuildHandlerChain."""
 
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -62,17 +62,19 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
     handler = endpoints
     served = filters.group.group_version
     resources = {resource.plural: resource for resource in filters.group.resources}
-    # The items of a batch pass the filters again, from behind authentication.
+    # Each item of a batch passes through the filters again, skipping authentication.
     handler = with_batches(handler, lambda item: serve_item(item))
-    # Far inside, so that writing a long response counts towards the request's time and in-flight limits.
+    # This is one of the innermost filters, so that writing a long response counts towards the timeout and the
+    # in-flight limit.
     handler = with_long_responses(handler)
-    # After authorization: a refusal needs no timer.
+    # The timeout starts after authorization, because a refused request needs no timer.
     handler = with_timeout(handler, filters.request_timeout_seconds)
     handler = with_authorization(handler, filters.authorizer, resources)
-    # After authentication, since system:masters is exempt. Before authorization, since that may cost a
-    # request to kube-apiserver.
+    # The limit runs after authentication, because system:masters is exempt, and before authorization, because
+    # that may need a call to kube-apiserver.
     handler = with_max_in_flight_limit(handler, filters.reads, filters.mutations)
-    # After authentication, since the policy names users. Before everything that refuses requests.
+    # Auditing runs after authentication, because the policy refers to users, and before the filters that
+    # refuse requests.
     if filters.audit is not None:
         handler = with_audit(handler, filters.audit)
     serve_item = _with_outer_filters(handler, filters)
@@ -81,7 +83,8 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
     )
     if filters.audit is not None:
         handler = with_failed_authentication_audit(handler, filters.audit)
-    # Before authentication, since probes have no credentials, and before the limit: a busy server is alive.
+    # Health checks run before authentication, because probes have no credentials, and before the in-flight
+    # limit, because a busy server is still alive.
     handler = _with_healthz(handler, filters.health)
     handler = _with_outer_filters(handler, filters)
 
@@ -94,9 +97,9 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
 
 
 def _with_outer_filters(handler: Handler, filters: Filters) -> Handler:
-    # Around all filters that can fail.
+    # This wraps all filters that can fail.
     handler = with_panic_recovery(handler)
-    # Outermost, so that errors are counted and logged with the status that the client gets.
+    # These are outermost, so that errors are counted and logged with the status that the client gets.
     handler = with_request_metrics(handler, filters.request_metrics)
     if filters.spans is not None:
         handler = with_tracing(handler, filters.spans, filters.identify)
@@ -106,7 +109,9 @@ def _with_outer_filters(handler: Handler, filters: Filters) -> Handler:
 
 
 def _audit_id_of_proxy(request: web.BaseRequest) -> str:
-    """Returns the audit ID that a proxy has sent, if any, so that its log and this one can be joined."""
+    """Returns the audit ID sent by a proxy, if any. Reusing it lets the proxy's log be correlated with this
+    server's.
+    """
     given = request.headers.get("Audit-Id", "")
     return given if len(given) <= _AUDIT_ID_LENGTH and given.isascii() else ""
 

@@ -1,4 +1,4 @@
-"""Logs requests, with the keys of kube-apiserver's `httplog`, and slow ones with the duration of each step."""
+"""Logs requests using the same keys as kube-apiserver's `httplog`. Slow requests include the duration of each step."""
 
 import logging
 import math
@@ -15,25 +15,26 @@ from quotaapi.https.addresses import client_address
 _log = logging.getLogger("quotaapi.http")
 
 SLOW_SECONDS: Final = 0.5
-"""kube-apiserver's threshold for traces."""
+"""Requests that take longer than this are logged as slow. kube-apiserver uses the same threshold for traces."""
 
 SLOW_LINE_SECONDS: Final = 0.1
-"""The least time between two lines about slow requests. Under overload all are slow, and logging adds load."""
+"""The minimum time between log lines for slow requests. Under overload every request is slow, and logging adds load."""
 
 
 def with_http_logging(
     inner: Handler, monotonic: Callable[[], float], *, every: bool, writes: bool
 ) -> Handler:
-    """Logs slow requests; with `writes` also those that may write, and with `every` all of them.
+    """Wraps a handler to log slow requests.
 
-    A watch is logged when it ends, and is never slow. `monotonic` returns seconds.
+    With `writes`, mutating requests are also logged, and with `every`, all requests are. A watch is logged
+    when it ends, and never counts as slow. `monotonic` returns the time in seconds.
     """
     next_slow_line = -math.inf
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
         nonlocal next_slow_line
         steps = trace.begin(monotonic)
-        status = 0  # the client has disconnected, or the server shuts down
+        status = 0  # Stays 0 if the client disconnects or the server shuts down.
         try:
             response = await inner(exchange)
             status = response.status
@@ -67,7 +68,9 @@ def _write(exchange: Exchange, status: int, steps: Trace, *, is_slow: bool) -> N
     }
     if is_slow:
         durations = steps.durations()
-        fields["steps"] = ", ".join(f"{name} {_shown(each)}" for name, each in durations.items())
+        fields["steps"] = ", ".join(
+            f"{name} {_shown(duration)}" for name, duration in durations.items()
+        )
     _log.log(logging.WARNING if is_slow else logging.INFO, "HTTP", extra={"fields": fields})
 
 

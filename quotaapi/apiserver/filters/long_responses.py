@@ -1,7 +1,8 @@
-"""Writes a long response before its request ends, so that the in-flight limit and the timeout cover it.
+"""Writes a long response inside the filter chain, so that the in-flight limit and the timeout also cover
+sending it.
 
-This is for responses that were encoded as a whole for one client: the result of a write, or a single object as YAML
-or as a Table. Lists and stored objects are streamed by their handlers.
+This applies to responses that were encoded in full for one client: the result of a mutating request, or a
+single object as YAML or as a Table. Lists and stored objects are streamed by their own handlers.
 """
 
 from typing import Final
@@ -16,9 +17,10 @@ MAX_UNSENT_BYTES: Final = 64 * 1024 * 1024
 
 
 def with_long_responses(inner: Handler, max_unsent_bytes: int = MAX_UNSENT_BYTES) -> Handler:
-    """Refuses a read with 429 if the responses that are being written would exceed `max_unsent_bytes`.
+    """Wraps a handler to write its long responses, and to limit the memory that they use.
 
-    The response to a write is always sent, because its client must learn the outcome.
+    A read is refused with a 429 if the responses in progress would exceed `max_unsent_bytes`. The response to
+    a mutating request is always sent, because the client needs to know the outcome.
     """
     unsent = 0
 

@@ -1,9 +1,10 @@
-"""Limits the requests that run at the same time. Further requests are answered 429, before they cost anything.
+"""Limits the number of concurrent requests. Excess requests get a 429 before they use any resources.
 
-Reads and writes have separate limits, so that neither starves the other. A write counts from its arrival, since its body
-takes memory, until it has ended, even if its client has disconnected. Watches do not count, and neither do requests of
-system:masters, so that an administrator can reach an overloaded server. Writes that wait for a slow webhook have a limit
-of their own (`quotaapi.apiserver.webhooks.caller`).
+Reads and mutating requests have separate limits, so that neither can starve the other. A mutating request
+counts from the moment it arrives, because its body uses memory, until it finishes, even if its client has
+disconnected. Watches don't count. Neither do requests from system:masters, so that an administrator can still
+reach an overloaded server. Requests that are waiting for a slow webhook have their own limit (see
+`quotaapi.apiserver.webhooks.caller`).
 """
 
 from collections.abc import Awaitable
@@ -17,7 +18,7 @@ from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 
 
 class InFlightLimit:
-    """The running requests of one kind, and their limit."""
+    """Counts the running requests of one type (read or mutating), and enforces a limit on them."""
 
     def __init__(self, limit: int) -> None:
         self.limit = limit

@@ -19,8 +19,8 @@ def with_panic_recovery(inner: Handler) -> Handler:
             return _failure(exchange, error)
         except ConnectionError:
             raise  # the client has disconnected
-        # A fault of this server. The client gets an audit ID, by which the stack trace is found in the log.
-        # `%r`, since a path may contain line breaks.
+        # This is a bug in the server. The client gets an audit ID that identifies the stack trace in the log.
+        # The path is logged with `%r` because it may contain line breaks.
         except Exception:  # noqa: BLE001 -- see above
             _log.exception(
                 "%s %r failed, audit id %s",
@@ -32,10 +32,10 @@ def with_panic_recovery(inner: Handler) -> Handler:
 
 
 def _failure(exchange: Exchange, error: StatusError) -> web.StreamResponse:
-    """Returns a response with a Status.
+    """Returns an error response that contains a Status object.
 
-    If another response has begun, aborts the connection instead, which also frees the data that waits for a slow
-    client.
+    If a response has already been started, this aborts the connection instead, which also frees any data that
+    is buffered for a slow client.
     """
     if exchange.request.writer.output_size > 0 and not exchange.item:
         if (transport := exchange.request.transport) is not None:

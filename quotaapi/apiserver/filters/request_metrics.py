@@ -1,4 +1,4 @@
-"""Counts requests with the labels of kube-apiserver."""
+"""Records request metrics, using the same labels as kube-apiserver."""
 
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -90,7 +90,10 @@ _ABORTS = metrics.counter(
 
 
 class _Series:
-    """The series of all requests with the same labels. They are looked up once, since that costs more than counting."""
+    """The metric series for all requests that have the same labels.
+
+    The series are looked up once and reused, because the lookup costs more than recording a value.
+    """
 
     def __init__(self, verb: str, dry_run: str, target: metrics.Labels, component: str) -> None:
         self.labels = verb, *target, component
@@ -103,7 +106,7 @@ class _Series:
             self._sizes = _RESPONSE_SIZES.labels(*self.labels) if verb in _READS else None
 
     def answered(self, status: int, seconds: float, response: web.StreamResponse | None) -> None:
-        """Counts an answered request. A watch that its client has ended has no `response`."""
+        """Records a completed request. `response` is None for a watch that was ended by its client."""
         self._requests(status).inc()
         for duration in self._durations:
             duration.observe(seconds)
@@ -118,7 +121,7 @@ class _Series:
 
 
 class _InFlight:
-    """The number of running requests of one kind, and its recent maximum."""
+    """The number of running requests of one type (read or mutating), and its recent maximum."""
 
     def __init__(self, instant: float) -> None:
         self.running = 0
@@ -133,9 +136,10 @@ class _InFlight:
 
 
 class RequestMetrics:
-    """Labels the requests of one server, and collects the number of those in flight.
+    """Assigns metric labels to a server's requests, and reports how many are in flight.
 
-    Only the group's resources and the given paths become label values: otherwise clients could fill the memory with made-up names.
+    Only the API group's resources and the given paths are used as label values. Otherwise clients could fill
+    up memory by requesting made-up names.
     """
 
     def __init__(
@@ -203,7 +207,10 @@ def with_request_metrics(inner: Handler, server: RequestMetrics) -> Handler:
 async def _watch(
     inner: Handler, exchange: Exchange, series: _Series, monotonic: Callable[[], float]
 ) -> web.StreamResponse:
-    """Serves and counts a watch. Most are ended by their clients, which cancels the handler and is no abort."""
+    """Serves a watch and records its metrics.
+
+    Most watches are ended by the client. That cancels the handler, but isn't counted as an abort.
+    """
     started = monotonic()
     try:
         with _LONGRUNNING.labels(*series.labels).track_inprogress():

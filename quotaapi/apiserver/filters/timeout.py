@@ -1,4 +1,4 @@
-"""Limits the time of every request except watches, by the server's setting and the client's `?timeout=`."""
+"""Applies a timeout to every request except watches, based on the server's setting and the client's `?timeout=`."""
 
 import asyncio
 
@@ -13,7 +13,10 @@ _RETRY_SECONDS = 1
 
 
 def with_timeout(inner: Handler, limit_seconds: float) -> Handler:
-    """Answers 504 after the time limit. A write continues all the same, so its outcome is not known yet."""
+    """Wraps a handler to respond with a 504 when the timeout expires.
+
+    A mutating request keeps running after that, so its outcome is still unknown to the client.
+    """
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
         if exchange.info.long_running:
@@ -30,7 +33,8 @@ def with_timeout(inner: Handler, limit_seconds: float) -> Handler:
 
 
 def _chosen(exchange: Exchange, limit_seconds: float) -> float:
-    """Returns the shorter of the client's limit and the server's. Raises 400 for an invalid duration.
+    """Returns the shorter of the client's timeout and the server's. Raises a 400 error for an invalid
+    duration.
 
     Zero and negative durations are ignored, as in kube-apiserver.
     """

@@ -1,4 +1,4 @@
-"""Records a span for each request, with its steps."""
+"""Records a tracing span for each request, including the steps that the request went through."""
 
 from collections.abc import Mapping
 from typing import Protocol
@@ -28,7 +28,7 @@ class SpanRecorder(Protocol):
 
 def with_tracing(inner: Handler, spans: SpanRecorder, identify: Identify) -> Handler:
     async def handle(exchange: Exchange) -> web.StreamResponse:
-        status = 0  # the client has disconnected
+        status = 0  # Stays 0 if the client disconnects.
         try:
             response = await inner(exchange)
             status = response.status
@@ -43,15 +43,16 @@ def with_tracing(inner: Handler, spans: SpanRecorder, identify: Identify) -> Han
 
 
 def _is_trusted(exchange: Exchange, identify: Identify) -> bool:
-    """Returns whether the caller may decide which requests are traced: kube-apiserver, or an administrator.
+    """Returns whether the caller is allowed to control trace sampling. Only kube-apiserver and administrators
+    are.
 
-    Other clients could have all their requests traced.
+    If other clients were trusted, they could force all of their requests to be traced.
     """
     return MASTERS in exchange.user.groups or identify(exchange.request).proxy is not None
 
 
 def _name(info: RequestInfo) -> str:
-    """Returns the span's name as in kube-apiserver: the method and the kind of path."""
+    """Returns the span's name, which consists of the method and the path template, as in kube-apiserver."""
     if not info.resource:
         return info.method
     parts = ["", "apis", info.group, info.version]

@@ -1,1 +1,1 @@
-"""The configuration of a server: its options, and the files that they name."""
+"""The server's configuration: its options, and the configuration files that they refer to."""

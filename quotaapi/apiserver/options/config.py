@@ -1,4 +1,4 @@
-"""The configuration of a generic server: its fields, and the rules for combining them."""
+"""The options of a generic API server, and the rules for combining them."""
 
 import ipaddress
 from collections.abc import Sequence
@@ -7,16 +7,17 @@ from pathlib import Path
 
 
 class ConfigError(ValueError):
-    """Options that contradict each other, or that would expose the server to untrusted clients."""
+    """Raised when options contradict each other, or would expose the server to untrusted clients."""
 
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """What an operator can choose for any API group. `quotaapi serve --help` explains each option.
+    """The server options that apply to any API group. `quotaapi serve --help` explains each one.
 
-    Without a `kubeconfig`, the server uses the pod's service account if `in_cluster` is set, and otherwise stands alone.
-    `stand_alone` records that the operator asked for that explicitly. Without `etcd_servers`, it runs an embedded etcd.
-    `audit_log_maxsize` is in MiB, `audit_log_maxage` in days.
+    Without a `kubeconfig`, the server uses the pod's service account if `in_cluster` is set, and otherwise
+    runs stand-alone. `stand_alone` records that the operator explicitly asked for stand-alone mode. Without
+    `etcd_servers`, the server runs an embedded etcd. `audit_log_maxsize` is in MiB, and `audit_log_maxage` is
+    in days.
     """
 
     bind_address: str = "127.0.0.1"
@@ -67,12 +68,12 @@ class Config:
 
     @property
     def delegated(self) -> bool:
-        """Returns whether a kube-apiserver authenticates and authorizes; otherwise the server stands alone."""
+        """Whether kube-apiserver handles authentication and authorization. If not, the server runs stand-alone."""
         return self.kubeconfig is not None or self.in_cluster
 
     @property
     def files(self) -> Sequence[tuple[str, Path]]:
-        """The files that options name, each with its option."""
+        """The files that the options refer to, as pairs of flag and path."""
         values = ((field.name, getattr(self, field.name)) for field in fields(self))
         return [
             (f"--{name.replace('_', '-')}", value)
@@ -131,9 +132,11 @@ def _validate_address(config: Config) -> None:
 
 
 def _is_exposed_on_purpose(config: Config) -> bool:
-    """Returns whether the operator has listed the users and supplied a certificate that they can verify.
+    """Returns whether the operator has configured user credentials and a serving certificate that users can
+    verify.
 
-    A stand-alone server needs both beyond loopback, since it checks neither RBAC, namespaces nor access to secrets.
+    A stand-alone server needs both before it listens on a non-loopback address, because it doesn't check
+    RBAC, namespaces or access to secrets.
     """
     users = config.token_auth_file or config.client_ca_file
     return config.stand_alone and config.tls_cert_file is not None and users is not None

@@ -9,13 +9,16 @@ from apis.meta.values import Object
 
 
 class ConfigFileError(ValueError):
-    """A file with invalid content. The message begins with its path."""
+    """Raised when a configuration file is invalid. The message starts with the file's path."""
 
 
 def read_config_file(
     path: Path, kind: str, api_versions: Collection[str], schema: Schema
 ) -> Object:
-    """Returns the validated object of a file. Raises OSError, or a ConfigFileError that lists all faults."""
+    """Reads a configuration file and returns the validated object.
+
+    Raises OSError if the file can't be read, or a ConfigFileError that lists all of its errors.
+    """
     try:
         decoded = codec.decode_yaml(path.read_bytes())
     except codec.DecodeError as error:
@@ -25,7 +28,7 @@ def read_config_file(
     if found[0] not in api_versions or found[1] != kind:
         versions = " or ".join(api_versions)
         raise ConfigFileError(f"{path}: must be a {kind} of apiVersion {versions}")
-    # A misspelt field must not be ignored: the condition of an audit rule would then match too much.
+    # A misspelled field must not be ignored, because an audit rule would then match too many requests.
     faults = [f'duplicate field "{field}"' for field in decoded.duplicates]
     faults += schema_faults(obj, schema)
     if faults:
@@ -35,7 +38,7 @@ def read_config_file(
 
 
 def schema_faults(obj: Object, schema: Schema) -> list[str]:
-    """Fills in the defaults, and returns all unknown and invalid fields."""
+    """Fills in the object's defaults, and returns a message for each unknown or invalid field."""
     unknown = [f'unknown field "{field}"' for field in schema.prune(obj)]
     schema.default(obj)
     return [*unknown, *map(str, schema.validate(obj))]

@@ -1,1 +1,1 @@
-"""The few built-in Kubernetes APIs that a stand-alone server answers itself, in place of a kube-apiserver."""
+"""The few built-in Kubernetes APIs that a stand-alone server implements itself, because it has no kube-apiserver."""

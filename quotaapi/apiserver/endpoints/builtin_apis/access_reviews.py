@@ -1,6 +1,6 @@
-"""The SelfSubject reviews, behind `kubectl auth can-i` and `kubectl auth whoami`.
+"""Serves the SelfSubject review APIs that `kubectl auth can-i` and `kubectl auth whoami` use.
 
-For stand-alone servers only: otherwise the kube-apiserver in front serves them. Nothing is stored.
+Only a stand-alone server needs these, because otherwise kube-apiserver serves them. Nothing is stored.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -52,15 +52,17 @@ _PROTOBUF: Final[Mapping[str, protobuf.Fields]] = {
     _RULES: {2: ("spec", {1: ("namespace", _TEXT)})},
     _SUBJECT: {},
 }
-"""Protobuf field numbers: newer versions of kubectl send these kinds as protobuf, but accept JSON."""
+"""The protobuf field numbers of each kind. Newer versions of kubectl send these as protobuf, but accept JSON
+responses.
+"""
 
 Answer = Callable[[Exchange, Object], Awaitable[Object]]
-"""Returns a review's `status` for its `spec`. Raises 422."""
+"""A function that computes a review's `status` from its `spec`. It raises a 422 error if the spec is invalid."""
 
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """The request that a review asks about, for the authorizer."""
+    """The action that an access review asks about, in the form that the authorizer expects."""
 
     verb: str = ""
     path: str = ""
@@ -73,7 +75,7 @@ class Asked:
 
 
 def actions(authorizer: Authorizer) -> Mapping[str, Handler]:
-    """Returns the handlers of POST requests, by path."""
+    """Returns the handlers for POST requests to the review APIs, keyed by path."""
 
     async def access(exchange: Exchange, spec: Object) -> Object:
         asked = _asked(spec)
@@ -112,7 +114,7 @@ def _handler(group: str, kind: str, answer: Answer) -> Handler:
         if exchange.request.method != "POST":
             raise errors.method_not_allowed_here()
         representation = accepted(exchange.header("Accept"))
-        query.create_options(exchange.info.query, "")  # raises for invalid parameters
+        query.create_options(exchange.info.query, "")  # Raises if a parameter is invalid.
         review = await _review(exchange, kind)
         if (review.get("apiVersion"), review.get("kind")) != (api_version, kind):
             raise errors.bad_request(f"the object provided is not a {kind} of {api_version}")
@@ -147,7 +149,7 @@ async def _review(exchange: Exchange, kind: str) -> Object:
 
 
 def _asked(spec: Object) -> Asked:
-    """Returns the request that a review asks about. Raises 422 unless there is exactly one."""
+    """Returns the action that a review asks about. Raises a 422 error unless the spec describes exactly one action."""
     resource = spec.get("resourceAttributes")
     path = spec.get("nonResourceAttributes")
     if (resource is None) == (path is None):
@@ -161,7 +163,7 @@ def _asked(spec: Object) -> Asked:
 
 
 def _texts(given: Any, names: tuple[str, ...]) -> dict[str, str]:
-    """Returns the named fields, which must be strings. Raises 422."""
+    """Returns the named fields of `given`. Raises a 422 error if any of them isn't a string."""
     if not isinstance(given, dict):
         wrong = field_errors.type_invalid("spec", type(given).__name__, "must be an object")
         raise _invalid(_AUTHORIZATION, _ACCESS, wrong)
@@ -176,7 +178,9 @@ def _texts(given: Any, names: tuple[str, ...]) -> dict[str, str]:
 
 
 def _rules(*, everything: bool) -> Object:
-    """Answers a SelfSubjectRulesReview. A stand-alone server grants all or nothing, so both lists are complete."""
+    """Returns the status of a SelfSubjectRulesReview. It is always complete, as a stand-alone server grants
+    all or nothing.
+    """
     if not everything:
         return {"resourceRules": [], "nonResourceRules": [], "incomplete": False}
     return {

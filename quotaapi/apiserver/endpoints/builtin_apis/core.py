@@ -1,6 +1,7 @@
-"""The built-in APIs that clients call besides the API group, for a server without a kube-apiserver.
+"""Serves the built-in APIs that clients call in addition to our API group, when there is no kube-apiserver.
 
-kubectl creates access reviews, and gets the namespace when an object is not found. Discovery does not list these APIs.
+kubectl creates access reviews, and it fetches the namespace when an object isn't found. These APIs aren't
+listed in discovery.
 """
 
 from collections.abc import Callable
@@ -23,13 +24,17 @@ Find = Callable[[RequestInfo], Handler | None]
 
 
 def nothing(info: RequestInfo) -> Handler | None:
-    """Finds no handler. This is for a server behind a kube-apiserver, which serves these APIs itself."""
+    """A `Find` function that never finds a handler. It is used behind kube-apiserver, which serves these APIs
+    itself.
+    """
     del info
     return None
 
 
 def finder(authorizer: Authorizer) -> Find:
-    """Returns a function that finds the handler of a request outside the API group, or None."""
+    """Returns a function that looks up the handler for a request outside the API group. It returns None if
+    there is none.
+    """
     posted = actions(authorizer)
 
     def find(info: RequestInfo) -> Handler | None:
@@ -44,7 +49,9 @@ def finder(authorizer: Authorizer) -> Find:
 
 
 async def _namespace(exchange: Exchange) -> web.StreamResponse:
-    """Answers the GET of a namespace. A stand-alone server stores none, so every valid name exists."""
+    """Serves a GET request for a namespace. A stand-alone server doesn't store namespaces, so every valid
+    name exists.
+    """
     representation = accepted(exchange.header("Accept"))
     found = {
         "kind": "Namespace",

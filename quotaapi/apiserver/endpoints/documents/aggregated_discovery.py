@@ -1,6 +1,7 @@
-"""Aggregated discovery: every group, version and resource in one document, for clients that accept it.
+"""Serves aggregated discovery, which lists every group, version and resource in one document.
 
-kube-apiserver requests it from extension API servers, with the ETag of its copy.
+It is sent to clients that ask for it. kube-apiserver requests it from extension API servers, sending the ETag
+of its cached copy.
 """
 
 from collections.abc import Mapping, Sequence
@@ -25,9 +26,11 @@ _STATUS_VERBS: Final = ("get", "patch", "update")
 
 
 def wrap(pages: Mapping[str, Handler], group: ApiGroup) -> Mapping[str, Handler]:
-    """Returns the pages, with /api and /apis serving either form of discovery, depending on the Accept header."""
+    """Extends the /api and /apis handlers in `pages` to serve aggregated discovery if the Accept header asks for it."""
     served = group.group_version
-    resources = [_resource(each, group.subresources_of(each)) for each in group.resources]
+    resources = [
+        _resource(resource, group.subresources_of(resource)) for resource in group.resources
+    ]
     listed = {
         "/api": [_group("", {"v1": []})],
         "/apis": [_group(served.group, {served.version: resources})],
@@ -68,7 +71,7 @@ def _document(version: str, groups: list[Object], etag: str) -> Document:
 
 
 def _group(name: str, versions: Mapping[str, list[Object]]) -> Object:
-    """Returns the entry of a group, given its versions with their resources."""
+    """Returns the discovery entry for an API group. `versions` maps each version to its resources."""
     return {
         "metadata": {"name": name, "creationTimestamp": None},
         "versions": [
@@ -95,9 +98,9 @@ def _resource(resource: Resource, subresources: Sequence[Subresource]) -> Object
     if resource.has_status:
         verbs = [verb for verb in _STATUS_VERBS if verb in resource.verbs]
         below.append({"subresource": "status", "responseKind": kind, "verbs": verbs})
-    for each in subresources:
-        answer = {**kind, "kind": each.kind}
-        below.append({"subresource": each.name, "responseKind": answer, "verbs": list(each.verbs)})
+    for sub in subresources:
+        answer = {**kind, "kind": sub.kind}
+        below.append({"subresource": sub.name, "responseKind": answer, "verbs": list(sub.verbs)})
     if below:
         said["subresources"] = below
     return said

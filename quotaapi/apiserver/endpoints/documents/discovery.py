@@ -1,6 +1,6 @@
-"""Legacy discovery, /version and the index of paths at the root.
+"""Serves legacy discovery, /version, and the list of paths at the root.
 
-The documents depend only on the kinds, so they are built once.
+These documents depend only on the served kinds, so they are built once.
 """
 
 import platform
@@ -17,11 +17,13 @@ from quotaapi.apiserver.endpoints.request.negotiation import accepted
 from quotaapi.apiserver.endpoints.response import respond
 
 _KUBERNETES_MINOR = "36"
-"""The Kubernetes release whose API conventions are implemented; clients choose features by it."""
+"""The Kubernetes minor version whose API conventions this server implements. Clients use it to choose features."""
 
 
 def pages(group: ApiGroup, more_paths: Sequence[str]) -> Mapping[str, Handler]:
-    """Returns the handlers by path. The index at the root also lists `more_paths`."""
+    """Returns the handlers for the discovery documents, keyed by path. The list at the root also includes
+    `more_paths`.
+    """
     served = group.group_version
     documents: dict[str, Object] = {
         # The core group has no resources here, but kubectl needs its version to read a manifest of kind List.
@@ -48,10 +50,11 @@ def _document(document: Object) -> Handler:
 
 
 def _without_shapes(exchange: Exchange) -> str:
-    """Returns the Accept header without its clauses for aggregated discovery, so that the plain document is served.
+    """Removes the aggregated discovery media types from the Accept header, so that the legacy document is
+    served.
 
-    kubectl prefers `application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList`, and recognises from the
-    Content-Type which of the two it got.
+    kubectl prefers `application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList`, and uses the
+    Content-Type to tell which of the two formats it received.
     """
     clauses = exchange.header("Accept").split(",")
     plain = [clause for clause in clauses if "as=" not in clause.lower()]
@@ -82,15 +85,15 @@ def _resource_list(group: ApiGroup) -> Object:
             )
         listed += [
             {
-                "name": f"{resource.plural}/{each.name}",
+                "name": f"{resource.plural}/{subresource.name}",
                 "singularName": "",
                 "namespaced": resource.namespaced,
                 "group": resource.group,
                 "version": resource.version,
-                "kind": each.kind,
-                "verbs": list(each.verbs),
+                "kind": subresource.kind,
+                "verbs": list(subresource.verbs),
             }
-            for each in group.subresources_of(resource)
+            for subresource in group.subresources_of(resource)
         ]
     return {
         "kind": "APIResourceList",

@@ -1,6 +1,7 @@
-"""/livez, /readyz and /healthz in kube-apiserver's format.
+"""Serves /livez, /readyz and /healthz in kube-apiserver's format.
 
-A server is live if it responds at all: a restart would not repair anything else. It is ready if its checks pass.
+The server counts as live if it responds at all, because a restart wouldn't fix any other problem. It is ready
+if all of its readiness checks pass.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -12,10 +13,12 @@ from quotaapi.apiserver.endpoints.request.exchange import Exchange
 from quotaapi.apiserver.endpoints.response import respond
 
 Check = Callable[[], str]
-"""Returns "", or the reason for the failure. The reason is only logged, since probes are not authenticated."""
+"""A health check. It returns "" or the reason for its failure, which is only logged because probes aren't
+authenticated.
+"""
 
 Groups = Mapping[str, Mapping[str, Check]]
-"""The checks of livez, readyz and healthz by name, in the order of the response."""
+"""The named checks for each of livez, readyz and healthz, in the order in which they appear in the response."""
 
 
 def alive() -> str:
@@ -23,7 +26,7 @@ def alive() -> str:
 
 
 class Health:
-    """Responds to the health paths. `log` gets the reasons of failed checks."""
+    """Serves the health endpoints. `log` is called with the reason whenever a check fails."""
 
     def __init__(self, groups: Groups, log: Callable[[str], None]) -> None:
         self._groups = groups
@@ -35,7 +38,7 @@ class Health:
         )
 
     def passes(self, group: str) -> bool:
-        """Returns whether a probe would succeed, and logs nothing."""
+        """Returns whether all checks of a group, such as `readyz`, pass. Nothing is logged."""
         return not any(check() for check in self._groups[group].values())
 
     def covers(self, path: str) -> bool:

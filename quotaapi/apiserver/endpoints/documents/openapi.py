@@ -1,7 +1,7 @@
-"""/openapi/v2 and /openapi/v3. The documents depend only on the kinds, so they are built once.
+"""Serves /openapi/v2 and /openapi/v3. The documents depend only on the served kinds, so they are built once.
 
-Clients of version 3 read an index first. Its URLs contain the hash of the document, so that clients may cache it for
-a year.
+Clients of version 3 read an index first. The URLs in the index contain each document's hash, which lets
+clients cache the document for a year.
 """
 
 from collections.abc import Mapping
@@ -32,13 +32,15 @@ _PROTOBUF_V2: Final = (
     gnostic.MEDIA_TYPE,
     "application/com.github.proto-openapi.spec.v2@v1.0+protobuf",
 )
-"""The media type, and the older one that kubectl requests although Go cannot parse it."""
+"""The protobuf media types for OpenAPI v2. kubectl requests the second, older one, even though Go can't parse
+that name.
+"""
 
 _YEAR: Final = timedelta(days=365)
 
 
 def pages(group: ApiGroup) -> Mapping[str, Handler]:
-    """Returns the handlers by path."""
+    """Returns the handlers for the OpenAPI documents, keyed by path."""
     config = OpenAPIConfig(group.resources, __version__, MEDIA_TYPES, group.subresources)
     swagger = builder.build_v2(config)
     document = Document(codec.encode(builder.build_v3(config)), JSON)
@@ -95,7 +97,7 @@ def _index(document: Document) -> Handler:
 
 
 def _chosen(exchange: Exchange, by_type: Mapping[str, Document]) -> Document:
-    """Returns the document that the client prefers. Raises 406 if it accepts none."""
+    """Returns the document in the media type that the client prefers. Raises a 406 error if none is acceptable."""
     for clause in clauses(exchange.header("Accept") or "*/*"):
         if clause.quality <= 0:
             continue

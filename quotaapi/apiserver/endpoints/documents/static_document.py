@@ -17,7 +17,7 @@ _LEAST_GZIPPED_BYTES: Final = 1400
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """An encoded document. Its `etag` is the hash of the JSON encoding, also for other encodings."""
+    """A pre-encoded document. Its `etag` is the hash of its JSON form, even if `body` uses another encoding."""
 
     body: bytes
     content_type: str
@@ -28,7 +28,7 @@ class Document:
         if not self.etag:
             object.__setattr__(self, "etag", hash_of(self.body))
         large = len(self.body) >= _LEAST_GZIPPED_BYTES
-        # mtime=0: all replicas serve the same bytes.
+        # A fixed mtime makes all replicas serve the same bytes.
         object.__setattr__(self, "gzipped", gzip.compress(self.body, mtime=0) if large else b"")
 
 
@@ -58,6 +58,6 @@ def serve(
 
 
 def _has(if_none_match: str, etag: str) -> bool:
-    """Returns whether If-None-Match names the ETag. The comparison is weak, as RFC 9110 specifies."""
+    """Returns whether an If-None-Match header matches the ETag, using the weak comparison that RFC 9110 specifies."""
     tags = (tag.strip().removeprefix("W/") for tag in if_none_match.split(","))
     return any(tag in ("*", f'"{etag}"') for tag in tags)

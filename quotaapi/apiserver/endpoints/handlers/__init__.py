@@ -1,1 +1,1 @@
-"""One module per verb: decode the request, call the registry, encode the response."""
+"""The handlers for the API verbs. Each one decodes the request, calls the registry, and encodes the response."""

@@ -1,8 +1,9 @@
-"""Runs writes in tasks of the server.
+"""Runs mutating requests in tasks that belong to the server rather than to the client's connection.
 
-A write must not be cancelled when its client disconnects: its transaction may be on the way to etcd, and other
-requests depend on its locks and its batch. So the handler passes the write on and waits for it; a disconnect
-cancels the waiting, not the write.
+A mutation (a create, update, patch or delete) must not be cancelled when its client disconnects. Its
+transaction may already be on its way to etcd, and other requests depend on its locks and its batch. So the
+handler starts the mutation in a separate task and waits for it. A disconnect cancels the wait, but not the
+mutation.
 """
 
 import asyncio
@@ -18,12 +19,16 @@ T = TypeVar("T")
 
 
 class Mutations:
-    """The owner of every running write. Beyond `limit`, further writes get 429."""
+    """Owns the tasks of all running mutating requests. Once `limit` is reached, further requests get a 429."""
 
     def __init__(
         self, tasks: asyncio.TaskGroup, limit: int, exempt: Callable[[], int] = lambda: 0
     ) -> None:
-        """Takes the group for its tasks. `exempt` counts the writes that wait for a webhook; they raise the limit."""
+        """Creates an instance that runs its tasks in the `tasks` group.
+
+        `exempt` returns the number of requests that are waiting for a webhook. These don't count towards the
+        limit.
+        """
         self._exempt = exempt
         self._tasks = tasks
         self._limit = limit
@@ -46,10 +51,11 @@ class Mutations:
         return self._running >= self.limit
 
     async def run(self, write: Coroutine[Any, Any, T]) -> T:
-        """Runs a write and returns its result. Raises what the write raises, or 503 if the server takes no more
-        writes.
+        """Runs a mutation in its own task and returns its result. The mutation continues even if the caller
+        is cancelled.
 
-        If the caller is cancelled, `write` continues.
+        Propagates any exception from `write`, and raises a 503 error if the server no longer accepts
+        mutations.
         """
         trace.step("decoding")
         outcome: asyncio.Future[T] = asyncio.get_running_loop().create_future()
@@ -62,8 +68,9 @@ class Mutations:
         try:
             return await outcome
         finally:
-            # An exception refers to the frames that it passed. If one of them referred to the future that holds the
-            # exception, a refused object would stay in memory until the next garbage collection.
+            # Break a reference cycle. An exception refers to the frames that it passed through. If this frame
+            # still referred to the future that contains the exception, a refused object would stay in memory
+            # until the next garbage collection.
             del outcome
 
     def _begin(
@@ -71,7 +78,7 @@ class Mutations:
     ) -> "asyncio.Task[None]":
         carrying = self._carry_out(write, outcome)
         if not self._ended:
-            # The group takes no more tasks once one of the server's own has failed.
+            # The task group refuses new tasks once one of the server's own tasks has failed.
             with suppress(RuntimeError):
                 return self._tasks.create_task(carrying)
         carrying.close()
@@ -82,7 +89,7 @@ class Mutations:
         failure: Exception | None = ConnectionError("the server has stopped")
         try:
             result = await write
-        # The waiting handler reports every error. Raised in this task, it would end the server's task group.
+        # Pass any error on to the waiting handler. Raising it in this task would end the server's task group.
         except Exception as error:  # noqa: BLE001
             failure = error
             if not outcome.done():
@@ -92,9 +99,9 @@ class Mutations:
             if not outcome.done():
                 outcome.set_result(result)
         finally:
-            outcome.cancel()  # only pending if the server is torn down: end the handler's waiting
+            outcome.cancel()  # Wakes the handler if the server is being torn down.
             trace.write_ends(failure)
-            del outcome, failure  # as above
+            del outcome, failure  # Break the reference cycle, as in `run`.
             self._left()
 
     def _done(
@@ -105,7 +112,7 @@ class Mutations:
     ) -> None:
         self._writes.discard(task)
         if task.cancelled() and inspect.getcoroutinestate(write) == inspect.CORO_CREATED:
-            # Cancelled before its first step: _carry_out has not run.
+            # The task was cancelled before it started, so `_carry_out` never ran and can't clean up.
             write.close()
             outcome.cancel()
             trace.write_ends(ConnectionError("the server has stopped"))
@@ -117,16 +124,17 @@ class Mutations:
             self._idle.set()
 
     def cut_off(self) -> None:
-        """Cancels running writes and refuses new ones. Call it when etcd is no longer reachable.
+        """Cancels all running mutations and refuses new ones. Call this when etcd is no longer reachable.
 
-        New requests may still arrive, on connections whose TLS handshake outlasted the shutdown.
+        New requests can still arrive afterwards, on connections whose TLS handshake finished after the
+        shutdown.
         """
         self._ended = True
         for write in self._writes:
             write.cancel()
 
     async def wait_idle(self, timeout_seconds: float) -> bool:
-        """Waits until all writes have ended. Returns False if the time is up first."""
+        """Waits until all mutations have finished. Returns False if the timeout expires first."""
         try:
             async with asyncio.timeout(timeout_seconds):
                 await self._idle.wait()

@@ -1,4 +1,4 @@
-"""PATCH of one object, or of its status. The body's media type selects the kind of patch."""
+"""Handles PATCH requests for an object or its status. The body's media type determines the type of patch."""
 
 from collections.abc import Callable, Mapping
 from typing import Final
@@ -26,7 +26,7 @@ PARSERS: Final[Mapping[str, Callable[[bytes, Resource], Patch]]] = {
     "application/merge-patch+json": lambda data, _resource: parse_merge_patch(data),
     "application/strategic-merge-patch+json": parse_strategic_merge_patch,
 }
-"""The parsers by media type. Error messages list the media types in this order."""
+"""The patch parser for each media type. Error messages list the media types in this order."""
 
 MEDIA_TYPES: Final = (*PARSERS, APPLY)
 

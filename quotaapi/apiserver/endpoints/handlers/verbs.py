@@ -1,4 +1,4 @@
-"""The handlers of get, list, watch, create, update and delete. Patches have a module of their own."""
+"""The handlers for get, list, watch, create, update and delete. Patch requests are handled in `patch`."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
@@ -24,10 +24,10 @@ from quotaapi.apiserver.registry.rest import Rest
 
 @dataclass(frozen=True, slots=True)
 class Api:
-    """The dependencies of all handlers.
+    """The dependencies that all handlers share.
 
-    `rests` has the registry of each kind, by its plural. `subresources` has the handler of each of the group's
-    subresources, by a name such as `deployments/scale`.
+    `rests` maps each resource's plural name to its registry. `subresources` maps a name such as
+    `deployments/scale` to the handler for that subresource.
     """
 
     group: ApiGroup
@@ -89,7 +89,7 @@ async def update(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse
 
 
 async def delete(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
-    """Responds with a Status if the object is gone, and with the object if finalizers keep it."""
+    """Deletes an object. Responds with a Status if it is gone, or with the object if finalizers delay its removal."""
     info = exchange.info
     representation = accepted(exchange.header("Accept"))
     options = await _options(exchange)

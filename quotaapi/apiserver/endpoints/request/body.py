@@ -1,4 +1,4 @@
-"""Decodes request bodies, with kube-apiserver's messages for those that cannot be decoded."""
+"""Decodes request bodies. A body that can't be decoded gets the same error message as from kube-apiserver."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, Final, TypeVar
@@ -26,7 +26,10 @@ _TYPE_META: Final = (
 
 
 async def read_object(exchange: Exchange, kind: str) -> Decoded:
-    """Returns the object of a create or update, which is always a mapping. Raises 400, 413, 415."""
+    """Reads and decodes the object in a create or update request. The decoded value is always a mapping.
+
+    Raises a 400, 413 or 415 error if the body is malformed, too large, or of an unsupported media type.
+    """
     media_type = body_type(exchange.header("Content-Type"), MEDIA_TYPES)
     data = await read_body(exchange)
     try:
@@ -46,7 +49,7 @@ async def read_object(exchange: Exchange, kind: str) -> Decoded:
 
 
 async def decode(exchange: Exchange, decoder: Callable[[bytes], T], data: bytes) -> T:
-    """Decodes the data, in a thread if that may take long. Raises 429 if too many bytes are waiting."""
+    """Decodes a body, using a thread if that could be slow. Raises a 429 error if the thread pool's backlog is full."""
     size = len(data)
     # A few YAML aliases can expand to a megabyte.
     is_large = size >= LARGE_BYTES or (decoder is codec.decode_yaml and b"&" in data)
@@ -56,7 +59,10 @@ async def decode(exchange: Exchange, decoder: Callable[[bytes], T], data: bytes)
 
 
 async def read_options(exchange: Exchange) -> Any:
-    """Returns the decoded body of a delete, or ABSENT if there is none. Raises 400, 413, 415."""
+    """Returns the decoded body of a delete request, or ABSENT if there is no body.
+
+    Raises a 400, 413 or 415 error if the body is malformed, too large, or of an unsupported media type.
+    """
     data = await read_body(exchange)
     if not data:
         return ABSENT

@@ -1,8 +1,9 @@
-"""DeleteOptions, from the body or the query of a DELETE.
+"""Reads DeleteOptions from the body or the query string of a DELETE request.
 
-As in kube-apiserver, the query is ignored if there is a body. Unlike there it is validated all the same, so that a
-request with an invalid part deletes nothing; and a dry run may be requested by either. `releaseFinalizer` is not a
-field of Kubernetes' DeleteOptions, so it is only read from the query.
+As in kube-apiserver, the query string is ignored if there is a body. There are two differences: the query
+string is still validated, so that a partly invalid request deletes nothing, and a dry run can be requested in
+either place. `releaseFinalizer` isn't a field of Kubernetes' DeleteOptions, so it is only read from the query
+string.
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,7 +27,10 @@ _POLICIES: Final = ("Foreground", "Background", "Orphan")
 
 
 def delete_options(text: str, body: Any = ABSENT) -> DeleteOptions:
-    """Returns the options, given the query and the decoded body or ABSENT. Raises 400 and 422."""
+    """Returns the DeleteOptions from a query string and a decoded body, which may be ABSENT.
+
+    Raises a 400 error if they are malformed, or a 422 error if a value isn't allowed.
+    """
     query = parse(text)
     asked = [_of_query(query)]
     if body is not ABSENT:
@@ -60,7 +64,7 @@ def _policy_faults(given: Mapping[str, Any]) -> list[FieldError]:
 
 
 def _of_query(query: Query) -> dict[str, Any]:
-    """Returns the options in the query. An empty precondition counts as absent."""
+    """Returns the delete options in the query string. An empty precondition is treated as absent."""
     given = {name: values[0] for name, values in query.items()}
     return {
         "dryRun": list(query.get("dryRun", ())),
@@ -81,7 +85,7 @@ _TYPES: Final[Mapping[str, tuple[type, str]]] = {
     "dryRun": (list, "[]string"),
     "ignoreStoreReadErrorWithClusterBreakingPotential": (bool, "bool"),
 }
-"""The type of each field in Python and in Go. A null counts as absent."""
+"""The Python type and the Go type of each field. A null value is treated as absent."""
 
 
 def _of_body(given: Any) -> dict[str, Any]:
@@ -112,7 +116,7 @@ def _of_body(given: Any) -> dict[str, Any]:
 
 
 def _texts(values: Sequence[Any]) -> list[str]:
-    """Returns a list of strings. As in Go, null becomes the empty string."""
+    """Checks that the `dryRun` values are strings, and returns them. As in Go, null becomes the empty string."""
     for value in values:
         if value is not None:
             _check_type(value, str, "DeleteOptions.dryRun", "string")

@@ -1,4 +1,4 @@
-"""The state of one request, and reading its body."""
+"""Defines `Exchange`, the state of one request, and reads request bodies."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
@@ -15,15 +15,15 @@ from quotaapi.apiserver.offload import LARGE_BYTES, ThreadOffload
 from quotaapi.https.connection import expects_continue
 
 MAX_BODY_BYTES = 3 * 1024 * 1024
-"""kube-apiserver's limit."""
+"""The maximum size of a request body, which is the same as in kube-apiserver."""
 
 BODY_SECONDS = 30.0
-"""How long a body may take to arrive. Less than the request timeout, so that the client gets a response."""
+"""How long a body may take to arrive. This is less than the request timeout, so that the client gets a response."""
 
 
 @dataclass(frozen=True, slots=True)
 class BatchItem:
-    """The headers and the body of a request that has come in a batch (`filters.batches`)."""
+    """The headers and body of a request that arrived as an item of a batch (see `filters.batches`)."""
 
     headers: Mapping[str, str]
     body: bytes
@@ -31,11 +31,12 @@ class BatchItem:
 
 @dataclass(slots=True)
 class Exchange:
-    """A request, and the state that filters and handlers share about it.
+    """An HTTP request, together with the state that filters and handlers share while they process it.
 
-    `user` is anonymous until authentication has run. `audit` is None if the request is not recorded. `warnings` are
-    for a streamed response, whose headers are sent before its handler gets it back. If `item` is set, `request` is
-    its batch, and the response must be returned whole instead of being written.
+    `user` is anonymous until authentication has run. `audit` is None if the request isn't audited. `warnings`
+    is used for streamed responses, whose headers are sent before the handler can add warnings to them. If
+    `item` is set, this is one item of a batch. In that case `request` is the batch request, and the handler
+    must return a complete response rather than write it to the connection.
     """
 
     request: web.BaseRequest
@@ -53,14 +54,15 @@ class Exchange:
 
 
 Handler = Callable[[Exchange], Awaitable[web.StreamResponse]]
-"""Serves a request. Raises StatusError for every response that is not a success."""
+"""A function that serves a request. It raises StatusError for any unsuccessful response."""
 
 
 async def read_body(exchange: Exchange) -> bytes:
-    """Returns the whole body.
+    """Reads and returns the whole request body.
 
-    Raises 413 as soon as it is too long, without reading the rest; 408 if it takes longer than BODY_SECONDS; and
-    429 for a large one while too many are being received.
+    Raises a 413 error as soon as the body exceeds the size limit, without reading the rest. Raises a 408
+    error if it takes longer than BODY_SECONDS to arrive, and a 429 error for a large body if too many others
+    are being received.
     """
     if exchange.item:
         return exchange.item.body
@@ -73,7 +75,7 @@ async def read_body(exchange: Exchange) -> bytes:
         await _invite(request)
     content = request.content
     if content.is_eof() and content.total_bytes <= LARGE_BYTES and content.exception() is None:
-        return content.read_nowait()  # arrived with the head, as most do: no timer is needed
+        return content.read_nowait()  # It arrived with the headers, so no timer is needed.
     limit = asyncio.timeout(BODY_SECONDS)
     try:
         async with limit:
@@ -109,9 +111,11 @@ async def _read(exchange: Exchange) -> bytes:
 
 
 async def _invite(request: web.BaseRequest) -> None:
-    """Tells the client to send its body. curl waits for this with bodies of a megabyte and more."""
+    """Sends `100 Continue` to tell the client to send its body. curl waits for this if the body is a megabyte
+    or more.
+    """
     await request.writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
-    # aiohttp takes the first bytes written for the start of the response: start counting again.
+    # aiohttp treats any bytes written as the start of the response, so reset its counter.
     request.writer.output_size = 0
 
 

@@ -1,4 +1,4 @@
-"""ListOptions: the parameters of a list, watch or deletecollection, validated as by kube-apiserver."""
+"""Parses ListOptions, the parameters of a list, watch or deletecollection, and validates them like kube-apiserver."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ NOT_OLDER_THAN: Final = "NotOlderThan"
 EXACT: Final = "Exact"
 
 MAX_SELECTOR_BYTES: Final = 8 * 1024
-"""The limit of each selector, after percent-decoding. Parsing one of this length takes about ten milliseconds."""
+"""The maximum length of a selector after percent-decoding. Parsing one this long takes about ten milliseconds."""
 
 _EVERYTHING: Final = LabelSelector.parse("")
 _NO_FIELDS: Final = FieldSelector.parse("", ())
@@ -27,7 +27,8 @@ _WHOLE: Final = ListQuery(_EVERYTHING, _NO_FIELDS)
 class WatchQuery:
     """The parameters of a watch.
 
-    If they were not given, `timeout_seconds` is 0 and `initial_events` is None, so that the version decides.
+    `timeout_seconds` is 0 if the client didn't specify it. `initial_events` is None if it wasn't specified,
+    in which case the resourceVersion determines whether initial events are sent.
     """
 
     query: ListQuery
@@ -37,7 +38,7 @@ class WatchQuery:
 
 
 def list_query(resource: Resource, text: str) -> ListQuery:
-    """Parses the query of a list or deletecollection. Raises 400 and 422."""
+    """Parses the query string of a list or deletecollection request. Raises a 400 or 422 error if it is invalid."""
     if not text:
         return _WHOLE
     query = parameters.parse(text)
@@ -60,7 +61,10 @@ def list_query(resource: Resource, text: str) -> ListQuery:
 
 
 def watch_query(resource: Resource, text: str) -> WatchQuery:
-    """Parses the query of a watch. Raises 400 and 422. The limit is ignored, but must be a number."""
+    """Parses the query string of a watch request. Raises a 400 or 422 error if it is invalid.
+
+    `limit` has no effect on a watch, but must still be a number.
+    """
     query = parameters.parse(text)
     _, timeout = _numbers(query)
     labels = _labels(query)
@@ -80,7 +84,10 @@ def watch_query(resource: Resource, text: str) -> WatchQuery:
 
 
 def _numbers(query: Query) -> tuple[int, int]:
-    """Returns `limit` and `timeoutSeconds`, 0 if absent or negative. Lists validate the timeout but do not use it."""
+    """Returns the `limit` and `timeoutSeconds` parameters, using 0 if one is absent or negative.
+
+    List requests validate the timeout but don't use it.
+    """
     timeout = parameters.integer(query, "timeoutSeconds") or 0
     limit = parameters.integer(query, "limit") or 0
     return max(limit, 0), max(timeout, 0)
@@ -119,7 +126,7 @@ def _fields(resource: Resource, query: Query) -> FieldSelector:
 
 
 def selectable(resource: Resource) -> Collection[str]:
-    """Returns the fields that a selector may name. Cluster-scoped kinds cannot be selected by namespace."""
+    """Returns the fields that a field selector may use. Cluster-scoped kinds can't be selected by namespace."""
     metadata = (
         ("metadata.name", "metadata.namespace") if resource.namespaced else ("metadata.name",)
     )
@@ -159,7 +166,7 @@ def _watch_faults(query: Query) -> list[FieldError]:
     initial = parameters.boolean(query, "sendInitialEvents")
     begins_anew = parameters.first(query, "resourceVersion") in ("", "0")
     if begins_anew and initial is None and not match:
-        # kube-apiserver treats a watch without a version as if it had asked for this.
+        # These are kube-apiserver's defaults for a watch without a resourceVersion.
         initial = True
         match = NOT_OLDER_THAN
     if initial is not None and match != NOT_OLDER_THAN:

@@ -1,6 +1,6 @@
-"""Content negotiation: the Accept and Content-Type headers.
+"""Performs content negotiation based on the Accept and Content-Type headers.
 
-Clients repeat a few header values, so the results are cached by text.
+Clients send the same few header values over and over, so the results are cached by header text.
 """
 
 from collections.abc import Sequence
@@ -17,11 +17,11 @@ MEDIA_TYPES = (JSON, YAML)
 _LONGEST_REMEMBERED = 512
 """Longer headers are not cached, so that the cache is bounded in bytes."""
 _MAX_CLAUSES = 100
-"""Further clauses of an Accept header are ignored: it has room for 32,000."""
+"""Any further clauses in an Accept header are ignored. Without this limit, a header could contain 32,000 of them."""
 
 
 class Shape(StrEnum):
-    """The form of a response: the object itself, or what it is converted to."""
+    """The form of a response: either the object itself, or a type that it is converted to, such as a Table."""
 
     OBJECT = ""
     TABLE = "Table"
@@ -31,7 +31,9 @@ class Shape(StrEnum):
 
 @valueclass
 class Representation:
-    """The media type and shape of a response. `version` is that of meta.k8s.io, for a shape other than OBJECT."""
+    """The media type and shape of a response. `version` is the meta.k8s.io version to use for shapes other
+    than OBJECT.
+    """
 
     media_type: str = JSON
     shape: Shape = Shape.OBJECT
@@ -39,7 +41,7 @@ class Representation:
 
     @property
     def plain(self) -> bool:
-        """Returns whether stored bytes can be sent as they are."""
+        """Whether the stored JSON can be sent unchanged."""
         return self.media_type == JSON and self.shape is Shape.OBJECT
 
     @property
@@ -79,7 +81,7 @@ def _negotiate(header: str) -> Representation | None:
 
 @valueclass
 class Clause:
-    """One alternative of an Accept header; names in lower case."""
+    """One of the alternatives in an Accept header. The media range and parameter names are in lower case."""
 
     media_range: str
     quality: float
@@ -87,9 +89,9 @@ class Clause:
 
 
 def clauses(header: str) -> list[Clause]:
-    """Returns the alternatives of an Accept header, the preferred one first."""
+    """Returns the alternatives in an Accept header, most preferred first."""
     found = [_clause(text) for text in header.split(",")[:_MAX_CLAUSES]]
-    found.sort(key=lambda clause: -clause.quality)  # stable: the client's order decides ties
+    found.sort(key=lambda clause: -clause.quality)  # Ties keep the client's order.
     return found
 
 
@@ -123,7 +125,7 @@ def _shape(parameters: dict[str, str]) -> Shape | None:
 
 
 def streamed(header: str) -> Representation:
-    """Returns the representation of a watch. It is always JSON lines, since YAML has no framing."""
+    """Returns the representation to use for a watch. It is always JSON lines, because YAML has no framing."""
     found = accepted(header)
     if not found.yaml:
         return found
@@ -134,7 +136,9 @@ def streamed(header: str) -> Representation:
 
 
 def body_type(header: str, allowed: Sequence[str], default: str = JSON) -> str:
-    """Returns the media type of a body. Raises 415, which names the allowed ones."""
+    """Returns the media type in a Content-Type header. If it isn't allowed, raises a 415 error that lists
+    those that are.
+    """
     if header in allowed:
         return header
     media_type = header.partition(";")[0].strip().lower()

@@ -1,10 +1,10 @@
-"""Query parameters and the options of writes, decoded and validated as by kube-apiserver.
+"""Decodes and validates query parameters and the options of mutating requests, as kube-apiserver does.
 
-Clients know its errors: an invalid number is a 400 with Go's message, a value that is not allowed is a 422 that names
-the field.
+Clients rely on kube-apiserver's errors, so we use the same ones. An invalid number is a 400 with Go's
+message, and a value that isn't allowed is a 422 that names the field.
 
-One difference: a parameter that cannot be parsed is a 400. Go drops it, so that a DELETE with `?labelSelector=a%3Db;x`
-would delete the whole collection.
+There is one difference: a parameter that can't be parsed is a 400. Go silently drops it, which means that a
+DELETE with `?labelSelector=a%3Db;x` would delete the whole collection.
 """
 
 import re
@@ -29,9 +29,11 @@ EMPTY: Final[Query] = {}
 
 
 def parse(text: str) -> Query:
-    """Returns every parameter with its values. Raises 400 for an invalid one.
+    """Parses a query string into a mapping of parameters to their values. Raises a 400 error if a parameter
+    is invalid.
 
-    Go's parser drops invalid parameters, but without its selector a request would select everything.
+    Go's parser drops invalid parameters instead, but a request that loses its selector would select
+    everything.
     """
     if not text:
         return EMPTY
@@ -53,7 +55,10 @@ def first(query: Query, name: str) -> str:
 
 
 def boolean(query: Query, name: str) -> bool | None:
-    """Returns a flag, or None if it is absent. As in kube-apiserver, all but `false` and `0` is true, even ""."""
+    """Returns a boolean parameter, or None if it is absent.
+
+    As in kube-apiserver, every value except `false` and `0` is true, including the empty string.
+    """
     values = query.get(name)
     if not values:
         return None
@@ -61,7 +66,10 @@ def boolean(query: Query, name: str) -> bool | None:
 
 
 def integer(query: Query, name: str) -> int | None:
-    """Returns a number, or None if it is absent. Raises 400 with the message of Go's strconv, also for ""."""
+    """Returns an integer parameter, or None if it is absent.
+
+    If the value is invalid or empty, raises a 400 error with the same message as Go's strconv.
+    """
     values = query.get(name)
     return parse_int(values[0]) if values else None
 
@@ -70,14 +78,17 @@ def parse_int(text: str) -> int:
     digits = text[1:] if text[:1] in ("-", "+") else text
     if not (digits.isascii() and digits.isdigit()):
         raise errors.bad_request(strconv_error("ParseInt", text, "invalid syntax"))
-    # Longer ones are out of range, and Python refuses to convert thousands of digits.
+    # Check the length first, because Python refuses to convert thousands of digits. Such numbers are out of
+    # range anyway.
     if len(digits) > 40 or not -_INT64 <= int(text) < _INT64:
         raise errors.bad_request(strconv_error("ParseInt", text, "value out of range"))
     return int(text)
 
 
 def resource_version(text: str) -> int | None:
-    """Parses a version. Returns None for "", which means the newest. Raises 400 if it is not a number."""
+    """Parses a resourceVersion. Returns None for "", which means the latest. Raises a 400 error if it isn't a
+    number.
+    """
     if not text:
         return None
     try:
@@ -88,7 +99,7 @@ def resource_version(text: str) -> int | None:
 
 
 def get_options(text: str) -> int | None:
-    """Returns the resourceVersion of a get. Raises 400."""
+    """Returns the resourceVersion parameter of a get request. Raises a 400 error if the query string is invalid."""
     return resource_version(first(parse(text), "resourceVersion")) if text else None
 
 
@@ -116,9 +127,9 @@ def _write_options(kind: str, text: str, user_agent: str, *, applies: bool = Fal
 
 
 def create_options(text: str, user_agent: str) -> WriteOptions:
-    """Returns the options of a create.
+    """Parses the options of a create request.
 
-    Without a fieldManager parameter, the User-Agent names the field manager.
+    If there is no fieldManager parameter, the field manager is derived from the User-Agent.
     """
     return _write_options("CreateOptions", text, user_agent)
 
@@ -128,17 +139,22 @@ def update_options(text: str, user_agent: str) -> WriteOptions:
 
 
 def patch_options(text: str, user_agent: str) -> WriteOptions:
-    """Returns the options of every patch except an apply."""
+    """Parses the options of a patch request other than server-side apply."""
     return _write_options("PatchOptions", text, user_agent)
 
 
 def apply_options(text: str) -> WriteOptions:
-    """Returns the options of an apply. It requires fieldManager, and no other patch accepts `force`."""
+    """Parses the options of a server-side apply. It requires fieldManager, and is the only patch that accepts
+    `force`.
+    """
     return _write_options("PatchOptions", text, "", applies=True)
 
 
 def dry_run_faults(values: Sequence[str]) -> list[FieldError]:
-    """Returns an error for any value but `All`. It may be meant as a dry run, so the write is refused."""
+    """Returns an error if `dryRun` has any value other than `All`.
+
+    The client may have intended a dry run, so the request must be refused rather than carried out.
+    """
     if all(value == "All" for value in values):
         return []
     return [field_errors.not_supported("dryRun", list(values), ("All",))]
@@ -146,10 +162,10 @@ def dry_run_faults(values: Sequence[str]) -> list[FieldError]:
 
 def _manager_faults(manager: str) -> list[FieldError]:
     if len(manager.encode()) > MAX_MANAGER_BYTES:
-        # No error for each character, since each would quote the whole name.
+        # Skip the errors for individual characters, because each of them would quote the whole name.
         return [field_errors.too_long("fieldManager", MAX_MANAGER_BYTES)]
     faults = []
-    at = 0  # in bytes, as Go counts
+    at = 0  # The position in bytes, as in Go.
     for char in manager:
         if not char.isprintable():
             why = f"invalid character U+{ord(char):04X} (at position {at})"
@@ -159,6 +175,6 @@ def _manager_faults(manager: str) -> list[FieldError]:
 
 
 def refuse(kind: str, faults: Sequence[FieldError]) -> None:
-    """Raises 422 if there are faults."""
+    """Raises a 422 error that lists the field errors in `faults`, if there are any."""
     if faults:
         raise errors.invalid(kind, "meta.k8s.io", "", faults)

@@ -1,4 +1,4 @@
-"""Parses method and path as kube-apiserver's RequestInfoFactory does. Never raises."""
+"""Parses a request's method and path, like kube-apiserver's RequestInfoFactory. The functions here never raise."""
 
 from typing import Final
 from urllib.parse import unquote_plus, unquote_to_bytes
@@ -8,21 +8,24 @@ from apis.meta.values import GroupVersion, valueclass
 _VERBS: Final = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch"}
 _WATCH_VALUES_OFF: Final = ("0", "false")
 
-# Anybody can send a target of 64 KiB, and unescaping all of it takes a tenth of a second.
+# These limits are needed because anyone can send a 64 KiB URL, and unescaping all of it takes a tenth of a
+# second.
 MAX_PARAMETERS: Final = 100
 _MAX_ESCAPED_PATH: Final = 4096
 _UNESCAPED_CHARACTERS: Final = 16
-"""How much of a parameter's name and value is unescaped: enough for `watch` and `false`, fully escaped."""
+"""How many characters of a parameter's name and value to unescape. This is enough for a fully escaped `watch`
+or `false`.
+"""
 
 
 @valueclass
 class RequestInfo:
-    """The verb and the object that a request names.
+    """The verb and the target object of a request, as derived from its method and URL.
 
-    `resource` is empty for paths outside the API group; then only `path` is relevant. `verb` is Kubernetes'
-    (`deletecollection`, `list`, `watch` ...), or the method in lower case for other paths and methods. `valid` is
-    False for a path that cannot exist: one with an empty segment, an escaped slash or invalid UTF-8, or with
-    escapes and more than 4,096 characters.
+    For paths outside the API group, `resource` is empty and only `path` is relevant. `verb` is a Kubernetes
+    verb such as `list`, `watch` or `deletecollection`. For other paths and methods, it is the HTTP method in
+    lower case. `valid` is False if the path can't refer to anything, because it has an empty segment, an
+    escaped slash or invalid UTF-8, or because it contains escapes and is longer than 4,096 characters.
     """
 
     method: str
@@ -79,7 +82,7 @@ def _resource_request(
     valid = all(parts)
     watched = (
         parts[0] == "watch" and len(parts) > 1
-    )  # the deprecated form: /watch/ before the resource
+    )  # The deprecated form, with /watch/ before the resource.
     if watched:
         parts = parts[1:]
     namespace = ""
@@ -121,8 +124,9 @@ def _verb(method: str, name: str, query: str, *, watched: bool) -> str:
 
 
 def _asks_to_watch(query: str) -> bool:
-    """Returns whether `watch` is true. As in kube-apiserver, the first value counts, and only `0` and `false` are
-    not.
+    """Returns whether the `watch` parameter in a query string is true.
+
+    As in kube-apiserver, only the first value is used, and anything other than `0` or `false` is true.
     """
     for pair in query.split("&", MAX_PARAMETERS):
         key, _, value = pair.partition("=")

@@ -1,7 +1,7 @@
-"""Encodes lists in parts, so that the event loop serves other requests in between.
+"""Encodes lists in chunks, so that the event loop can serve other requests in between.
 
-Only the items of one part exist as Python objects: the garbage collector would take a twentieth of a second to
-traverse tens of thousands of them, and block the event loop meanwhile.
+Only one chunk's items exist as Python objects at a time. With tens of thousands of items, the garbage
+collector would block the event loop for a twentieth of a second while it traverses them.
 """
 
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -20,9 +20,9 @@ _YAML_PART_BYTES: Final = 8 * 1024
 
 @dataclass(frozen=True, slots=True)
 class LongObject:
-    """An object with one long field, a list that `make` builds from `records`.
+    """An object with one long list field, whose items `make` builds from `records` on demand.
 
-    `around` is the object as it would be without records, and `long` is the name of the field.
+    `around` is the object as it would look with no records, and `long` is the name of the list field.
     """
 
     around: Object
@@ -39,7 +39,9 @@ class LongObject:
         encode: Callable[[list[Object]], bytes],
         part_bytes: int = PIECE_BYTES,
     ) -> AsyncIterator[bytes]:
-        """Yields the encoded items, one part at a time. A record that is larger than a part is encoded in a thread."""
+        """Yields the encoded items, one chunk at a time. A record that is larger than a chunk is encoded in a
+        thread.
+        """
         async for records in in_parts(self.records, max_bytes=part_bytes):
             if (size := len(records[0].body)) <= part_bytes:
                 yield encode(self.make(records))
@@ -48,13 +50,15 @@ class LongObject:
 
 
 async def stored_parts(head: bytes, records: Sequence[Record]) -> AsyncIterator[Bytes]:
-    """Yields a list of the records' stored JSON. `head` ends with the bracket that opens the items."""
+    """Yields a JSON list in chunks, using the records' stored JSON. `head` is the text up to the items'
+    opening bracket.
+    """
     yield head
     separator = b""
     async for part in in_parts(records, max_bytes=PIECE_BYTES):
         if len(part[0].body) <= PIECE_BYTES:
             yield separator + b",".join([record.json() for record in part])
-        else:  # a large record is alone in its part, and is not copied
+        else:  # A large record has a chunk to itself, and is sent without copying.
             start, rest = part[0].json_parts()
             yield separator + start
             yield rest
@@ -63,7 +67,7 @@ async def stored_parts(head: bytes, records: Sequence[Record]) -> AsyncIterator[
 
 
 async def json_parts(obj: LongObject, offload: ThreadOffload) -> AsyncIterator[bytes]:
-    """Yields the object as JSON."""
+    """Yields the object's JSON encoding in chunks."""
     if not obj.records:
         yield codec.encode(obj.around)
         return
@@ -75,7 +79,7 @@ async def json_parts(obj: LongObject, offload: ThreadOffload) -> AsyncIterator[b
 
 
 async def pretty_parts(obj: LongObject, offload: ThreadOffload) -> AsyncIterator[bytes]:
-    """Yields the object as indented JSON."""
+    """Yields the object's indented JSON encoding in chunks."""
     if not obj.records:
         yield codec.encode_pretty(obj.around)
         return
@@ -90,7 +94,7 @@ async def pretty_parts(obj: LongObject, offload: ThreadOffload) -> AsyncIterator
 
 
 async def yaml_parts(obj: LongObject, offload: ThreadOffload) -> AsyncIterator[bytes]:
-    """Yields the object as YAML."""
+    """Yields the object's YAML encoding in chunks."""
     if not obj.records:
         yield codec.encode_yaml(obj.around)
         return

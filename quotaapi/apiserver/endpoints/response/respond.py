@@ -22,11 +22,14 @@ NO_CACHE: Final = "no-cache, private"
 _MAX_WARNING_BYTES: Final = 4096
 """kube-apiserver's limit for all warnings of one response."""
 _SHORT_WARNING: Final = 256
-"""Characters to which kube-apiserver cuts each warning if they exceed that limit."""
+"""If the warnings exceed that limit, each one is truncated to this many characters, as in kube-apiserver."""
 
 
 def headers(exchange: Exchange, content_type: str = JSON) -> Headers:
-    """Returns the headers of every response. `Server` replaces aiohttp's, which reveals library and version."""
+    """Returns the headers that every response includes.
+
+    The `Server` header replaces aiohttp's default, which would reveal the library and its version.
+    """
     return CIMultiDict(
         (
             ("Audit-Id", exchange.audit_id),
@@ -40,7 +43,9 @@ def headers(exchange: Exchange, content_type: str = JSON) -> Headers:
 def raw(
     exchange: Exchange, body: bytes, *, status: int = 200, content_type: str = JSON
 ) -> web.Response:
-    """Returns a response with this body, which is at most as long as one object. See `stream` for longer ones."""
+    """Returns a response with an already encoded body, which should be no larger than one object. Use
+    `stream` otherwise.
+    """
     if exchange.audit is not None:
         exchange.audit.set_response(Body(body, content_type == YAML))
     said = headers(exchange, content_type)
@@ -53,7 +58,7 @@ def raw(
 
 
 def text(exchange: Exchange, body: str, *, status: int = 200) -> web.Response:
-    """Returns a response in plain text, like those of Go's `http.Error` and of health checks."""
+    """Returns a plain-text response, as used by Go's `http.Error` and by health checks."""
     response = raw(exchange, body.encode(), status=status, content_type="text/plain; charset=utf-8")
     response.headers["X-Content-Type-Options"] = "nosniff"
     return response
@@ -65,7 +70,10 @@ def no_such_page(exchange: Exchange) -> web.Response:
 
 
 def wants_pretty(exchange: Exchange) -> bool:
-    """Returns whether to indent JSON. Without `?pretty=`, curl, wget and browsers get it, as from kube-apiserver."""
+    """Returns whether to indent the JSON in the response.
+
+    If there is no `?pretty=` parameter, it is indented for curl, wget and browsers, as in kube-apiserver.
+    """
     text = exchange.info.query
     if "pretty" in text and (chosen := query.boolean(query.parse(text), "pretty")) is not None:
         return chosen
@@ -92,7 +100,10 @@ def stored(
 
 
 def failure(exchange: Exchange, error: StatusError) -> web.Response:
-    """Returns a Status. It is always JSON, whatever the client accepts, so that errors are always delivered."""
+    """Returns an error response that contains a Status object.
+
+    It is always JSON, regardless of the Accept header, so that errors can always be delivered.
+    """
     encode = codec.encode_pretty if wants_pretty_safely(exchange) else codec.encode
     response = raw(exchange, encode(error.status()), status=error.code)
     if error.retry_after_seconds is not None:
@@ -104,12 +115,14 @@ def failure(exchange: Exchange, error: StatusError) -> web.Response:
 
 
 def unexpected(exchange: Exchange) -> StatusError:
-    """Returns the error for an unexpected exception. The log has the details under the same audit ID."""
+    """Returns the error to send for an unexpected exception. It includes the audit ID, for finding the
+    details in the log.
+    """
     return errors.internal_error(f"unexpected server error, request {exchange.audit_id}")
 
 
 def wants_pretty_safely(exchange: Exchange) -> bool:
-    """Returns `wants_pretty`, or False if the query itself is invalid."""
+    """Like `wants_pretty`, but returns False instead of raising if the query string is invalid."""
     try:
         return wants_pretty(exchange)
     except StatusError:
@@ -117,7 +130,9 @@ def wants_pretty_safely(exchange: Exchange) -> bool:
 
 
 def add_warnings(response: web.StreamResponse, warnings: Sequence[str]) -> None:
-    """Adds Warning headers with code 299 (RFC 7234), which kubectl prints. Those beyond the limit are dropped."""
+    """Adds Warning headers with code 299 (RFC 7234), which kubectl prints. Warnings beyond the size limit are
+    dropped.
+    """
     if not warnings:
         return
     size = 0
@@ -139,7 +154,10 @@ def _quoted(warning: str) -> str:
 async def stream(
     exchange: Exchange, parts: AsyncIterator[Bytes], *, content_type: str = JSON
 ) -> web.StreamResponse:
-    """Sends a body of any length, taking its parts only as fast as the client reads. A short one is sent as a whole."""
+    """Streams a body of any length, consuming `parts` only as fast as the client reads.
+
+    A short body is sent in one piece instead.
+    """
     first: list[Bytes] = []
     size = 0
     while size < MIN_GZIP_BYTES:
@@ -168,7 +186,7 @@ async def stream(
 async def _recorded(
     audit: AuditContext, parts: AsyncIterator[Bytes], *, yaml: bool
 ) -> AsyncIterator[Bytes]:
-    """Keeps a long response for its audit event, unless it is too long for one."""
+    """Passes a streamed response through, and saves a copy for the audit event unless it is too large."""
     kept = []
     size = 0
     async for part in parts:

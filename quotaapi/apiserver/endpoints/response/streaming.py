@@ -1,11 +1,13 @@
-"""Writes long response bodies as fast as their clients read them.
+"""Writes long response bodies only as fast as the client reads them.
 
-A list of 20,000 objects can be 33 MB, and a client may read it in a second, in a minute or never. So a long body is produced
-in parts, each after the previous one has been written. `StreamResponse.write` waits while the connection's buffers are
-full. A client that does not read costs those buffers and one part, plus 256 KiB if the response is compressed.
+A list of 20,000 objects can be 33 MB, and a client may read it in a second, in a minute, or never. So a long
+body is produced in chunks, and each chunk is produced only after the previous one has been written.
+`StreamResponse.write` waits while the connection's buffers are full. A client that doesn't read therefore
+uses only those buffers and one chunk, plus 256 KiB if the response is compressed.
 
-A long response is written inside the filters: its request stays in flight, and the request timeout applies. A response
-that has begun cannot become an error, so its connection is aborted instead.
+A long response is written inside the filter chain, so the request still counts as in flight and the request
+timeout applies. Once a response has started, it can't be turned into an error, so a failure aborts the
+connection instead.
 """
 
 import asyncio
@@ -18,21 +20,24 @@ from aiohttp import web
 Bytes = bytes | memoryview
 
 PIECE_BYTES: Final = 64 * 1024
-"""The size of one write. TLS keeps a buffer as large as a connection's largest write until the connection is closed."""
+"""The maximum size of one socket write. TLS keeps a buffer the size of a connection's largest write until it closes."""
 
 MIN_GZIP_BYTES: Final = 128 * 1024
 """Shorter responses are not compressed, as in kube-apiserver."""
 
 _GZIP_LEVEL: Final = 1
-"""The fastest level reduces a list to a tenth. aiohttp's own compression has no setting for the level."""
+"""Even the fastest level shrinks a list to a tenth of its size. aiohttp's own compression doesn't let us set
+the level.
+"""
 
 _GZIP_FORMAT: Final = 16 + zlib.MAX_WBITS
 
 
 async def write(response: web.StreamResponse, parts: Sequence[Bytes]) -> None:
-    """Writes the parts to a prepared response. Small parts are joined; large ones are not copied as a whole.
+    """Writes chunks to a prepared response. Small chunks are combined, and large ones are sent without a full
+    copy.
 
-    Raises ConnectionError if the client is gone.
+    Raises ConnectionError if the client has disconnected.
     """
     if sum(map(len, parts)) <= PIECE_BYTES:
         await response.write(b"".join(parts))
@@ -43,7 +48,7 @@ async def write(response: web.StreamResponse, parts: Sequence[Bytes]) -> None:
         while len(rest) > (room := PIECE_BYTES - len(piece)):
             piece += rest[:room]
             await response.write(piece)
-            await asyncio.sleep(0)  # `write` does not yield while the client keeps up
+            await asyncio.sleep(0)  # `write` doesn't yield to other tasks if the client keeps up.
             piece = bytearray()
             rest = rest[room:]
         piece += rest
@@ -72,7 +77,9 @@ async def gzipped_parts(parts: AsyncIterable[Bytes]) -> AsyncIterator[bytes]:
 
 
 async def chain(first: list[Bytes], rest: AsyncIterable[Bytes]) -> AsyncIterator[Bytes]:
-    """Yields the parts of `first`, then those of `rest`. Empties `first`, so that written parts are freed."""
+    """Yields the chunks in `first` and then the chunks in `rest`. It empties `first`, so that written chunks
+    are freed.
+    """
     while first:
         yield first.pop(0)
     async for part in rest:

@@ -1,4 +1,4 @@
-"""Converts objects and lists to what the client accepts: Table, PartialObjectMetadata(List), or unchanged."""
+"""Converts objects and lists to the form that the client asks for: Table, PartialObjectMetadata(List), or unchanged."""
 
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -30,11 +30,11 @@ from storage.interface import Page
 
 _LARGE_YAML_BYTES: Final = 16 * 1024
 _LARGE_JSON_BYTES: Final = 256 * 1024
-"""From these sizes on an object is converted in a thread: it takes ten milliseconds."""
+"""Objects of at least these sizes are converted in a thread, because converting them takes ten milliseconds or more."""
 
 
 class Stored(Protocol):
-    """A `Record`, or the result of a write."""
+    """A stored object, which is either a `Record` or the result of a mutating request."""
 
     @property
     def body(self) -> bytes: ...
@@ -46,7 +46,7 @@ class Stored(Protocol):
 
 
 def include_object(text: str) -> IncludeObject:
-    """Returns the query parameter `includeObject` of a Table. Raises 400."""
+    """Returns the `includeObject` query parameter of a Table request. Raises a 400 error if it is invalid."""
     chosen = query.first(query.parse(text), "includeObject") if "includeObject" in text else ""
     if not chosen:
         return IncludeObject.METADATA
@@ -70,7 +70,11 @@ def check_shape(representation: Representation, *, is_list: bool) -> None:
 def check_response(
     exchange: Exchange, representation: Representation, *, is_list: bool = False
 ) -> None:
-    """Raises the 406 or 400 that the response to a write would raise. Call it before anything is stored."""
+    """Checks that the response to a mutating request can be produced, and raises a 406 or 400 error if it
+    can't.
+
+    Call this before anything is stored.
+    """
     if representation.shape is Shape.OBJECT:
         return
     check_shape(representation, is_list=is_list)
@@ -100,7 +104,7 @@ def _versioned(shaped: Object, version: str) -> Object:
 
 @dataclass(frozen=True, slots=True)
 class StoredRow:
-    """The result of a write as a `table.Row`."""
+    """Adapts a stored object to the `table.Row` interface."""
 
     stored: Stored
 
@@ -114,7 +118,7 @@ class StoredRow:
 
 
 class Tables:
-    """Builds the Tables of one request or watch."""
+    """Builds the Table responses for one request or watch."""
 
     def __init__(
         self,
@@ -130,7 +134,9 @@ class Tables:
 
     @property
     def second(self) -> int:
-        """The time in whole seconds, as precise as an AGE: within one second, equal objects have equal rows."""
+        """The current time in whole seconds. Ages are only this precise, so an object's row doesn't change
+        within a second.
+        """
         return int(self._clock().timestamp())
 
     def rows(self, items: Iterable[table.Row]) -> list[Object]:
@@ -157,14 +163,16 @@ class Tables:
 
 
 def _is_stored(exchange: Exchange, representation: Representation) -> bool:
-    """Returns whether the response is the object's JSON as it is stored."""
+    """Returns whether the stored JSON can be sent to the client unchanged."""
     return representation.plain and not respond.wants_pretty(exchange)
 
 
 async def record_response(
     exchange: Exchange, resource: Resource, record: Record, representation: Representation
 ) -> web.StreamResponse:
-    """Returns the response to a GET. A large object is streamed from the record, without a copy for each client."""
+    """Returns the response to a GET. A large object is streamed from its record, to avoid making a copy for
+    each client.
+    """
     if len(record.body) <= PIECE_BYTES or exchange.item or not _is_stored(exchange, representation):
         return await object_response(exchange, resource, record, representation)
 
@@ -178,7 +186,7 @@ async def record_response(
 async def write_response(
     exchange: Exchange, resource: Resource, written: Written, representation: Representation
 ) -> web.Response:
-    """Returns the response to a write: its object and its warnings."""
+    """Returns the response to a create, update or patch, which contains the resulting object and any warnings."""
     status = 201 if written.created else 200
     response = await object_response(exchange, resource, written, representation, status=status)
     respond.add_warnings(response, written.warnings)
@@ -193,7 +201,7 @@ async def object_response(
     *,
     status: int = 200,
 ) -> web.Response:
-    """Returns the response with one object. A large one is converted in a thread."""
+    """Returns a response that contains one object. A large object is converted in a thread."""
     size = len(item.body)
     if size < (_LARGE_YAML_BYTES if representation.yaml else _LARGE_JSON_BYTES):
         return _one(exchange, resource, item, representation, status=status)
@@ -222,7 +230,7 @@ def _one(
 
 
 def tables(exchange: Exchange, resource: Resource, representation: Representation) -> Tables:
-    """Returns the builder of this request's Tables. Raises 400 for an invalid includeObject."""
+    """Returns a Table builder for this request. Raises a 400 error if `includeObject` is invalid."""
     include = include_object(exchange.info.query)
     return Tables(resource, representation.version, include, exchange.clock)
 
@@ -230,7 +238,7 @@ def tables(exchange: Exchange, resource: Resource, representation: Representatio
 async def list_response(
     exchange: Exchange, resource: Resource, found: Page, representation: Representation
 ) -> web.StreamResponse:
-    """Sends a list, as fast as the client reads it."""
+    """Sends a list response, streaming it only as fast as the client reads."""
     check_shape(representation, is_list=True)
     if _is_stored(exchange, representation):
         return await respond.stream(
@@ -276,7 +284,7 @@ def _shaped(
             "kind": "PartialObjectMetadataList",
             "apiVersion": f"meta.k8s.io/{version}",
             "metadata": metadata,
-            "items": None,  # kube-apiserver sends Go's nil slice
+            "items": None,  # kube-apiserver encodes an empty list as null here.
         }
         return LongObject(
             around,
@@ -290,4 +298,4 @@ def _shaped(
         "metadata": {"continue": "", **metadata},
         "items": [],
     }
-    return LongObject(around, "items", records, lambda batch: [each.object() for each in batch])
+    return LongObject(around, "items", records, lambda batch: [record.object() for record in batch])

@@ -1,1 +1,1 @@
-"""GET of a collection with `?watch=`: one event per line, for as long as the client stays."""
+"""Serves watches (a GET of a collection with `?watch=`), streaming one event per line while the client is connected."""

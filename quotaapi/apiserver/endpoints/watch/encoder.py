@@ -1,8 +1,8 @@
-"""Encodes the events of a watch as lines of JSON, once for all watches.
+"""Encodes watch events as lines of JSON, doing the work only once for all watches.
 
-Most watches ask for whole objects. These were encoded when they were stored, so a line is put together from views of
-the record. Tables and PartialObjectMetadata need the decoded object. The first watch that needs such a line makes it,
-and the others find it in a cache.
+Most watches ask for whole objects. Those were already encoded when they were stored, so a line is assembled
+from memory views of the record. Tables and PartialObjectMetadata require decoding the object. The first watch
+that needs such a line builds it, and the others find it in a cache.
 """
 
 from collections.abc import Sequence
@@ -30,11 +30,13 @@ INITIAL_EVENTS_END: Final = "k8s.io/initial-events-end"
 MAX_CACHED_BYTES: Final = 16 * 1024 * 1024
 
 Change = tuple[str, Record]
-"""The type of an event and the object that it shows, as one watcher sees them."""
+"""An event type and its object, as seen by one particular watcher."""
 
 
 def event_type(event: Event, predicate: Predicate | None) -> str:
-    """Returns ADDED, MODIFIED or DELETED as a watcher with this selector sees the event, or "" if it does not."""
+    """Returns the event's type (ADDED, MODIFIED or DELETED) for a watcher with this selector, or "" if it
+    isn't visible.
+    """
     previous = event.previous_facts
     facts = event.facts
     was = previous is not None and (predicate is None or predicate(previous))
@@ -64,7 +66,7 @@ def error_event(status: Object) -> bytes:
 
 
 class LineCache:
-    """The latest lines of Tables and PartialObjectMetadata, shared by all watches. Safe to use from threads."""
+    """A thread-safe cache of recently encoded Table and PartialObjectMetadata events, shared by all watches."""
 
     def __init__(self, max_bytes: int = MAX_CACHED_BYTES) -> None:
         self._lines: LRUCache[tuple[str, str, str, int], tuple[bytes, bytes]] = LRUCache(
@@ -75,11 +77,12 @@ class LineCache:
     def get(self, form: str, kind: str, record: Record) -> bytes | None:
         with self._lock:
             body, line = self._lines.get(_cache_key(form, kind, record), (b"", None))
-        # After etcd was restored, an object can have the version of another one.
+        # Compare the bodies, because after etcd is restored from a backup, a resourceVersion can be reused
+        # for different content.
         return line if body == record.body else None
 
     def put(self, form: str, kind: str, record: Record, line: bytes) -> None:
-        # ValueError: larger than the whole cache.
+        # The cache raises ValueError for an entry that exceeds its total size.
         with self._lock, suppress(ValueError):
             self._lines[_cache_key(form, kind, record)] = record.body, line
 
@@ -91,7 +94,8 @@ def _cache_key(form: str, kind: str, record: Record) -> tuple[str, str, str, int
 class WatchEncoder:
     """Encodes the events of one watch. `tables` is set if the client asked for Tables.
 
-    Watches of one resource with the same `form` get equal lines.
+    `form` identifies the output format in the cache. Watches of the same resource with the same `form` get
+    identical lines.
     """
 
     def __init__(
@@ -108,7 +112,7 @@ class WatchEncoder:
         self._tables = tables
         self._form = form
         self._cache = cache
-        # Only the first event of a watch has a Table's columns, as from kube-apiserver.
+        # As in kube-apiserver, only the first event of a watch includes the Table's column definitions.
         self._columns_due = tables is not None
 
     def bytes_to_decode(self, changes: Sequence[Change]) -> int:
@@ -123,7 +127,7 @@ class WatchEncoder:
         )
 
     def encode(self, changes: Sequence[Change]) -> list[Bytes]:
-        """Returns the lines of the changes, in parts that are to be written one after the other."""
+        """Returns the encoded events for the changes, as a list of chunks to be written in order."""
         if not self._plain:
             return [self._converted(kind, record) for kind, record in changes]
         return [
@@ -143,7 +147,9 @@ class WatchEncoder:
         return line
 
     def _cached_form(self) -> str:
-        """Returns the key of this form in the cache. A row shows an age, so it is only shared within a second."""
+        """Returns the cache key for this output format. Table rows show an age, so they are only shared
+        within one second.
+        """
         return self._form if self._tables is None else f"{self._form}/{self._tables.second}"
 
     def _take_columns(self) -> bool:
@@ -152,7 +158,7 @@ class WatchEncoder:
         return due
 
     def bookmark(self, resource_version: int, *, ends_initial_events: bool = False) -> bytes:
-        """Returns a BOOKMARK event, which names the version from which the watch can be resumed."""
+        """Returns a BOOKMARK event, which gives the resourceVersion from which the watch can be resumed."""
         metadata: dict[str, Any] = {"resourceVersion": str(resource_version)}
         if ends_initial_events:
             metadata["annotations"] = {INITIAL_EVENTS_END: "true"}
@@ -169,7 +175,10 @@ class WatchEncoder:
 
 
 def _shown(event: Event, kind: str) -> Record:
-    """Returns the object that an event shows. If it has only left the selection, that is its last value in it."""
+    """Returns the object to send with an event.
+
+    If the object still exists but no longer matches the selector, this is the last version that did match.
+    """
     if kind == DELETED and event.facts is not None and event.previous_record is not None:
         record = event.record
         previous = event.previous_record

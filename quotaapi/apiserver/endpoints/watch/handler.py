@@ -1,24 +1,28 @@
-"""Serves a watch: GET of a collection with `?watch=`.
+"""Serves a watch, which is a GET of a collection with `?watch=`.
 
-*The stream.* Whatever can be refused with a status is refused first: bad parameters, a version from the future. Then
-the headers are sent, so that the client knows that its watch has begun. The current state follows as ADDED events if
-the client asked for it or named no version, and then every event, with bookmarks in between if they are allowed.
+*The stream.* Anything that can be refused with an HTTP status is checked first, such as bad parameters or a
+resourceVersion from the future. Then the headers are sent, so that the client knows that its watch has
+started. If the client asked for the current state or gave no resourceVersion, that state is sent as ADDED
+events. All later events follow, with bookmarks in between if the client allows them.
 
-*Delivery.* Each watch is one task with one loop: take the next events from its subscription, encode them, write them.
-No other code writes to its connection. An object is encoded once, however many watch it (see `encoder`). If the server
-is busy, events gather in the subscription and are written together.
+*Delivery.* Each watch is a single task with a single loop: it takes the next events from its subscription,
+encodes them, and writes them. No other code writes to its connection. An object is encoded only once, no
+matter how many clients watch it (see `encoder`). If the server is busy, events accumulate in the subscription
+and are written together.
 
-*No event is lost or repeated.* The subscription returns each event once, in order, and the task asks for more only
-after it has written all that it got. A bookmark is written only at that point, so it never runs ahead of the events.
+*No event is lost or repeated.* The subscription returns each event once, in order, and the task asks for more
+only after it has written all the events that it received. Bookmarks are only written at that point, so they
+never get ahead of the events.
 
-*Slow clients.* A write waits while the connection's buffers are full. Meanwhile the subscription falls behind, and
-later catches up from the watch cache or from etcd's history. So a slow client costs its connection's buffers and one
-batch of events: 64 KiB and at most one large object, which is shared with the cache and with other watches. A
-connection that stays full for a minute is closed (`quotaapi.https.connection`).
+*Slow clients.* Writing blocks while the connection's buffers are full. The subscription falls behind in the
+meantime, and later catches up from the watch cache or from etcd's history. So a slow client only uses its
+connection's buffers and one batch of events. A batch is 64 KiB plus at most one large object, which is shared
+with the cache and with other watches. A connection whose buffers stay full for a minute is closed (see
+`quotaapi.https.connection`).
 
-*The end.* After the first byte, an error is sent as an ERROR event, and the client lists again. The stream ends without
-one when its time is up, when the server stops, or when it cannot deliver events for now. The client then resumes from
-the last version that it saw.
+*The end of the stream.* Once the response has started, an error is sent as an ERROR event, and the client
+lists again. The stream ends without an error when it times out, when the server stops, or when events are
+temporarily unavailable. The client then resumes from the last resourceVersion that it saw.
 """
 
 import asyncio
@@ -55,13 +59,15 @@ from storage.interface import Page, Predicate, Subscription
 _log = logging.getLogger(__name__)
 
 _MAX_DECODED_BYTES: Final = 128 * 1024
-"""If more than this has to be decoded for one write, a thread does it."""
+"""If a batch of events requires decoding more than this many bytes, it is encoded in a thread."""
 
 
 async def serve_watch(
     watches: OpenWatches, rest: Rest, resource: Resource, exchange: Exchange
 ) -> web.StreamResponse:
-    """Streams the events of `rest` to the client. `resource` has the columns for a Table."""
+    """Streams the watch events of `rest` to the client. `resource` provides the columns if the client asks
+    for a Table.
+    """
     info = exchange.info
     representation = streamed(exchange.header("Accept"))
     transform.check_shape(representation, is_list=False)
@@ -88,13 +94,14 @@ async def serve_watch(
                 return server.response
             if initial is not None:
                 await server.write_state(initial)
-            del initial  # or the watch would keep its initial list until it ends
+            del initial  # Don't keep the initial list in memory for the whole watch.
             await server.stream(subscription)
     except StatusError as error:
         await server.fail(exchange, error)
     except ConnectionError:
-        raise  # the client is gone
-    # After the first byte the outermost filter can no longer send a status, so the fault is reported here.
+        raise  # The client has disconnected.
+    # Once the response has started, the outermost filter can no longer send an error status, so we report the
+    # error here.
     except Exception:
         if not server.response.prepared:
             raise
@@ -118,7 +125,7 @@ def _encoder(
 async def _starting_point(
     rest: Rest, namespace: str, wanted: WatchQuery
 ) -> tuple[Page | None, int]:
-    """Returns the initial state, if the client gets one, and the version after which events follow."""
+    """Returns the initial state to send (or None if there is none), and the resourceVersion to watch from."""
     query = wanted.query
     version = query.resource_version
     with_state = wanted.initial_events
@@ -132,7 +139,7 @@ async def _starting_point(
 
 @dataclass(slots=True)
 class _WatchServer:
-    """Writes one watch to its client. `ends_at` and `bookmark_at` are times of the event loop's clock."""
+    """Streams one watch to its client. `ends_at` and `bookmark_at` are times on the event loop's clock."""
 
     watches: OpenWatches
     rest: Rest
@@ -162,9 +169,9 @@ class _WatchServer:
             except TimeoutError:
                 break
             changes = visible_changes(events, self.predicate)
-            del events  # they also hold the previous values
+            del events  # They also refer to the objects' previous values.
             await self._write_events(changes)
-            del changes  # an idle watch must keep no objects
+            del changes  # An idle watch must not keep objects in memory.
             if bookmarks and loop.time() >= self.bookmark_at:
                 self.bookmark_at = loop.time() + self.watches.bookmark_interval_seconds()
                 await self._write_bookmark(subscription.progress)
@@ -178,7 +185,7 @@ class _WatchServer:
         if self.encoder.bytes_to_decode(changes) <= _MAX_DECODED_BYTES:
             parts = self.encoder.encode(changes)
         else:
-            # Counted as no bytes: the records are in memory anyway.
+            # Pass a size of 0, because the records are in memory anyway.
             parts = await self.offload.run(0, self.encoder.encode, changes)
         self.watches.counts(self.rest.resource).sent(len(changes), sum(map(len, parts)))
         await streaming.write(self.response, parts)
@@ -188,10 +195,11 @@ class _WatchServer:
         await self.response.write(line)
 
     async def fail(self, exchange: Exchange, error: StatusError) -> None:
-        """Raises the error if it can still become the response's status, else sends it as the last event.
+        """Reports an error, by raising it if the response hasn't started, and otherwise by sending it as the
+        last event.
 
-        A version that is gone is always reported in the stream, as in kube-apiserver. If the events are only
-        unavailable, a stream that has begun just ends.
+        A 410 Gone error is always reported in the stream, as in kube-apiserver. If events are only
+        temporarily unavailable, a stream that has already started simply ends.
         """
         if not self.response.prepared:
             if error.code != HTTPStatus.GONE:

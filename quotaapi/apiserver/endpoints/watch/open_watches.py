@@ -1,4 +1,4 @@
-"""The state that the open watches of a server share: lifetimes, encoded lines, metrics, and their end at shutdown."""
+"""State shared by all of a server's open watches: their timeouts, the event cache, metrics, and the shutdown signal."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
@@ -12,7 +12,7 @@ from apis.meta.resource import Resource
 from quotaapi.apiserver.endpoints.watch.encoder import LineCache
 
 _JITTER: Final = 0.25
-"""The part of their interval over which bookmarks are spread."""
+"""The fraction by which the bookmark interval is randomly shortened, to spread bookmarks out over time."""
 
 _EVENTS = metrics.counter(
     "apiserver_watch_events_total",
@@ -34,7 +34,7 @@ _INIT_EVENTS = metrics.counter(
 
 
 class EventCounts:
-    """Counts the events that watches of one resource are sent."""
+    """Metrics that count the events sent to the watches of one resource."""
 
     def __init__(self, group: str, version: str, plural: str) -> None:
         self.initial = _INIT_EVENTS.labels(group, plural)
@@ -48,9 +48,10 @@ class EventCounts:
 
 
 class OpenWatches:
-    """The open watches of a server.
+    """Tracks a server's open watches.
 
-    Each waits for events inside `interruptible`, so that `end` can wake it: shutdown must not wait for watches.
+    Each watch waits for events inside `interruptible`, so that `end` can wake it up. This keeps shutdown from
+    having to wait for watches.
     """
 
     def __init__(
@@ -60,7 +61,7 @@ class OpenWatches:
         min_request_timeout_seconds: float = 1800.0,
         bookmark_seconds: float = 60.0,
     ) -> None:
-        """Takes a source of randomness, which spreads the ends and bookmarks of many watches."""
+        """`random` is used to spread out the timeouts and bookmarks of different watches."""
         self._random = random
         self._min_request_timeout_seconds = min_request_timeout_seconds
         self._bookmark_seconds = bookmark_seconds
@@ -75,7 +76,9 @@ class OpenWatches:
         return self._counts(resource.group, resource.version, resource.plural)
 
     def end(self) -> None:
-        """Wakes every waiting watch with a TimeoutError. Later ones do not wait at all."""
+        """Ends all watches at shutdown. Waiting watches get a TimeoutError now, and later ones get it as soon
+        as they wait.
+        """
         self._ended = True
         instant = asyncio.get_running_loop().time()
         for timeout in self._waiting:
@@ -83,7 +86,7 @@ class OpenWatches:
 
     @contextmanager
     def counted(self) -> Iterator[None]:
-        """Counts a watch as open."""
+        """Counts a watch as open for the duration of the `with` block."""
         self.open += 1
         try:
             yield
@@ -91,7 +94,9 @@ class OpenWatches:
             self.open -= 1
 
     def lifetime_seconds(self, requested: int) -> float:
-        """Returns how long a watch lasts, given the client's `timeoutSeconds` or 0."""
+        """Returns how many seconds a watch should last. `requested` is the client's `timeoutSeconds`, or 0 if
+        it gave none.
+        """
         return float(requested) or self._min_request_timeout_seconds * (1 + self._random.random())
 
     def bookmark_interval_seconds(self) -> float:
@@ -99,7 +104,7 @@ class OpenWatches:
 
     @asynccontextmanager
     async def interruptible(self) -> AsyncIterator[None]:
-        """Raises TimeoutError out of the block when the server ends."""
+        """A context manager that interrupts its block with a TimeoutError when the server shuts down."""
         async with asyncio.timeout(0 if self._ended else None) as timeout:
             self._waiting.add(timeout)
             try:
