@@ -1,4 +1,4 @@
-"""Shows what the event loop does: its lag in /metrics, and its tasks in the log."""
+"""Monitors the event loop. Its lag is reported in /metrics, and its tasks can be dumped to the log."""
 
 import asyncio
 import faulthandler
@@ -18,7 +18,7 @@ _log = logging.getLogger(__name__)
 
 _PROBE_SECONDS: Final = 0.02
 _WINDOW_SECONDS: Final = 60.0
-"""One scrape a minute misses no peak."""
+"""The window for the maximum lag. It is long enough that scraping once a minute misses no peak."""
 
 _LOOP_LAG = metrics.sampled(
     "quotaapi_event_loop_lag_seconds_max",
@@ -28,7 +28,9 @@ _TASKS = metrics.sampled("quotaapi_tasks", "Number of asyncio tasks.")
 
 
 class RecentMaximum:
-    """The largest value in the current and the previous window of time, so that a gauge shows peaks between scrapes."""
+    """Tracks the maximum value over the current and previous time windows, so that a gauge shows peaks
+    between scrapes.
+    """
 
     def __init__(self, window_seconds: float, instant: float) -> None:
         self._window_seconds = window_seconds
@@ -48,7 +50,7 @@ class RecentMaximum:
 
 
 class EventLoopMonitor:
-    """Sleeps repeatedly, and reports by how much a sleep took too long."""
+    """Measures event loop lag by sleeping repeatedly and recording how late each sleep ends."""
 
     def __init__(self) -> None:
         self._lag = RecentMaximum(_WINDOW_SECONDS, time.monotonic())
@@ -66,15 +68,17 @@ class EventLoopMonitor:
 
 
 def dump_at_signal() -> None:
-    """Makes SIGUSR1 print the stacks of all threads to standard error, and log those of all tasks."""
+    """Installs SIGUSR1 handlers that print the stacks of all threads to standard error and log the stacks of
+    all tasks.
+    """
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGUSR1, lambda: _log.warning("%s", describe_tasks()))
-    # The kernel interrupts the process for this one, so it works even if the event loop is blocked.
+    # This handler runs directly when the signal arrives, so it works even if the event loop is blocked.
     faulthandler.register(signal.SIGUSR1, chain=True)
 
 
 def describe_tasks() -> str:
-    """Lists where the tasks of the running loop wait, with the number of tasks at each place."""
+    """Returns a summary of where the running loop's tasks are waiting, with the number of tasks at each location."""
     tasks = asyncio.all_tasks()
     places = Counter(_place(task) for task in tasks)
     lines = (f"  {count}x {place}" for place, count in places.most_common())
@@ -82,14 +86,14 @@ def describe_tasks() -> str:
 
 
 def _place(task: "asyncio.Task[Any]") -> str:
-    """Returns the task's stack, from the outermost function to the one that waits."""
+    """Returns the task's stack as one line, from the outermost function to the one that is waiting."""
     name = "" if task.get_name().startswith("Task-") else f"{task.get_name()}: "
     frames = (f"{f.f_code.co_qualname}:{f.f_lineno}" for f in _frames(task.get_coro()))
     return name + " > ".join(frames)
 
 
 def _frames(awaited: Any) -> Iterator[FrameType]:
-    """Follows a chain of awaits. `Task.get_stack` would return only the outermost frame."""
+    """Yields the frames along a chain of awaits. `Task.get_stack` would return only the outermost frame."""
     while awaited is not None:
         kinds = ("cr", "cr_await"), ("gi", "gi_yieldfrom"), ("ag", "ag_await")
         found = next((k for k in kinds if hasattr(awaited, f"{k[0]}_frame")), None)

@@ -1,12 +1,15 @@
-"""Creates an object: from the decoded body to the final admission, which commits it.
+"""Creates an object, starting from the decoded request body and ending with the commit to storage.
 
-    decode            the object with the server's metadata and defaults; types
-    store.mutate      mutating admission
-    after_admission   defaults, validation, managedFields
-    store.validate    validating admission
-    _store            under the lock: the name is free; the final admission
+The steps are:
 
-`decode` and `after_admission` are pure and run in a thread for a large object.
+    decode            adds the server's metadata and the schema's defaults, and checks field types
+    store.mutate      runs mutating admission
+    after_admission   applies defaults, validates the object, and sets managedFields
+    store.validate    runs validating admission
+    _store            locks the object, checks that its name is free, and runs the final admission
+
+The final admission is the last admission step, and is also the one that commits the object. `decode` and
+`after_admission` touch no shared state, so they run in a thread if the object is large.
 """
 
 from dataclasses import replace
@@ -29,7 +32,7 @@ from quotaapi.apiserver.registry.store_options import ATTEMPTS, StoreOptions
 
 
 class NameTakenError(Exception):
-    """An object of that name exists. `terminating` is true if it is being deleted."""
+    """Raised when an object with the same name already exists. `terminating` is true if it is being deleted."""
 
     def __init__(self, *, terminating: bool) -> None:
         super().__init__()
@@ -38,7 +41,7 @@ class NameTakenError(Exception):
 
 @valueclass
 class NewObject:
-    """An object on its way into mutating admission. `size` is that of the request's body, in bytes."""
+    """A decoded object that is ready for mutating admission. `size` is the size of the request body in bytes."""
 
     attributes: CreateAttributes
     findings: prepare.SchemaFindings
@@ -48,10 +51,11 @@ class NewObject:
 async def create(
     store: StoreOptions, user: UserInfo, namespace: str, body: Decoded, options: WriteOptions
 ) -> Written:
-    """Creates the object in `body`. The body's value is changed in place, and becomes the stored object."""
+    """Creates the object in `body`. The body's value is modified in place and becomes the stored object."""
     attempts = NAME_ATTEMPTS if _generates_name(body.value) else 1
     for attempt in range(1, attempts + 1):
-        # A generated name may be taken: the next attempt needs the client's body.
+        # Work on a copy, because a generated name may be taken, and the next attempt then needs the original
+        # body.
         draft = body if attempt == attempts else replace(body, value=codec.deep_copy(body.value))
         new = await store.offload.run_if_large(
             body.size, decode, store, user, namespace, draft, options
@@ -69,7 +73,7 @@ async def create(
 
 
 def _generates_name(body: object) -> bool:
-    """Returns whether the server chooses the name. The body may still be malformed."""
+    """Returns whether the server has to generate the object's name. The body may not have been validated yet."""
     given = body.get("metadata") if isinstance(body, dict) else None
     return isinstance(given, dict) and not given.get("name") and bool(given.get("generateName"))
 
@@ -77,7 +81,9 @@ def _generates_name(body: object) -> bool:
 def decode(
     store: StoreOptions, user: UserInfo, namespace: str, body: Decoded, options: WriteOptions
 ) -> NewObject:
-    """Turns the body's value, in place, into an object with the server's metadata and defaults."""
+    """Prepares a request body for admission by adding the server's metadata and defaults. The body is
+    modified in place.
+    """
     resource = store.resource
     obj = decoding.body_object(resource, body)
     given = decoding.given_entries(obj)
@@ -107,7 +113,10 @@ def new_attributes(
     warnings: list[str],
     owners: FieldOwners,
 ) -> CreateAttributes:
-    """Sets the server's metadata on the object and returns its admission attributes, with the warnings of decoding."""
+    """Sets the server-controlled metadata on a new object, and returns its admission attributes.
+
+    `warnings` contains the warnings from decoding, which are included in the attributes.
+    """
     resource = store.resource
     sent = metadata.shallow_copy(obj)
     if resource.has_status:
@@ -134,21 +143,22 @@ def new_attributes(
 
 
 async def create_object(store: StoreOptions, new: NewObject) -> Written:
-    """Admits and stores one object. Raises NameTakenError."""
+    """Runs admission for a new object and stores it. Raises NameTakenError if the name is already in use."""
     with WarningsOnFailure(new.attributes.warnings):
         attributes = await complete(store, new)
         key = store.key(attributes.namespace, attributes.name)
         try:
             await store.validate(attributes)
         except StatusError:
-            # A client that repeats a create has to learn that its object exists, not that the quota is full.
+            # A client that retries a create needs to be told that its object already exists, not that the
+            # quota is full.
             await _check_name(store, key)
             raise
         return await _store(store, key, attributes)
 
 
 async def _check_name(store: StoreOptions, key: str) -> None:
-    """Raises NameTakenError if this process knows an object of that name, and etcd confirms it."""
+    """Raises NameTakenError if this process knows of an object with this key, and etcd confirms that it exists."""
     existing = await store.newest(key)
     if existing is not None and not await store.is_current(key, existing):
         existing = await store.newest(key)
@@ -169,7 +179,11 @@ async def _store(store: StoreOptions, key: str, attributes: CreateAttributes) ->
 
 
 async def complete(store: StoreOptions, new: NewObject) -> CreateAttributes:
-    """Turns the object into what would be stored. A webhook may rename it. Raises StatusError if it is invalid."""
+    """Runs mutating admission, defaulting and validation, and returns the attributes of the object to be
+    stored.
+
+    A webhook may have changed the object's name. Raises StatusError if the object is invalid.
+    """
     attributes = new.attributes
     await store.mutate(attributes)
     await store.offload.run_if_large(new.size, prepare.after_admission, attributes, new.findings)
@@ -184,7 +198,7 @@ def _created(key: str, obj: Object, committed: Committed | None) -> Written:
 
 
 def check_namespace(obj: Object, namespace: str) -> None:
-    """Refuses a namespace that differs from the path's. On a cluster-scoped object it is ignored."""
+    """Refuses an object whose namespace differs from the one in the URL. Cluster-scoped objects aren't checked."""
     given = obj["metadata"].get("namespace")
     if namespace and given and given != namespace:
         raise errors.bad_request(
@@ -193,7 +207,9 @@ def check_namespace(obj: Object, namespace: str) -> None:
 
 
 def _check_version(obj: Object) -> None:
-    """Refuses a resourceVersion on a new object, with kube-apiserver's message. That server responds with 500."""
+    """Refuses a new object that has a resourceVersion. The message is kube-apiserver's, but the code is 400
+    instead of 500.
+    """
     if obj["metadata"].get("resourceVersion", "0") != "0":
         raise errors.bad_request("resourceVersion should not be set on objects to be created")
 

@@ -1,7 +1,8 @@
-"""Turns a decoded document into an object of the kind, and reports malformed, unknown and duplicate fields.
+"""Turns a decoded document into an object of the resource's kind, and reports malformed, unknown and
+duplicate fields.
 
-A malformed body is a 400; an object that a patch made malformed is a 422 about the patch. So callers pass the
-`Refusal` to raise.
+A malformed request body is a 400, but an object that became malformed through a patch is a 422 that blames
+the patch. For that reason, callers pass in a `Refusal` function that builds the right error.
 """
 
 from collections.abc import Callable, Collection
@@ -18,16 +19,16 @@ from apis.meta.values import Object
 from quotaapi.apiserver.registry import metadata
 
 Refusal = Callable[[str], StatusError]
-"""Turns the description of a fault into the error for the client."""
+"""A function that turns the description of a problem into the error to send to the client."""
 
 _SHOWN = 30
-"""How many characters of a body that is not an object are quoted in the error."""
+"""How many characters of an unrecognized body are quoted in the error message."""
 
 
 def body_object(resource: Resource, body: Decoded) -> Object:
-    """Returns the body's object, which must have a kind and the resource's apiVersion.
+    """Returns the object in a request body, after checking that it has a kind and the resource's apiVersion.
 
-    A wrong kind is left to validation, which reports it like any other wrong field.
+    An incorrect kind is left to validation, which reports it like any other invalid field.
     """
     value = body.value
     if not isinstance(value, dict):
@@ -56,7 +57,10 @@ def body_refusal(resource: Resource) -> Refusal:
 
 
 def patch_refusal(patched: object) -> Refusal:
-    """Returns the refusal for a patched object. It quotes the object, so call this before `shape` changes it."""
+    """Returns the `Refusal` function that builds errors for a patched object.
+
+    The errors quote the object, so call this before `shape` modifies it.
+    """
     shown = codec.encode(patched)
     return lambda why: errors.invalid(
         "", "", "", [field_errors.invalid("patch", _ordered(shown), why)]
@@ -68,7 +72,7 @@ def _ordered(shown: bytes) -> str:
 
 
 def patched_object(patched: object, refusal: Refusal) -> Object:
-    """Returns the result of a patch, which must be an object with a kind."""
+    """Checks that the result of a patch is an object with a kind, and returns it."""
     if not isinstance(patched, dict):
         raise refusal(_not_an_object(patched))
     for key in ("kind", "apiVersion"):
@@ -94,11 +98,12 @@ def shape(
     refusal: Refusal,
     base: Record | None = None,
 ) -> list[str]:
-    """Brings the object's metadata into canonical form and removes unknown fields, in place. Returns warnings.
+    """Canonicalizes the object's metadata and removes unknown fields, in place. Returns any warnings.
 
-    Raises the refusal for malformed metadata and, with strict field validation, for unknown or duplicate fields.
-    Near misses of fields that are charged are reported like unknown fields, but kept. Those that a patch found in the
-    stored object (`base`) are not reported.
+    Raises the error from `refusal` for malformed metadata and, with strict field validation, for unknown or
+    duplicate fields. A field that looks like a misspelling of one that is charged to quotas is reported like
+    an unknown field, but is kept. It isn't reported if it was already in `base`, the stored object that a
+    patch was applied to.
     """
     try:
         unknown = metadata.canonicalise(obj)
@@ -119,7 +124,10 @@ def shape(
 
 
 def near_misses(resource: Resource, obj: Object, base: Record | None = None) -> list[str]:
-    """Returns a message for each field that is almost named like one that is charged, unless `base` has it too."""
+    """Returns a message for each field that looks like a misspelling of a field that is charged to quotas.
+
+    Fields that are also present in the stored object `base` are skipped.
+    """
     found = resource.schema.near_misses(obj)
     if found and base is not None:
         known = {miss.identity() for miss in resource.schema.near_misses(base.object())}
@@ -128,7 +136,7 @@ def near_misses(resource: Resource, obj: Object, base: Record | None = None) -> 
 
 
 def shape_body(resource: Resource, body: Decoded, field_validation: str) -> list[str]:
-    """Applies `shape` to an object that is the whole body. Call `body_object` first."""
+    """Applies `shape` to the object in a request body. Call `body_object` first."""
     return shape(
         resource,
         body.value,

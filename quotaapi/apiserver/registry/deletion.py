@@ -1,4 +1,4 @@
-"""Deletes one object, or the objects of a collection."""
+"""Deletes a single object or a collection of objects."""
 
 import asyncio
 from collections.abc import Sequence
@@ -28,10 +28,10 @@ PAGE_SIZE = 500
 """How many objects of a collection are read at a time."""
 
 MAX_WARNINGS = 500
-"""The most warnings that are kept while a collection is deleted: more than a response has room for."""
+"""The maximum number of warnings to keep while deleting a collection. This is more than fit in a response."""
 
 AT_ONCE = 32
-"""How many objects of a collection are deleted concurrently, so that they share transactions."""
+"""How many objects of a collection are deleted concurrently, which lets them share etcd transactions."""
 
 
 async def delete(
@@ -43,10 +43,10 @@ async def delete(
     *,
     listed_uid: str = "",
 ) -> Written:
-    """Deletes an object, or marks it as terminating if finalizers keep it.
+    """Deletes an object, or marks it as terminating if it has finalizers.
 
-    As for an update, refusals and no-ops are confirmed with etcd, and a changed object is admitted again. If
-    `listed_uid` is given, an object with another uid counts as not found.
+    As with an update, refusals and no-ops are confirmed with etcd, and admission runs again if the object
+    changes in the meantime. If `listed_uid` is given, an object with a different uid is treated as not found.
     """
     resource = store.resource
 
@@ -96,9 +96,10 @@ def _removal(
 async def _commit(
     store: StoreOptions, record: Record, attributes: DeleteAttributes, options: DeleteOptions
 ) -> Written | None:
-    """Removes the object, or stores it as terminating. Returns None if the record was outdated.
+    """Removes the object, or stores it as terminating. Returns None if the record turned out to be stale.
 
-    Only the final admission can tell whether the object is in use; see `admission.quota.write_rules.protection`.
+    Only the final admission step can tell whether the object is still in use. See
+    `admission.quota.write_rules.protection`.
     """
     finalizers = finalizers_after(
         attributes.old["metadata"].get("finalizers", ()), options.propagation
@@ -144,9 +145,10 @@ def _check_preconditions(
 
 
 def _terminating(store: StoreOptions, old: Object, finalizers: list[str]) -> Object | None:
-    """Returns the object marked as terminating, or `old` itself if that changes nothing.
+    """Returns a copy of the object that is marked as terminating, or `old` itself if that would change
+    nothing.
 
-    Returns None if no finalizer is left, so that the object is removed at once.
+    Returns None if there are no finalizers, which means that the object should be removed immediately.
     """
     if not finalizers:
         return None
@@ -157,7 +159,10 @@ def _terminating(store: StoreOptions, old: Object, finalizers: list[str]) -> Obj
 
 
 def finalizers_after(finalizers: Sequence[str], propagation: str) -> list[str]:
-    """Returns the finalizers after a delete. A propagation policy replaces those of the garbage collector."""
+    """Returns the finalizers that an object should have after a delete request.
+
+    If a propagation policy is given, its finalizer replaces any existing garbage collector finalizers.
+    """
     wanted = {"Orphan": "orphan", "Foreground": "foregroundDeletion"}.get(propagation)
     if not propagation or (
         wanted in finalizers and len(PROPAGATION_FINALIZERS.intersection(finalizers)) == 1
@@ -183,15 +188,17 @@ async def delete_collection(
     query: ListQuery,
     options: DeleteOptions,
 ) -> DeletedPage:
-    """Deletes the selected objects, page by page. This is not atomic: the first error ends it.
+    """Deletes the selected objects, one page at a time. This isn't atomic, and stops at the first error.
 
-    A client's `limit` bounds how many objects this request deletes; the response then has a continue token.
+    If the client sets `limit`, at most that many objects are deleted, and the response includes a continue
+    token.
     """
     deleted: list[Record] = []
     warnings: list[str] = []
     page_query = query
     if not query.limit:
-        # With a limit, a version without a match means exactly that version.
+        # Once a limit is set, a resourceVersion without a resourceVersionMatch would mean exactly that
+        # version.
         match = query.match or ("NotOlderThan" if query.resource_version else "")
         page_query = replace(query, limit=PAGE_SIZE, match=match)
     version = 0
@@ -217,12 +224,18 @@ async def _delete_all(
     options: DeleteOptions,
     warnings: list[str],
 ) -> list[Record]:
-    """Returns the records that it deleted, and adds to `warnings`. Waits for every deletion, even if one fails."""
+    """Deletes the objects concurrently, adds their warnings to `warnings`, and returns the records that were
+    deleted.
+
+    If one deletion fails, this still waits for all the others before it raises the error.
+    """
     outcomes = await asyncio.gather(
         *(_delete_listed(store, user, record, options) for record in records),
         return_exceptions=True,
     )
-    new = (text for each in outcomes if isinstance(each, Written) for text in each.warnings)
+    new = (
+        text for outcome in outcomes if isinstance(outcome, Written) for text in outcome.warnings
+    )
     warnings[:] = list(dict.fromkeys((*warnings, *new)))[:MAX_WARNINGS]
     for outcome in outcomes:
         if isinstance(outcome, BaseException):
@@ -233,7 +246,10 @@ async def _delete_all(
 async def _delete_listed(
     store: StoreOptions, user: UserInfo, record: Record, options: DeleteOptions
 ) -> Written | None:
-    """Deletes a listed object. Returns None if it is already gone; a newer one of that name is left alone."""
+    """Deletes an object that was returned by a list. Returns None if it is already gone.
+
+    A newer object with the same name is left alone.
+    """
     obj = record.object()
     metadata = obj["metadata"]
     name = metadata["name"]

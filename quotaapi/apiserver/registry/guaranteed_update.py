@@ -1,24 +1,27 @@
-"""The retry loop of every update and delete, named after its counterpart in kube-apiserver.
+"""The retry loop for every update and delete, named after its counterpart in kube-apiserver.
 
-A plugin may wait ten seconds for a webhook, and a lock on a quota stops every batch that needs the quota. So admission
-runs before the lock:
+An admission plugin may wait ten seconds for a webhook, and locking a quota blocks every admission batch that
+needs that quota. For that reason, admission runs before the lock is taken:
 
-1. Read the newest record that this process knows.
-2. Admit the write.
-3. Lock the object. If it has changed, start over, because admission has judged another object. This check does not
-   involve etcd, so the process fails no compare of its own.
-4. Commit. The transaction guards the record against other replicas.
+1. Read the newest record that this process knows about.
+2. Run admission for the change.
+3. Lock the object. If it has changed, start over, because admission looked at a different version. This check
+   doesn't involve etcd, so the process's own changes never cause one of its etcd compares to fail.
+4. Commit. The transaction checks that no other replica has changed the record.
 
-Writes of one object that start over do so one at a time. Otherwise each commit would send all others back to step 1,
-and N concurrent patches would pass admission N²/2 times.
+When several requests for the same object have to start over, they do so one at a time. Otherwise each commit
+would send all the others back to step 1, and N concurrent patches would go through admission N²/2 times.
 
-A quota's usage changes with every batch, so a write of a busy quota would never get past steps 3 and 4. Such changes
-do not count (`Resource.stable_part`).
+A quota's usage changes with every batch, so an update to a busy quota would never get past steps 3 and 4.
+Changes to usage are therefore ignored, and only the object's stable part (`Resource.stable_part`) is
+compared.
 
-A user could keep an expired object by writing it during every call of a webhook. So a controller's write
-stops asking the plugins once they have allowed it a few times. Its own conditions and the final admission still apply.
+A user could keep an expired object alive by updating it during every webhook call. To prevent that, a
+controller's request skips the admission plugins once they have allowed it a few times. Its own preconditions
+and the final admission step still apply.
 
-The record of step 1 may be outdated, and no transaction guards a refusal. So a refusal is confirmed with etcd.
+The record from step 1 may be stale, and a refusal has no transaction that would detect that. So before a
+request is refused, the record is confirmed with etcd.
 """
 
 import asyncio
@@ -39,26 +42,36 @@ from quotaapi.apiserver.registry.store_options import ATTEMPTS, StoreOptions
 T = TypeVar("T")
 
 RETRY_SECONDS: Final = 60.0
-"""How long a write keeps starting over while faster writes keep changing its object."""
+"""How long a request keeps retrying while faster requests keep changing its object."""
 
 CONTROLLER_ADMISSIONS: Final = 3
-"""How often the plugins have to allow a controller's write whose object keeps changing."""
+"""If an object keeps changing, a controller's request skips the admission plugins after they have allowed it
+this often.
+"""
 
 RunPlugins = Callable[[Callable[[Any], Awaitable[None]], Attributes], Awaitable[None]]
-"""Calls `StoreOptions.mutate` or `validate`."""
+"""A function that runs a set of admission plugins, either `StoreOptions.mutate` or `StoreOptions.validate`."""
 
 Commit = Callable[[Record], Awaitable[T | None]]
-"""Stores an admitted write. It is called with the object locked and with its newest record, which differs from the
-admitted one at most outside the stable part. Raises TransactionConflict, or returns None, if another replica has written the object."""
+"""A function that stores a change that has passed admission.
+
+It is called with the object locked, and receives the newest record. That record has the same stable part as
+the one that admission saw. It raises TransactionConflict or returns None if another replica has changed the
+object.
+"""
 
 Admit = Callable[[Record, RunPlugins], Awaitable[Commit[T]]]
-"""Runs admission for a write that replaces this record. Raises StatusError to refuse."""
+"""A function that runs admission for a change to this record and returns its `Commit`. It raises StatusError
+to refuse.
+"""
 
 
 async def guaranteed_update(
     store: StoreOptions, namespace: str, name: str, admit: Admit[T]
 ) -> T | None:
-    """Admits and commits a write of an existing object. Returns None if there is no such object."""
+    """Runs admission for a change to an existing object and commits it, retrying on conflicts. Returns None
+    if the object doesn't exist.
+    """
     key = store.key(namespace, name)
     deadline = time.monotonic() + RETRY_SECONDS
     admissions = 0
@@ -68,7 +81,8 @@ async def guaranteed_update(
         async with store.retries.setdefault(key, asyncio.Lock()) if admissions else nullcontext():
             record = await store.newest(key)
             if record is None:
-                # Without the lock, this process could create the object during each confirmation.
+                # Take the lock on a retry. Otherwise this process could create the object during every check
+                # with etcd.
                 async with store.transactor.lock_object(key) if conflicts else nullcontext():
                     if await store.newest(key) is None:
                         if await store.is_current(key, None):
@@ -81,7 +95,8 @@ async def guaranteed_update(
             except StatusError:
                 if read_from_etcd or await store.is_current(key, record):
                     raise
-                # Just after a restore of etcd, the cache's record can win over the one that was read.
+                # Just after etcd is restored from a backup, the cached record can take precedence over the
+                # one that was just read.
                 read_from_etcd = await store.newest(key) is not record
                 conflicts += 1
                 continue
@@ -101,9 +116,9 @@ async def guaranteed_update(
 async def _commit(
     store: StoreOptions, commit: Commit[T], record: Record, deadline: float
 ) -> T | None:
-    """Commits an admitted write, and again for as long as other replicas change only the object's usage.
+    """Commits an admitted change, and retries as long as other replicas have changed only the object's usage.
 
-    Returns None if the write has to start over.
+    Returns None if the request has to start over with admission.
     """
     while True:
         with suppress(TransactionConflict):
@@ -127,7 +142,7 @@ async def _skip(_plugins: object, _attributes: Attributes) -> None:
 
 async def _is_unchanged(store: StoreOptions, admitted: Record, newest: Record) -> bool:
     if newest.mod_revision == admitted.mod_revision:
-        return newest.body == admitted.body  # they can differ after a restore of etcd
+        return newest.body == admitted.body  # They can differ after an etcd restore.
     stable_part = store.resource.stable_part
     if stable_part is None:
         return False

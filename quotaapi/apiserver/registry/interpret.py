@@ -1,4 +1,4 @@
-"""Translates errors of storage into API errors. No other module does so."""
+"""Translates storage errors into API errors. This is the only module that does so."""
 
 from apis.meta import errors
 from apis.meta.errors import StatusError
@@ -20,7 +20,7 @@ from storage.interface import (
 )
 
 RETRY_SECONDS = 1
-"""The Retry-After while etcd is unavailable. Its leader elections take about as long."""
+"""The Retry-After value while etcd is unavailable. An etcd leader election takes about this long."""
 
 UNREADABLE = "the stored data is in a format that this version of the server cannot read; nothing was changed"
 
@@ -50,7 +50,7 @@ def read_error(error: LowerError) -> StatusError:
 
 
 def write_error(error: LowerError, resource: Resource, verb: str, name: str) -> StatusError:
-    """Returns the API error for a failed create, update, patch or delete. The name of a collection is empty."""
+    """Returns the API error for a failed create, update, patch or delete. `name` is empty for a whole collection."""
     subject = f'{resource.group_resource} "{name}"' if name else resource.group_resource
     match error:
         case OutcomeUnknown():

@@ -1,6 +1,7 @@
-"""An object's metadata: its canonical form, and the fields that the server sets.
+"""Canonicalizes an object's metadata, and manages the fields that the server sets.
 
-This module knows the fields, their types and who sets them. `apis.meta.types.names` validates names and labels.
+This module knows which fields exist, their types, and who sets them. Names and labels are validated by
+`apis.meta.types.names`.
 """
 
 import random
@@ -32,25 +33,28 @@ _IMMUTABLE = "field is immutable"
 
 SUFFIX_LENGTH = 5
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
-"""The characters of generated names, as in apimachinery: no vowels or look-alike digits, so that no words form."""
+"""The characters used in generated names, as in apimachinery. Vowels and similar-looking digits are omitted
+to avoid words.
+"""
 
 _MAX_BASE = 63 - SUFFIX_LENGTH
-"""The longest prefix with which a generated name still fits into a label value."""
+"""The maximum length of a generateName prefix, chosen so that the generated name fits in a label value."""
 
 NAME_ATTEMPTS = 8
-"""How many names are tried for one generateName. With a million objects of one prefix, all eight are taken
-once in a thousand creates."""
+"""How many names to try for one generateName. Even with a million objects that have the same prefix, all
+eight attempts fail for only one create in a thousand.
+"""
 
 
 class MalformedError(ValueError):
-    """A metadata field of a wrong JSON type. The message is that of Go's encoding/json."""
+    """Raised when a metadata field has the wrong JSON type. The message matches Go's encoding/json."""
 
 
 def canonicalise(obj: Object) -> list[str]:
-    """Replaces the object's metadata by a new dict of its known, non-empty fields.
+    """Replaces the object's metadata with a new dict that contains only its known, non-empty fields.
 
-    Returns the paths of unknown fields. Raises MalformedError for a wrong type. An empty map, list or string counts
-    as absent, as for a client that decodes into ObjectMeta.
+    Returns the paths of any unknown fields, and raises MalformedError if a field has the wrong type. An empty
+    map, list or string is treated as absent, as it would be by a client that decodes into ObjectMeta.
     """
     given = obj.get("metadata")
     if given is None:
@@ -75,7 +79,9 @@ def canonicalise(obj: Object) -> list[str]:
 
 
 def shallow_copy(obj: Object) -> Object:
-    """Returns a copy whose top-level fields and fields of metadata can be replaced."""
+    """Returns a copy of an object whose top-level and metadata fields can be replaced without affecting the
+    original.
+    """
     return {**obj, "metadata": dict(obj["metadata"])}
 
 
@@ -92,7 +98,7 @@ def set_managed_fields(metadata: Metadata, entries: list[Object]) -> None:
 
 
 def begin(metadata: Metadata, *, namespace: str, uid: str, now: datetime) -> None:
-    """Sets the server's fields on a new object, whatever the client sent."""
+    """Sets the server-controlled metadata fields on a new object, overriding anything that the client sent."""
     wipe_system_fields(metadata)
     if namespace:
         metadata["namespace"] = namespace
@@ -104,9 +110,10 @@ def begin(metadata: Metadata, *, namespace: str, uid: str, now: datetime) -> Non
 
 
 def carry_over(new: Metadata, old: Metadata) -> None:
-    """Keeps the server's fields on an update, whatever the client sent or left out.
+    """Copies the server-controlled metadata fields from the old object to the new one during an update.
 
-    A uid, deletionTimestamp or grace period that the client *changed* is left for `update_errors` to refuse.
+    This happens regardless of what the client sent or omitted. The exception is a uid, deletionTimestamp or
+    grace period that the client *changed*, which is left in place so that `update_errors` can refuse it.
     """
     for key in ("name", "namespace", "creationTimestamp", "generation", "resourceVersion"):
         _keep(new, old, key)
@@ -116,12 +123,12 @@ def carry_over(new: Metadata, old: Metadata) -> None:
         new["deletionTimestamp"] = old["deletionTimestamp"]
     if "deletionGracePeriodSeconds" not in new:
         _keep(new, old, "deletionGracePeriodSeconds")
-    # Recomputed after admission, from these and from what the client sent.
+    # managedFields are recomputed after admission, from the old entries and the ones that the client sent.
     _keep(new, old, "managedFields")
 
 
 def update_errors(new: Metadata, old: Metadata) -> list[FieldError]:
-    """Returns an error for each forbidden change to metadata. Only a webhook can have changed the name."""
+    """Returns an error for each forbidden change to metadata. A changed name can only come from a webhook."""
     found = []
     if "deletionTimestamp" in old:
         stored = frozenset(old.get("finalizers", ()))
@@ -139,8 +146,8 @@ def update_errors(new: Metadata, old: Metadata) -> list[FieldError]:
         for key in ("name", "uid", "deletionTimestamp", "deletionGracePeriodSeconds")
         if new.get(key) != old.get(key)
     ]
-    # kube-apiserver reports them twice for a custom resource, whose metadata is validated by the generic
-    # update and by the kind's own strategy.
+    # kube-apiserver reports these errors twice for a custom resource, because both the generic update and the
+    # kind's own strategy validate its metadata.
     return found * 2
 
 
@@ -151,7 +158,7 @@ def advance_generation(new: Object, old: Object) -> None:
 
 
 def finalizer_warnings(new: Metadata, old: Metadata | None = None) -> list[str]:
-    """Returns warnings about the names of finalizers, at most MAX_ERRORS."""
+    """Returns a warning for each new finalizer whose name isn't domain-qualified, up to MAX_ERRORS warnings."""
     known = set(old.get("finalizers", ())) if old else set()
     warnings = (
         f"metadata.finalizers: {field_errors.go_quote(name)}: prefer a domain-qualified finalizer name "
@@ -284,7 +291,9 @@ def new_uid() -> str:
 
 
 def random_suffix() -> str:
-    """Returns five random characters. They need not be secret: if a name is taken, another is tried."""
+    """Returns five random characters for a generated name. They needn't be secret, because a taken name is
+    just retried.
+    """
     return "".join(random.choices(_ALPHABET, k=SUFFIX_LENGTH))  # noqa: S311 - see above
 
 

@@ -1,4 +1,4 @@
-"""Validates whole objects, and refuses an invalid one with one 422 that lists every fault."""
+"""Validates whole objects. An invalid object is refused with a single 422 error that lists every problem."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
@@ -17,9 +17,10 @@ _NOT_CORRECTABLE = frozenset({ErrorType.TYPE_INVALID, ErrorType.TOO_MANY})
 
 
 def check_types(resource: Resource, new: Object, old: Object | None) -> list[FieldError]:
-    """Refuses an object with fields of wrong types or lists that are too long. Returns the schema's other errors.
+    """Refuses an object if a field has the wrong type or a list is too long, and returns any other schema
+    errors.
 
-    Missing fields and bad values are not refused yet, because mutating admission may still correct them.
+    Missing fields and invalid values aren't refused yet, because mutating admission may still fix them.
     """
     found = resource.schema.validate(new)
     if any(error.type in _NOT_CORRECTABLE for error in found):
@@ -35,9 +36,10 @@ def check(
     schema_errors: list[FieldError],
     defaulted: Mapping[str, str],
 ) -> None:
-    """Refuses a new object (`old` is None) or an update that is invalid in any way.
+    """Fully validates a new object (`old` is None) or an update, and raises a 422 error if it is invalid.
 
-    `defaulted` is that of the admission attributes.
+    `defaulted` comes from the admission attributes, and is used to explain errors in values that were
+    defaulted.
     """
     found = _identity_errors(resource, new, old) + schema_errors
     if not any(error.type is ErrorType.TYPE_INVALID for error in schema_errors):
@@ -66,7 +68,11 @@ def _identity_errors(resource: Resource, new: Object, old: Object | None) -> lis
 
 
 def _case_variant_errors(resource: Resource, new: Object, old: Object | None) -> list[FieldError]:
-    """Refuses fields that a client may read in place of the ones that were charged. Stored ones remain valid."""
+    """Returns errors for fields that differ only in case from a field that is charged to quotas.
+
+    A client might read such a field instead of the one that was charged. Fields that are already stored
+    remain valid.
+    """
     variants = resource.schema.case_variants(new)
     if variants and old is not None:
         stored = {variant.identity() for variant in resource.schema.case_variants(old)}
@@ -84,10 +90,11 @@ def _refuse(resource: Resource, obj: Object, found: Sequence[FieldError]) -> Non
 
 
 def applied_null_errors(resource: Resource, new: Object, old: Object | None) -> list[FieldError]:
-    """Finds null amounts in the manifest of a client-side `kubectl apply`.
+    """Returns errors for quantities that are null in the manifest of a client-side `kubectl apply`.
 
-    kubectl drops them from the object, so `cpu: null` would silently lift a limit. But it keeps them in the
-    last-applied-configuration annotation. A manifest that is already stored remains valid.
+    kubectl drops null values from the object, so `cpu: null` would silently remove a limit. We can still
+    detect them, because kubectl keeps them in the last-applied-configuration annotation. A manifest that is
+    already stored remains valid.
     """
     text = _manifest(new)
     if "null" not in text or (old is not None and text == _manifest(old)):

@@ -1,13 +1,14 @@
-"""Prepares the object of a create or update for storage, before and after mutating admission.
+"""Prepares an object for storage during a create or update, with steps both before and after mutating
+admission.
 
-    before_admission:  schema defaults -> types
+    before_admission:  schema defaults -> type check
     mutating admission
     after_admission:   the kind's defaults -> schema defaults -> generation -> validation -> managedFields
 
-Types are checked first, so that plugins, defaults and rules can rely on them. Schema defaults and schema validation
-run a second time only if admission has changed more than metadata.
+Types are checked first, so that plugins, defaults and validation rules can rely on them. Schema defaults and
+schema validation run a second time only if admission has changed something other than metadata.
 
-All functions are pure, so they may run in a thread.
+None of these functions touch shared state, so they can run in a thread.
 """
 
 from admission.attributes import WriteAttributes
@@ -22,14 +23,16 @@ STATUS = "status"
 
 @valueclass
 class SchemaFindings:
-    """The schema's errors before admission, which may still resolve them, and the object's content at that time."""
+    """The schema errors found before admission, which admission may still fix, and the object's content at
+    that point.
+    """
 
     schema_errors: list[FieldError]
     content: bytes
 
 
 def before_admission(attributes: WriteAttributes) -> SchemaFindings:
-    """Fills in the schema's defaults. Raises 422 for an object with fields of wrong types."""
+    """Fills in the schema's defaults before mutating admission. Raises a 422 error if a field has the wrong type."""
     resource = attributes.resource
     new = attributes.obj
     resource.schema.default(new)
@@ -39,7 +42,9 @@ def before_admission(attributes: WriteAttributes) -> SchemaFindings:
 
 
 def after_admission(attributes: WriteAttributes, findings: SchemaFindings) -> None:
-    """Makes the object ready to be stored. Raises 422 with every fault."""
+    """Applies defaults and validates the object after mutating admission. Raises a 422 error that lists every
+    problem.
+    """
     resource = attributes.resource
     new = attributes.obj
     old = attributes.old
@@ -63,7 +68,10 @@ def after_admission(attributes: WriteAttributes, findings: SchemaFindings) -> No
 
 
 def _too_large(resource: Resource, size: int, old: Object | None) -> list[FieldError]:
-    """Returns an error if the content exceeds its limit. An object that already did may shrink or keep its size."""
+    """Returns an error if the object's content exceeds its size limit.
+
+    An object that was already over the limit can still be updated, as long as it doesn't grow.
+    """
     limit = resource.max_content_bytes
     if not limit or size <= limit or (old is not None and size <= len(_content(old))):
         return []
@@ -83,7 +91,9 @@ def _content(obj: Object) -> bytes:
 
 
 def with_status(old: Object, wanted: Object) -> Object:
-    """Returns the stored object with the wanted status: a write of the status changes nothing else."""
+    """Returns a copy of the stored object with the status from `wanted`, because a status update can change
+    nothing else.
+    """
     new: Object = codec.deep_copy({key: value for key, value in old.items() if key != STATUS})
     if wanted.get(STATUS) is not None:
         new[STATUS] = wanted[STATUS]
@@ -91,7 +101,7 @@ def with_status(old: Object, wanted: Object) -> Object:
 
 
 def keep_status(resource: Resource, new: Object, old: Object) -> None:
-    """Restores the stored status: a write of the object does not change it."""
+    """Copies the stored status into the new object, because updating the main resource must not change its status."""
     if not resource.has_status:
         return
     if STATUS in old:
@@ -101,7 +111,7 @@ def keep_status(resource: Resource, new: Object, old: Object) -> None:
 
 
 def keep_server_status(resource: Resource, new: Object, old: Object) -> None:
-    """Restores the keys of `status` that only the server sets."""
+    """Restores the stored values of the `status` fields that only the server may set."""
     if not resource.server_status:
         return
     stored = old.get(STATUS) or {}
@@ -109,7 +119,7 @@ def keep_server_status(resource: Resource, new: Object, old: Object) -> None:
     if status is None:
         status = {}
     if not isinstance(status, dict):
-        return  # validation refuses the wrong type
+        return  # Validation will refuse the wrong type.
     kept = {key: value for key, value in status.items() if key not in resource.server_status}
     kept.update((key, stored[key]) for key in resource.server_status if key in stored)
     if kept or STATUS in new:

@@ -1,4 +1,4 @@
-"""Gets, lists and watches objects: compiles selectors for the reader, and translates its errors."""
+"""Implements get, list and watch. It compiles selectors for the storage reader, and translates storage errors."""
 
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
@@ -23,7 +23,7 @@ async def get(
 
 
 async def list_page(store: StoreOptions, namespace: str, query: ListQuery) -> Page:
-    """Returns a page of the objects that match the query. Raises the reader's errors untranslated."""
+    """Returns a page of the objects that match the query. Storage errors are propagated without translation."""
     predicate = selection.predicate(query)
     key = selection.single_key(store.resource, namespace, query)
     if key is not None:
@@ -37,8 +37,9 @@ async def list_page(store: StoreOptions, namespace: str, query: ListQuery) -> Pa
 async def _list_one(store: StoreOptions, key: str, predicate: Predicate | None) -> Page:
     """Returns a list of at most one object, without scanning the namespace.
 
-    The current version is determined first, and the object is read at that version or later. If it is newer, its own
-    version is the list's, so that a watch from there neither misses nor repeats an event.
+    This first determines the current resourceVersion, and then reads the object at that version or later. If
+    the object is newer, its version becomes the list's version, so that a watch from there neither misses nor
+    repeats an event.
     """
     version = await store.reader.current_version()
     record = await store.reader.get(key, resource_version=version)
@@ -53,7 +54,9 @@ async def _list_one(store: StoreOptions, key: str, predicate: Predicate | None) 
 async def watch(
     store: StoreOptions, namespace: str, query: ListQuery, since: int
 ) -> AsyncIterator[Subscription]:
-    """Opens a subscription that raises StatusError, on entry and later."""
+    """Opens a watch subscription. Storage errors are raised as StatusError, both on opening and while reading
+    events.
+    """
     events = store.reader.watch(
         _prefix(store, namespace),
         since,

@@ -1,4 +1,4 @@
-"""The options of writes, as decoded from query parameters and bodies, and the result of a write."""
+"""The options of mutating requests, as decoded from query parameters and bodies, and the result of such a request."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import field, replace
@@ -12,9 +12,10 @@ from apis.meta.values import Object, valueclass
 class WriteOptions:
     """The options of a create, update or patch.
 
-    `field_validation` is Ignore, Warn or Strict. `field_manager` owns the fields that are written; it is empty if
-    the client sent neither fieldManager nor User-Agent. With `force`, an apply takes fields that others own. `sent`
-    has the parameters fieldManager and fieldValidation without defaults, as admission sees them.
+    `field_validation` is Ignore, Warn or Strict. `field_manager` becomes the owner of the fields that are
+    set, and is empty if the client sent neither a fieldManager nor a User-Agent. With `force`, a server-side
+    apply takes over fields that other managers own. `sent` contains the fieldManager and fieldValidation
+    parameters without defaults, which is how admission sees them.
     """
 
     dry_run: bool = False
@@ -24,7 +25,7 @@ class WriteOptions:
     sent: Object = field(default_factory=dict, compare=False)
 
     def to_object(self, operation: str) -> Object:
-        """See `admission.attributes.OperationOptions`."""
+        """Returns the options as a Kubernetes object, as required by `admission.attributes.OperationOptions`."""
         return _options_object(operation, self.dry_run, self.sent)
 
 
@@ -32,9 +33,10 @@ class WriteOptions:
 class DeleteOptions:
     """The options of a delete.
 
-    `propagation` is empty, Background, Foreground or Orphan. `uid`, `resource_version` and `condition` are optional
-    preconditions. Only controllers set `condition`: it must hold for the object that is deleted, however often that
-    is written meanwhile. `release_finalizer` also removes the resource's `released_finalizer`.
+    `propagation` is empty, Background, Foreground or Orphan. `uid`, `resource_version` and `condition` are
+    optional preconditions. `condition` is only set by controllers, and must be true of the object that is
+    finally deleted, no matter how often it changes in the meantime. `release_finalizer` also removes the
+    resource's `released_finalizer`.
     """
 
     dry_run: bool = False
@@ -45,7 +47,7 @@ class DeleteOptions:
     release_finalizer: bool = False
 
     def to_object(self, operation: str) -> Object:
-        """See `admission.attributes.OperationOptions`."""
+        """Returns the options as a Kubernetes object, as required by `admission.attributes.OperationOptions`."""
         preconditions = {"uid": self.uid, "resourceVersion": self.resource_version}
         given = {name: value for name, value in preconditions.items() if value is not None}
         fields = {
@@ -63,15 +65,15 @@ def _options_object(operation: str, dry_run: bool, fields: Object) -> Object:
 
 
 Transform = Callable[[Object], Object]
-"""A patch: turns a fresh copy of the stored object into the desired one. Raises StatusError."""
+"""A function that applies a patch to a fresh copy of the stored object. It raises StatusError if that fails."""
 
 
 @valueclass
 class Written:
-    """The result of a write, or of a dry run.
+    """The result of a create, update, patch or delete, which may have been a dry run.
 
-    `resource_version` is 0 if nothing is stored under that name. `created` asks for a 201, `warnings` become
-    Warning headers, and `removed` says that the object is gone.
+    `resource_version` is 0 if nothing is stored under the object's name. `created` means that the response
+    should be a 201, `warnings` become Warning headers, and `removed` means that the object no longer exists.
     """
 
     body: bytes
@@ -96,7 +98,7 @@ class Written:
 
 
 class WarningsOnFailure:
-    """A context manager that adds the warnings so far to a StatusError that leaves its block."""
+    """A context manager that attaches the warnings collected so far to any StatusError raised in its block."""
 
     __slots__ = ("_warnings",)
 

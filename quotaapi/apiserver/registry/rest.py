@@ -1,4 +1,4 @@
-"""The verbs of one resource, as the HTTP endpoints see them. `store` implements them for stored kinds."""
+"""The interface through which the HTTP endpoints call a resource's verbs. `store` implements it for stored kinds."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
@@ -24,7 +24,8 @@ from storage.interface import Page, Predicate, Subscription
 class ListQuery:
     """The decoded query parameters of a list or watch. `resource_version` is None if it was absent or empty.
 
-    For a kind that declares `list_parameters`, `parameters` has all parameters of a list as they were given.
+    If the kind declares `list_parameters`, then `parameters` contains all query parameters of a list request,
+    unparsed.
     """
 
     labels: LabelSelector
@@ -34,21 +35,25 @@ class ListQuery:
     limit: int = 0
     continue_token: str = ""
     spec_changes_only: bool = False
-    """Whether a watch leaves out updates that keep the object's generation."""
+    """Whether a watch omits updates that don't change the object's generation."""
     parameters: Mapping[str, Sequence[str]] = field(default_factory=dict)
     user: UserInfo = ANONYMOUS
-    """Who asks for a list. It matters only to computed kinds whose answer depends on the caller's rights."""
+    """The user who requested the list. It is only used by computed kinds whose results depend on the user's
+    permissions.
+    """
 
 
 @dataclass(slots=True)
 class DeletedPage(Page):
-    """The objects that a request has deleted, and the warnings of their admission."""
+    """The objects that a deletecollection request has deleted, along with the warnings from admission."""
 
     warnings: tuple[str, ...] = ()
 
 
 class Rest(Protocol):
-    """The verbs of one resource. They raise StatusError, and callers need not handle anything else."""
+    """The API verbs of one resource. They raise StatusError on failure, and callers needn't handle any other
+    exception.
+    """
 
     resource: Resource
 
@@ -91,7 +96,9 @@ class Rest(Protocol):
         *,
         subresource: str = "",
     ) -> Written:
-        """Applies a configuration on the server's side. Creates a missing object, except through a subresource."""
+        """Performs a server-side apply. If the object doesn't exist, it is created, unless the request is for
+        a subresource.
+        """
         ...
 
     async def delete(
@@ -101,7 +108,7 @@ class Rest(Protocol):
     async def delete_collection(
         self, user: UserInfo, namespace: str, query: ListQuery, options: DeleteOptions
     ) -> DeletedPage:
-        """Deletes the selected objects, and returns them in their last state."""
+        """Deletes the selected objects, and returns their last state."""
         ...
 
     async def get(

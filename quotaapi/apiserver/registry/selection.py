@@ -1,4 +1,6 @@
-"""Compiles selectors into predicates for storage, and extracts the facts that predicates check."""
+"""Compiles selectors into predicates for storage, and extracts the labels and fields (`Facts`) that
+predicates check.
+"""
 
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
@@ -14,13 +16,17 @@ NAME = "metadata.name"
 NAMESPACE = "metadata.namespace"
 
 _SHARED: Final = 256
-"""How many sets of facts are shared. A namespace's objects mostly differ only in name; sharing saves 0.9 KB each."""
+"""How many distinct sets of labels and fields are cached for sharing between objects. Objects in a namespace
+often differ only in their name, and sharing saves 0.9 KB per object.
+"""
 _FEW_LABELS: Final = 16
-"""Larger sets of labels are not shared, so that the cache is bounded in bytes."""
+"""Sets with more labels than this aren't shared, which keeps the cache's size in bytes bounded."""
 
 
 def extract(resource: Resource) -> Extract:
-    """Returns the function that extracts what the watch cache keeps decoded of each object of this kind."""
+    """Returns a function that extracts an object's `Facts`: the labels and fields that the watch cache keeps
+    decoded.
+    """
     fields = (NAMESPACE, *resource.selectable_fields)
     readers = (*resource.selectable_fields.values(), *resource.indexes.values())
 
@@ -48,11 +54,11 @@ def _shared_labels(*labels: tuple[str, str]) -> Mapping[str, str]:
 
 
 def extracts(resources: Iterable[Resource]) -> Mapping[str, Extract]:
-    """Returns the `extract` of each stored kind, by its key prefix."""
+    """Returns the result of `extract` for each stored kind, keyed by the kind's storage key prefix."""
     return {
-        resource_prefix(each.group, each.plural): extract(each)
-        for each in resources
-        if each.is_stored
+        resource_prefix(resource.group, resource.plural): extract(resource)
+        for resource in resources
+        if resource.is_stored
     }
 
 
@@ -70,9 +76,11 @@ def predicate(query: ListQuery) -> Predicate | None:
 
 
 def single_key(resource: Resource, namespace: str, query: ListQuery) -> str | None:
-    """Returns the only key that can match, if the query is a consistent list with a selector for one name.
+    """Returns the storage key of the only object that can match, if the query is a consistent list that
+    selects one name.
 
-    Returns None for pages and for queries at a version: those are ordinary lists.
+    Returns None for paginated queries and queries at a specific resourceVersion, which are served as ordinary
+    lists.
     """
     if query.limit or query.continue_token or query.resource_version is not None or query.match:
         return None

@@ -1,6 +1,7 @@
-"""Server-side apply: an update if the object exists, else a create.
+"""Implements server-side apply, which is an update if the object exists and a create otherwise.
 
-Another request may create or delete the object meanwhile; then the apply starts again as the other of the two.
+If another request creates or deletes the object in the meantime, the apply starts over and takes the other
+path.
 """
 
 from admission.attributes import FieldOwners
@@ -39,7 +40,7 @@ async def apply(store: StoreOptions, target: Target, config: Decoded) -> Written
 
 
 async def _create(store: StoreOptions, target: Target, config: Decoded) -> Written | None:
-    """Creates the object. Returns None if another request has created it meanwhile."""
+    """Creates the object. Returns None if another request has created it in the meantime."""
     new = await store.offload.run_if_large(config.size, _new_object, store, target, config)
     try:
         return await create.create_object(store, new)
@@ -76,7 +77,9 @@ def _applied(store: StoreOptions, target: Target, live: Object | None, config: D
 
 
 def _field_warnings(resource: Resource, config: Decoded, target: Target) -> list[str]:
-    """Returns warnings about the configuration's fields. Raises 400 instead under strict field validation."""
+    """Returns warnings about misspelled or duplicate fields. With strict field validation, raises a 400 error
+    instead.
+    """
     validation = target.options.field_validation
     if validation == "Ignore":
         return []
@@ -98,13 +101,13 @@ def _repeated(config: Decoded, validation: str) -> list[str]:
 
 
 def _shape(resource: Resource, obj: Object) -> None:
-    """Brings metadata into canonical form. Unknown fields have already been refused."""
+    """Canonicalizes the object's metadata. Unknown fields have already been refused at this point."""
     refusal = decoding.patch_refusal(obj)
     decoding.shape(resource, obj, duplicates=(), field_validation="Ignore", refusal=refusal)
 
 
 def _refuse_uid(resource: Resource, target: Target, obj: Object) -> None:
-    """Refuses to create an object from a configuration with a uid, which is meant for an existing object."""
+    """Refuses to create an object from a configuration that has a uid, because a uid refers to an existing object."""
     if uid := obj["metadata"].get("uid"):
         raise errors.conflict(
             resource,

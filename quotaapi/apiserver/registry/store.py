@@ -1,7 +1,7 @@
 """Implements `rest.Rest` for any stored kind.
 
-Each verb is a module of its own. Two rules for all of them are applied here: clients cannot write a read-only
-kind, and errors of storage become API errors.
+Each verb is implemented in its own module. This module applies two rules that are common to all of them:
+clients can't modify a read-only kind, and storage errors are translated into API errors.
 """
 
 from collections.abc import Awaitable, Callable
@@ -36,9 +36,10 @@ T = TypeVar("T")
 
 
 class Store:
-    """The verbs of one stored resource.
+    """Implements the API verbs for one stored resource.
 
-    Writes must not be cancelled: the caller runs them in a task that outlives the client's connection.
+    The mutating methods must not be cancelled, so the caller runs them in a task that outlives the client's
+    connection.
     """
 
     def __init__(self, options: StoreOptions) -> None:
@@ -48,7 +49,7 @@ class Store:
     async def create(
         self, user: UserInfo, namespace: str, body: Decoded, options: WriteOptions
     ) -> Written:
-        """Creates an object. The body's value is changed in place."""
+        """Creates an object. The body's value is modified in place."""
         return await self._write(
             "create",
             "",
@@ -154,7 +155,11 @@ class Store:
     async def _write(
         self, verb: str, name: str, carry_out: Callable[[], Awaitable[T]], size: int = 0
     ) -> T:
-        """Carries out a write. `size` is that of the request's body, which stays in memory until the write is done."""
+        """Runs a mutating verb, after checking that the resource supports it, and translates any storage
+        errors.
+
+        `size` is the size of the request body, which stays in memory until the operation finishes.
+        """
         if verb not in self.resource.verbs:
             raise errors.method_not_allowed(self.resource, verb)
         try:

@@ -1,7 +1,7 @@
-"""The dependencies of one resource's verbs, put together by the composition root.
+"""The dependencies of one resource's `Store`, which the `composition` package assembles.
 
-The registry does not import what implements admission: it gets the chain as callables, and the final
-admission as the Protocol in `admission.interface`.
+The registry doesn't import the admission implementation. It receives the plugin chain as callables, and the
+final admission step as the Protocol defined in `admission.interface`.
 """
 
 import asyncio
@@ -23,18 +23,18 @@ from quotaapi.apiserver.offload import ThreadOffload
 from storage.interface import Reader
 
 Mutate = Callable[[WriteAttributes], Awaitable[None]]
-"""The mutating half of the chain: may change `attributes.obj` in place, raises StatusError."""
+"""Runs the mutating admission plugins. It may modify `attributes.obj` in place, and raises StatusError to refuse."""
 
 Validate = Callable[[Attributes], Awaitable[None]]
-"""The validating half: changes nothing, raises StatusError."""
+"""Runs the validating admission plugins. It modifies nothing, and raises StatusError to refuse."""
 
 ATTEMPTS = 5
-"""How often a write starts over because another replica has written its object first."""
+"""How many times a request is attempted when other replicas keep changing its object first."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoreOptions:
-    """The dependencies of one kind's verbs. `managed_fields` and `applier` are derived from the kind."""
+    """The dependencies of one kind's `Store`. `managed_fields` and `applier` are derived from `resource`."""
 
     resource: Resource
     reader: Reader
@@ -48,7 +48,9 @@ class StoreOptions:
     offload: ThreadOffload
     for_controllers: bool = False
     retries: WeakValueDictionary[str, asyncio.Lock] = field(default_factory=WeakValueDictionary)
-    """By key, the lock held by the write that is starting over (see `guaranteed_update`)."""
+    """A lock for each storage key, so that requests for the same object retry one at a time (see
+    `guaranteed_update`).
+    """
     managed_fields: ManagedFieldsUpdater = field(init=False)
     applier: Applier = field(init=False)
 
@@ -58,7 +60,7 @@ class StoreOptions:
         object.__setattr__(self, "applier", Applier(self.resource, managed_fields))
 
     def timestamp(self) -> str:
-        """Returns the time as objects state it: RFC 3339, in whole seconds."""
+        """Returns the current time in the format that objects use: RFC 3339, in whole seconds."""
         return format_rfc3339(self.clock())
 
     def key(self, namespace: str, name: str) -> str:
@@ -71,5 +73,7 @@ class StoreOptions:
         return known.record
 
     async def is_current(self, key: str, record: Record | None) -> bool:
-        """Asks etcd whether the record is still the stored one, before a refusal or a no-op relies on it."""
+        """Checks with etcd that the record is still the latest version. Call this before basing a refusal or
+        no-op on it.
+        """
         return await self.transactor.confirm({key: record.mod_revision if record else 0})

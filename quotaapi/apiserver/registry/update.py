@@ -1,14 +1,17 @@
-"""Updates and patches an object. Both take the same path, since a patch is an update of the newest object.
+"""Updates and patches objects. Both use the same code, because a patch is an update based on the newest
+object.
 
-    update, patch    the desired object
-    _begin           what the server keeps, defaults, types
-    store.mutate     mutating admission
-    _finish          defaults, validation, managedFields
-    store.validate   validating admission
-    _commit          under the lock: the final admission, which commits the object
+The steps are:
 
-`guaranteed_update` repeats these steps if the object changes meanwhile.
-`_begin` and `_finish` are pure and run in a thread for a large object.
+    update, patch    build the desired object
+    _begin           restores server-controlled fields, applies defaults, and checks field types
+    store.mutate     runs mutating admission
+    _finish          applies defaults, validates the object, and sets managedFields
+    store.validate   runs validating admission
+    _commit          runs the final admission, which commits the object, while the object is locked
+
+`guaranteed_update` repeats these steps if the object changes in the meantime. `_begin` and `_finish` touch no
+shared state, so they run in a thread if the object is large.
 """
 
 from collections.abc import Callable
@@ -44,7 +47,7 @@ from quotaapi.apiserver.registry.store_options import Mutate, StoreOptions
 
 @valueclass
 class Target:
-    """The object to be updated, and who updates it. `size` is that of the request's body, as in `Decoded.size`."""
+    """Identifies the object to update and the user who is updating it. `size` is the request body's `Decoded.size`."""
 
     user: UserInfo
     namespace: str
@@ -56,10 +59,10 @@ class Target:
 
 @valueclass
 class Desired:
-    """The object that the client wants, decoded into the kind's fields.
+    """The object that the client wants to store, after decoding.
 
-    `given` are the client's own managedFields. `entries` are managedFields that are already final, as after an
-    apply.
+    `given` contains the managedFields that the client sent. `entries` contains managedFields that have
+    already been computed, as they are for a server-side apply.
     """
 
     obj: Object
@@ -69,12 +72,14 @@ class Desired:
 
 
 Build = Callable[[Record], Desired]
-"""Builds the desired object from the stored one. It is pure, and is called again if the stored object changes."""
+"""A pure function that builds the desired object from the stored one. It is called again if the stored object
+changes.
+"""
 
 
 @valueclass
 class _Revision:
-    """An update on its way into mutating admission."""
+    """An update that is ready for mutating admission."""
 
     attributes: UpdateAttributes
     findings: prepare.SchemaFindings
@@ -85,7 +90,9 @@ async def update(store: StoreOptions, target: Target, body: Decoded) -> Written:
 
 
 async def replacement(store: StoreOptions, target: Target, body: Decoded) -> Build:
-    """Returns a `Build` that replaces the object by the one in `body`. Raises StatusError if that is malformed."""
+    """Returns a `Build` that replaces the stored object with the one in `body`. Raises StatusError if the
+    body is malformed.
+    """
     resource = store.resource
     wanted = decoding.body_object(resource, body)
     given = decoding.given_entries(wanted)
@@ -134,7 +141,7 @@ async def _revise_existing(store: StoreOptions, target: Target, build: Build) ->
 
 
 async def revise(store: StoreOptions, target: Target, build: Build) -> Written | None:
-    """Updates the object. Returns None if there is no such object."""
+    """Updates an object to the state that `build` returns. Returns None if the object doesn't exist."""
 
     async def admit(record: Record, run: RunPlugins) -> Commit[Written]:
         attributes, changed = await revised(
@@ -146,7 +153,7 @@ async def revise(store: StoreOptions, target: Target, build: Build) -> Written |
         async def commit(newest: Record) -> Written | None:
             admitted = attributes
             if newest.mod_revision != record.mod_revision:
-                # The client's preconditions have to hold for the record that is replaced.
+                # Check the client's preconditions again, against the record that is actually being replaced.
                 size = target.size + len(newest.body)
                 again = await store.offload.run_if_large(size, _begin, store, target, build, newest)
                 admitted = replace(attributes, old=again.attributes.old)
@@ -163,15 +170,20 @@ async def revise(store: StoreOptions, target: Target, build: Build) -> Written |
 
 
 class OutdatedError(Exception):
-    """The client's version is below the newest known one. This needs no confirmation: versions never go back."""
+    """Raised when the client's resourceVersion is older than the newest known one.
+
+    This conflict doesn't have to be confirmed with etcd, because versions never decrease.
+    """
 
 
 async def revised(
     store: StoreOptions, target: Target, build: Build, record: Record, mutate: Mutate
 ) -> tuple[UpdateAttributes, bool]:
-    """Returns the object as it is to be stored, and whether it differs from the stored one.
+    """Builds, mutates and validates an update. Returns its attributes, and whether it changes the stored
+    object.
 
-    Raises StatusError if it is invalid, and OutdatedError if the client's version is certainly not the current one.
+    Raises StatusError if the update is invalid, and OutdatedError if the client's resourceVersion is
+    definitely stale.
     """
     size = target.size + len(record.body)
     revision = await store.offload.run_if_large(size, _begin, store, target, build, record)
@@ -208,7 +220,8 @@ def _attributes(
             old,
             manager=target.options.field_manager,
             timestamp=store.timestamp(),
-            # What another subresource writes is the server's own status, which has no manager.
+            # Other subresources change only status fields that the server owns, and those have no field
+            # manager.
             subresource=prepare.STATUS if target.subresource else "",
             given=desired.given,
         )
@@ -242,7 +255,10 @@ def _finish(revision: _Revision) -> bool:
 async def _commit(
     store: StoreOptions, record: Record, attributes: UpdateAttributes, *, changed: bool
 ) -> Written | None:
-    """Stores the object. Returns None if the record turns out to be outdated. Raises TransactionConflict."""
+    """Stores the updated object. Returns None if the record turns out to be stale.
+
+    Raises TransactionConflict if the commit conflicts with another change.
+    """
     new = attributes.obj
     write = admitted_write(attributes, record)
     if write.attributes.obj is None:
@@ -255,28 +271,32 @@ async def _commit(
 
 
 def admitted_write(attributes: UpdateAttributes, record: Record) -> ObjectWrite:
-    """Returns the write for the final admission: a removal if it takes the last finalizer from a terminating object."""
+    """Returns the `ObjectWrite` to pass to the final admission step.
+
+    An update that removes the last finalizer from a terminating object is turned into a delete.
+    """
     finished = _is_finished(attributes.obj, attributes.old)
     return ObjectWrite(attributes.as_delete() if finished else attributes, record.key, record)
 
 
 def updated(new: Object, record: Record, committed: Committed | None) -> Written:
-    """Returns the result of an update. That of a dry run has the version that it would have replaced."""
+    """Returns the result of an update. For a dry run, the result has the resourceVersion of the existing object."""
     if committed is None:
         return Written(encode_body(new), record.resource_version, record.header)
     return Written.of(committed.records[record.key])
 
 
 def removed(last: Object, record: Record) -> Written:
-    """Returns the last state of the object, with the version of its last write.
+    """Returns the result of an update that deleted the object, with the object's last state and last
+    resourceVersion.
 
-    Only watchers learn the version of the removal.
+    Only watchers see the resourceVersion of the deletion itself.
     """
     return Written(encode_body(last), record.resource_version, record.header, removed=True)
 
 
 def _is_finished(new: Object, old: Object) -> bool:
-    """Returns whether this write takes the last finalizer from a terminating object."""
+    """Returns whether this update removes the last finalizer from a terminating object."""
     before = old["metadata"]
     return (
         "deletionTimestamp" in before
@@ -286,7 +306,7 @@ def _is_finished(new: Object, old: Object) -> bool:
 
 
 def check_identity(wanted: Object, target: Target) -> None:
-    """Refuses a name or namespace that differs from the path's. An absent namespace is filled in later."""
+    """Refuses an object whose name or namespace differs from the URL's. A missing namespace is filled in later."""
     found = wanted["metadata"]
     name = found.get("name")
     if not name:
@@ -322,7 +342,11 @@ def _invalid_version(resource: Resource, name: str, value: object, why: str) -> 
 
 
 def _check_version(resource: Resource, wanted: Object, name: str, record: Record) -> None:
-    """Raises OutdatedError if the conflict is certain, StatusError if it has to be confirmed."""
+    """Checks that the client's resourceVersion matches the stored record.
+
+    Raises OutdatedError if it is definitely stale. Any other problem is a StatusError, which is confirmed
+    with etcd.
+    """
     text = wanted["metadata"].get("resourceVersion", "0")
     try:
         version = parse_uint(text)

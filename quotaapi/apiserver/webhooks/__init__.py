@@ -1,8 +1,10 @@
-"""Admission webhooks. Behaviour and messages are those of `k8s.io/apiserver/pkg/admission/plugin/webhook`.
+"""Calls admission webhooks, with the same behavior and messages as
+`k8s.io/apiserver/pkg/admission/plugin/webhook`.
 
-plugins                 the two plugins: the order of calls
-configured              which webhooks there are, and which of them match a request
-caller                  one call: failure policy, warnings, audit annotations, metrics
-https_client            its transport
-review, patching        pure: the AdmissionReview, and what a patch may change
+    plugins         the mutating and validating plugins, which determine the order of calls
+    configured      tracks the configured webhooks, and decides which ones match a request
+    caller          makes one call, and handles the failure policy, warnings, audit annotations and metrics
+    https_client    sends the HTTPS request
+    review          builds and parses AdmissionReviews, without I/O
+    patching        applies patches and limits what they may change, without I/O
 """

@@ -1,4 +1,4 @@
-"""Calls one webhook, for both the mutating and the validating plugin."""
+"""Calls a single webhook. Both the mutating and the validating plugin use this module."""
 
 import logging
 import time
@@ -54,7 +54,9 @@ _FAIL_OPEN = metrics.counter(
 
 @valueclass
 class Invocation:
-    """One call of a webhook. `round` (1 for a reinvocation) and `index` appear in the keys of its audit annotations."""
+    """One call to a webhook. `round` (1 for a reinvocation) and `index` are used in the keys of its audit
+    annotations.
+    """
 
     webhook: ConfiguredWebhook
     attributes: Attributes
@@ -72,8 +74,8 @@ class Invocation:
 class WebhookCaller:
     """Calls webhooks, and applies their responses and failure policies.
 
-    If `max_calls` calls of one webhook are unanswered, further requests get 429 whatever its failure policy is.
-    Otherwise a flood of requests could bypass the webhook.
+    If a webhook already has `max_calls` calls outstanding, further requests get a 429 regardless of its
+    failure policy. Otherwise a flood of requests could be used to bypass the webhook.
     """
 
     def __init__(self, client: WebhookClient, offload: ThreadOffload, max_calls: int) -> None:
@@ -83,15 +85,18 @@ class WebhookCaller:
         self._unanswered: Counter[tuple[str, str]] = Counter()
 
     def waiting(self) -> int:
-        """Returns the number of requests that wait for a webhook. They do not count towards the in-flight limit.
+        """Returns the number of requests that are waiting for a webhook. These don't count towards the
+        in-flight limit.
 
-        A request may wait for several at once, so only the webhook with the most calls counts.
+        A request can wait for several webhooks at once, so only the webhook with the most outstanding calls
+        is counted.
         """
         return max(self._unanswered.values()) if self._unanswered else 0
 
     async def call(self, invocation: Invocation) -> Object | None:
-        """Returns the patched object, or None if the webhook changes nothing. Raises StatusError to refuse the
-        request.
+        """Calls a webhook, and returns the patched object, or None if the webhook changed nothing.
+
+        Raises StatusError if the request must be refused.
         """
         webhook = invocation.webhook
         started = time.monotonic()
@@ -121,7 +126,7 @@ class WebhookCaller:
     async def _exchange(
         self, webhook: ConfiguredWebhook, attributes: Attributes
     ) -> tuple[AdmissionResponse, int]:
-        """Posts the review, and returns the response and the size of the request in bytes."""
+        """Sends an AdmissionReview to the webhook. Returns its response, and the size of the review in bytes."""
         who = f"admission webhook {go_quote(webhook.name)}"
         key = (webhook.name, webhook.url)
         if attributes.dry_run and not webhook.supports_dry_run:
@@ -136,7 +141,7 @@ class WebhookCaller:
         try:
             body = await self._client.post(webhook, request)
         finally:
-            self._unanswered -= Counter([key])  # removes the key at zero
+            self._unanswered -= Counter([key])  # Removes the key when it reaches zero.
             trace.step(f"webhook {webhook.name}")
         response = await self.offload.run_if_large(
             len(body), parse_response, body, review, webhook.name, mutating=webhook.mutating
@@ -166,7 +171,7 @@ class WebhookCaller:
             )
         new = await self.offload.run_if_large(size + patch.size, patched, attributes, patch, name)
         if (noted := trace.current()) is not None and noted.records_body:
-            operations = [dict(sorted(each.items())) for each in response.operations]
+            operations = [dict(sorted(operation.items())) for operation in response.operations]
             value = invocation.annotation_value(patch=operations, patchType=JSON_PATCH)
             trace.annotate(invocation.annotation_key("patch"), value)
         return new

@@ -22,10 +22,11 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ConfiguredWebhook:
-    """One entry of a webhook configuration.
+    """One webhook from a webhook configuration object.
 
-    `index` is its position among all webhooks of its kind. `ca_bundle` is PEM in base64, or empty for the system's CAs.
-    `selector_error` describes an invalid selector, which an old release of kube-apiserver may have stored.
+    `index` is its position among all mutating or all validating webhooks. `ca_bundle` is base64-encoded PEM,
+    or empty to use the system's CAs. `selector_error` is set if a selector is invalid, which an old release
+    of kube-apiserver may have allowed.
     """
 
     name: str
@@ -45,7 +46,7 @@ class ConfiguredWebhook:
 
 
 class ConfiguredWebhooks:
-    """Follows the mutating or the validating webhook configurations, for one API group."""
+    """Tracks either the mutating or the validating webhooks that apply to one API group."""
 
     def __init__(
         self,
@@ -63,7 +64,9 @@ class ConfiguredWebhooks:
         source.follow(kind, self._replace)
 
     def all(self) -> Sequence[ConfiguredWebhook]:
-        """Returns the webhooks with a rule for this API group, in order. Raises 503 until they are loaded."""
+        """Returns the webhooks that have a rule for this API group, in order. Raises a 503 error until they
+        are loaded.
+        """
         if self._webhooks is None:
             raise errors.service_unavailable(
                 "not yet ready to handle request: admission webhooks are not loaded"
@@ -71,7 +74,9 @@ class ConfiguredWebhooks:
         return self._webhooks
 
     async def selects(self, webhook: ConfiguredWebhook, attributes: Attributes) -> bool:
-        """Reports whether a webhook's rules and selectors match. Raises StatusError if that cannot be decided."""
+        """Returns whether a webhook's rules and selectors match a request. Raises StatusError if that can't
+        be determined.
+        """
         criteria = webhook.criteria
         if not criteria.matches(attributes):
             return False
@@ -87,7 +92,10 @@ class ConfiguredWebhooks:
         return True
 
     async def matches(self, webhook: ConfiguredWebhook, attributes: Attributes) -> bool:
-        """Reports whether a webhook `selects` the request and its matchConditions hold. Raises StatusError."""
+        """Returns whether a webhook `selects` the request and all of its matchConditions are true.
+
+        Raises StatusError if that can't be determined and the request must be refused.
+        """
         if not await self.selects(webhook, attributes):
             return False
         if webhook.conditions is None:

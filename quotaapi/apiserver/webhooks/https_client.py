@@ -1,4 +1,4 @@
-"""Posts reviews to webhooks, over connections that are kept open."""
+"""Sends AdmissionReviews to webhooks over persistent HTTPS connections."""
 
 import asyncio
 import base64
@@ -13,7 +13,7 @@ from quotaapi.apiserver.webhooks.configured import ConfiguredWebhook
 from quotaapi.apiserver.webhooks.review import CallError
 
 MAX_RESPONSE_BYTES: Final = 5 * 1024 * 1024
-"""Enough for a patch, in base64, that replaces the largest body of a request."""
+"""The maximum size of a webhook's response. It fits a base64-encoded patch that replaces the largest request body."""
 
 _HEADERS: Final = {
     "Accept": "application/json, */*",
@@ -24,11 +24,15 @@ _HEADERS: Final = {
 
 
 class WebhookClient:
-    """An HTTPS client that sends no credentials and follows no redirects, which could lead to a port without TLS."""
+    """An HTTPS client for calling webhooks.
+
+    It sends no credentials, and doesn't follow redirects, because they could lead to a port without TLS.
+    """
 
     def __init__(self) -> None:
         self._session = aiohttp.ClientSession(
-            # A silent webhook would exhaust a common limit. WebhookCaller limits the calls of each webhook.
+            # One unresponsive webhook could use up a shared connection limit, so WebhookCaller limits each
+            # webhook separately.
             connector=aiohttp.TCPConnector(limit=0),
             headers=_HEADERS,
             cookie_jar=aiohttp.DummyCookieJar(),
@@ -39,7 +43,7 @@ class WebhookClient:
         await self._session.close()
 
     async def post(self, webhook: ConfiguredWebhook, review: bytes) -> bytes:
-        """Posts a review and returns the body of a successful response. Raises CallError."""
+        """Posts an AdmissionReview to a webhook and returns the response body. Raises CallError if the call fails."""
         url = f"{webhook.url}?timeout={webhook.timeout_seconds}s"
         tls = _tls_context(webhook.ca_bundle)
         failed = f"failed to call webhook: Post {go_quote(url)}"
@@ -68,9 +72,12 @@ class WebhookClient:
 
 @lru_cache(maxsize=256)
 def _tls_context(ca_bundle: str) -> ssl.SSLContext:
-    """Returns the context for a CA bundle. Connections are pooled by context, so a new bundle gets new connections."""
+    """Returns the TLS context for a CA bundle.
+
+    Connections are pooled per context, so a changed bundle results in new connections.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # As in Go, every certificate of the bundle is trusted, and only alternative names count.
+    # As in Go, trust every certificate in the bundle, and match host names only against alternative names.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.hostname_checks_common_name = False
     if not ca_bundle:

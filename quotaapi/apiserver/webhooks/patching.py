@@ -1,12 +1,16 @@
-"""The draft of an object that mutating webhooks see and patch.
+"""Manages the draft copy of an object that mutating webhooks see and patch.
 
-kube-apiserver computes managedFields before mutating admission. Only afterwards does it set the fields that it controls,
-such as the uid, a generated name and the status. This server does it the other way round, because its own plugins need
-that. Webhooks are written for kube-apiserver, so they work on a draft:
+kube-apiserver computes managedFields before mutating admission, and only afterwards sets the fields that it
+controls, such as the uid, a generated name and the status. This server uses the opposite order, because its
+own plugins need that. Webhooks are written for kube-apiserver, so they are given a draft that looks the way
+they expect:
 
-    draft_of    the object as kube-apiserver would show it
-    patched     one webhook's patch
-    adopt       the draft becomes the object. It is decoded like a client's object, and has no more rights than one
+    draft_of    builds the object as kube-apiserver would show it
+    patched     applies one webhook's patch to the draft
+    adopt       turns the draft back into the real object
+
+`adopt` decodes the draft like an object from a client, so a webhook can't change anything that a client
+couldn't.
 """
 
 from collections.abc import Iterable
@@ -57,7 +61,10 @@ def _restore(fields: Object, sent: Object, keys: Iterable[str]) -> None:
 
 
 def patched(draft: WriteAttributes, patch: Patch, webhook: str) -> Object | None:
-    """Returns a patched and defaulted copy of `draft.obj`, or None if nothing changes. Raises 500 for a bad patch."""
+    """Applies a webhook's patch to a copy of `draft.obj`, fills in defaults, and returns the copy.
+
+    Returns None if the patch changes nothing. Raises a 500 error if the patch is invalid.
+    """
 
     def unusable(why: str) -> StatusError:
         who = f"admission webhook {go_quote(webhook)}"
@@ -82,10 +89,12 @@ def patched(draft: WriteAttributes, patch: Patch, webhook: str) -> Object | None
 
 
 def adopt(attributes: WriteAttributes, new: Object) -> None:
-    """Replaces the content of `attributes.obj` by a result of `patched`, which must not be used afterwards.
+    """Replaces the contents of `attributes.obj` with `new`, a result of `patched` that must not be used
+    afterwards.
 
-    Unknown fields, and changes to what only the server sets, are dropped. Raises StatusError for fields of wrong types,
-    for another namespace, and for another resourceVersion. Validation refuses a new name of an existing object.
+    Unknown fields and changes to server-controlled fields are dropped. Raises StatusError if a field has the
+    wrong type, or if the namespace or resourceVersion was changed. Renaming an existing object is refused
+    later, by validation.
     """
     resource = attributes.resource
     owners = attributes.owners

@@ -14,11 +14,12 @@ from quotaapi.apiserver.webhooks.patching import adopt, draft_of
 
 
 class MutatingAdmissionWebhook:
-    """Calls mutating webhooks in turn, each with the result of the previous one.
+    """Calls mutating webhooks one after another, passing each one the result of the previous one.
 
-    If one changes the object, the `built_in` mutating plugins run again, and a second round calls the webhooks with
-    `reinvocationPolicy: IfNeeded` whose object has changed since their call. Unlike in kube-apiserver, the built-in
-    plugins also follow the second round, so that no webhook has the last word on the fields that they set.
+    If a webhook changes the object, the `built_in` mutating plugins run again. A second round then calls each
+    webhook with `reinvocationPolicy: IfNeeded` if the object has changed since that webhook saw it. Unlike in
+    kube-apiserver, the built-in plugins also run after the second round, so that no webhook can override the
+    fields that they set.
     """
 
     def __init__(
@@ -66,7 +67,7 @@ class MutatingAdmissionWebhook:
         return await self._caller.offload.run_if_large(_size(attributes), draft_of, attributes)
 
     async def _call(self, invocation: Invocation) -> bool:
-        """Calls a webhook, and reports whether it changed the object."""
+        """Calls a webhook, and returns whether it changed the object."""
         attributes = invocation.attributes
         new = None
         try:
@@ -81,7 +82,7 @@ class MutatingAdmissionWebhook:
         return True
 
     async def _adopt(self, attributes: Attributes, draft: Attributes) -> bool:
-        """Replaces the object by the draft, runs the built-in plugins, and reports whether they changed it."""
+        """Replaces the object with the draft, runs the built-in plugins, and returns whether they changed it."""
         if isinstance(attributes, DeleteAttributes) or draft.obj is None:
             return False
         await self._caller.offload.run_if_large(_size(draft), adopt, attributes, draft.obj)
@@ -96,7 +97,10 @@ def _size(attributes: Attributes) -> int:
 
 
 class ValidatingAdmissionWebhook:
-    """Calls validating webhooks in parallel and waits for all, so that no warning is lost. The first refusal wins."""
+    """Calls validating webhooks in parallel, and raises the first refusal.
+
+    It waits for all of the webhooks to respond, so that no warnings are lost.
+    """
 
     def __init__(self, webhooks: ConfiguredWebhooks, caller: WebhookCaller) -> None:
         self._webhooks = webhooks
@@ -106,7 +110,9 @@ class ValidatingAdmissionWebhook:
         webhooks = self._webhooks.all()
         if not webhooks:
             return
-        matching = [each for each in webhooks if await self._webhooks.matches(each, attributes)]
+        matching = [
+            webhook for webhook in webhooks if await self._webhooks.matches(webhook, attributes)
+        ]
         refusals: list[StatusError] = []
 
         async def call(invocation: Invocation) -> None:

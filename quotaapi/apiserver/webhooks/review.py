@@ -19,13 +19,13 @@ JSON_PATCH: Final = "JSONPatch"
 _KIND: Final = "AdmissionReview"
 _V1: Final = "admission.k8s.io/v1"
 _MAX_REMARKS: Final = 256
-"""The most warnings, and the most audit annotations, that are taken from one response."""
+"""The maximum number of warnings, and of audit annotations, that are accepted from one response."""
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
-"""kube-apiserver drops a warning with one of these characters."""
+"""Control characters. As in kube-apiserver, a warning that contains one of them is dropped."""
 
 
 class CallError(Exception):
-    """A webhook gave no usable response, so its failure policy applies. `code` is a label in the metrics."""
+    """Raised when a webhook gives no usable response, so that its failure policy applies. `code` is a metric label."""
 
     def __init__(self, why: str, code: int = 503) -> None:
         super().__init__(why)
@@ -34,7 +34,9 @@ class CallError(Exception):
 
 @valueclass
 class AdmissionResponse:
-    """A webhook's verdict. `denial` is None if the request is allowed, and `patch` if there are no `operations`."""
+    """A webhook's decision. `denial` is None if the request is allowed, and `patch` is None if `operations`
+    is empty.
+    """
 
     denial: StatusError | None
     warnings: Sequence[str]
@@ -44,8 +46,11 @@ class AdmissionResponse:
 
 
 def admission_review(attributes: Attributes, uid: str, versions: Sequence[str]) -> Object:
-    """Returns a review in the first of the webhook's `versions` that this server knows. Raises CallError."""
-    version = next((each for each in versions if each in ("v1", "v1beta1")), None)
+    """Builds an AdmissionReview, using the first of the webhook's `versions` that this server supports.
+
+    Raises CallError if it supports none of them.
+    """
+    version = next((name for name in versions if name in ("v1", "v1beta1")), None)
     if version is None:
         raise CallError("webhook does not accept known AdmissionReview versions (v1, v1beta1)", 400)
     objects = {"object": attributes.obj, "oldObject": attributes.old}
@@ -54,7 +59,7 @@ def admission_review(attributes: Attributes, uid: str, versions: Sequence[str]) 
 
 
 def parse_response(body: bytes, sent: Object, webhook: str, *, mutating: bool) -> AdmissionResponse:
-    """Parses the named webhook's response to the review `sent`. Raises CallError."""
+    """Parses a webhook's response to the AdmissionReview `sent`. Raises CallError if the response is invalid."""
     try:
         review = _typed(codec.decode_json(body).value, dict, "the body")
     except codec.DecodeError as error:
@@ -65,9 +70,9 @@ def parse_response(body: bytes, sent: Object, webhook: str, *, mutating: bool) -
     if sent["apiVersion"] == _V1:
         _verify_v1(review, sent["request"]["uid"], mutating=mutating)
     warnings = [
-        each
-        for each in _field(response, "warnings", list)[:_MAX_REMARKS]
-        if _typed(each, str, "a warning") and not _CONTROL.search(each)
+        warning
+        for warning in _field(response, "warnings", list)[:_MAX_REMARKS]
+        if _typed(warning, str, "a warning") and not _CONTROL.search(warning)
     ]
     given = _field(response, "auditAnnotations", dict)
     annotations = {key: _field(given, key, str) for key in islice(given, _MAX_REMARKS)}
@@ -80,7 +85,7 @@ def parse_response(body: bytes, sent: Object, webhook: str, *, mutating: bool) -
 
 
 def _verify_v1(review: Object, uid: str, *, mutating: bool) -> None:
-    """Checks the rules that v1 has and v1beta1 lacks."""
+    """Checks the rules for responses that apply to AdmissionReview v1 but not to v1beta1."""
     response = review["response"]
     if (found := _field(response, "uid", str)) != uid:
         raise _invalid(f"expected response.uid={go_quote(uid)}, got {go_quote(found[:100])}")

@@ -1,1 +1,1 @@
-"""Kubernetes' audit log: which requests are recorded (`policy`), as what (`event`), and where (`log`)."""
+"""Kubernetes audit logging. `policy` selects the requests to record, `event` builds events, and `log` writes them."""

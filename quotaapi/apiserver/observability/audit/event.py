@@ -1,4 +1,4 @@
-"""Audit events, as kube-apiserver writes them: JSON of audit.k8s.io/v1, one line each."""
+"""Builds audit events in kube-apiserver's format: audit.k8s.io/v1 JSON, with one event per line."""
 
 import ipaddress
 from collections.abc import Callable, Iterator, Mapping
@@ -20,16 +20,18 @@ from quotaapi.apiserver.observability.audit.policy import (
 )
 
 MAX_OBJECT_BYTES: Final = 3 * 1024 * 1024
-"""The largest body that is recorded. Only lists are larger."""
+"""The maximum size of a body that is recorded in an event. Only lists can be larger than this."""
 
 TRUNCATED: Final = "audit.k8s.io/truncated"
-"""The annotation of an event from which a large body was omitted."""
+"""The annotation that marks an event whose body was omitted because of its size."""
 
 _MAX_USER_AGENT: Final = 1024
 _END: Final = b"}\n"
 
 _MAX_FORWARDED = 100
-"""A header has room for 32,000 entries. The last ones count, since proxies append theirs."""
+"""How many X-Forwarded-For entries to keep, out of a possible 32,000. We keep the last ones, because proxies
+append theirs.
+"""
 
 
 @valueclass
@@ -41,8 +43,9 @@ class Body:
     decoded: bool = True
 
     def json(self, *, omit_managed_fields: bool) -> bytes:
-        """Returns the body as one line of JSON. Invalid data becomes a string, so that it cannot add fields to its
-        event.
+        """Returns the body as one line of JSON.
+
+        Invalid data is encoded as a string, so that it can't inject fields into the event.
         """
         omits = omit_managed_fields and b"managedFields" in self.data
         if self.decoded and not (self.yaml or omits or b"\n" in self.data or b"\r" in self.data):
@@ -59,7 +62,7 @@ class Body:
 
 @valueclass
 class EventWithBodies:
-    """An event whose bodies the writing thread still has to encode. `head` is its line without them."""
+    """An event whose bodies still have to be encoded by the log's thread. `head` is the encoded event without them."""
 
     head: bytes
     bodies: Mapping[str, Body]
@@ -67,7 +70,7 @@ class EventWithBodies:
 
     def __len__(self) -> int:
         """Estimates the length of the line."""
-        return len(self.head) + sum(len(each.data) for each in self.bodies.values())
+        return len(self.head) + sum(len(body.data) for body in self.bodies.values())
 
     def line(self) -> bytes:
         """Encodes the event, which may take milliseconds."""
@@ -79,14 +82,15 @@ class EventWithBodies:
 
 
 Event = bytes | EventWithBodies
-"""An encoded line, or its parts."""
+"""An audit event, either as a fully encoded line or with bodies that still have to be encoded."""
 
 
 class AuditContext:
-    """Collects what is recorded of one request, and emits its events.
+    """Collects the audit information for one request, and emits its events.
 
-    `request` holds the fields that are known on arrival, except `user`. `reference` is the `objectRef`, or None for a
-    non-resource request. Authorization and admission explain their decisions in `annotations`.
+    `request` contains the event fields that are known when the request arrives, except `user`. `reference` is
+    the `objectRef`, or None for a non-resource request. Authorization and admission record the reasons for
+    their decisions in `annotations`.
     """
 
     __slots__ = (
@@ -141,7 +145,9 @@ class AuditContext:
         return self._recording.level >= Level.RESPONSE and self.reference is not None
 
     def set_request(self, body: Body, value: Any = None) -> None:
-        """Records the request's body, and completes `objectRef` from the metadata of the decoded `value`."""
+        """Records the request body, and fills in missing `objectRef` fields from the metadata of the decoded
+        `value`.
+        """
         if self.keeps_request:
             self._bodies["requestObject"] = body
         metadata = value.get("metadata") if isinstance(value, dict) else None
@@ -164,7 +170,7 @@ class AuditContext:
         self.annotations[TRUNCATED] = "true"
 
     def set_status(self, status: Object) -> None:
-        """Records the Status with which the request is answered."""
+        """Records the Status that is sent in response to the request."""
         self._status = {
             field: status[field]
             for field in ("status", "message", "reason", "details", "code")
@@ -185,7 +191,7 @@ class AuditContext:
         self._write(RESPONSE_COMPLETE, _micro_time(now), code)
 
     def panicked(self, fault: BaseException, now: datetime) -> None:
-        """Emits the event for an unexpected exception, which is answered with 500."""
+        """Emits the event for an unexpected exception, which results in a 500 response."""
         self._status = {"status": "Failure", "message": f"{fault!r}", "reason": "InternalError"}
         self._write(PANIC, _micro_time(now), HTTPStatus.INTERNAL_SERVER_ERROR)
 
@@ -203,7 +209,7 @@ class AuditContext:
             event["annotations"] = self.annotations
         try:
             line = codec.encode_line(event)
-        except TypeError:  # bytes of a path or header that are not UTF-8
+        except TypeError:  # A path or header contains invalid UTF-8.
             line = codec.encode_line(_replace_invalid(event))
         if self._bodies:
             self._emit(EventWithBodies(line, dict(self._bodies), recording.omit_managed_fields))
@@ -232,15 +238,18 @@ def _replace_invalid(value: Any) -> Any:
         case str():
             return value.encode(errors="replace").decode()
         case dict():
-            return {_replace_invalid(key): _replace_invalid(each) for key, each in value.items()}
+            return {_replace_invalid(key): _replace_invalid(item) for key, item in value.items()}
         case list() | tuple():
-            return [_replace_invalid(each) for each in value]
+            return [_replace_invalid(item) for item in value]
         case _:
             return value
 
 
 def _micro_time(moment: datetime) -> datetime | str:
-    """Returns a UTC time as metav1.MicroTime, which has six decimals. The encoder would omit them if they are zero."""
+    """Prepares a UTC time for encoding as a metav1.MicroTime, which always has six decimal places.
+
+    The JSON encoder would omit the decimals if they are zero, so that case is formatted here.
+    """
     return moment if moment.microsecond else f"{moment:%Y-%m-%dT%H:%M:%S}.000000Z"
 
 
@@ -255,26 +264,29 @@ def _objects(value: Any) -> Iterator[Object]:
 
 
 def _list(value: Any) -> list[Any]:
-    """Returns a list or else an empty one. If bad input raised an exception, its request would be missing from the
-    log.
+    """Returns `value` if it is a list, and an empty list otherwise.
+
+    Bad input must not raise an exception, because its request would then be missing from the audit log.
     """
     return value if isinstance(value, list) else []
 
 
 def source_ips(headers: Mapping[str, str], remote: str | None) -> list[str]:
-    """Returns `sourceIPs`: the client, the proxies that claim to have forwarded its request, and the peer's address.
+    """Returns an event's `sourceIPs`: the client, any proxies that claim to have forwarded the request, and
+    the peer.
 
-    Clients can send any headers: only the last address is certain. Values that are not addresses are ignored.
+    Only the last address is reliable, because clients can send arbitrary headers. Values that aren't IP
+    addresses are ignored.
     """
     if "X-Forwarded-For" not in headers and "X-Real-Ip" not in headers:
         return [remote] if remote else []
     found = [
-        each.strip() for each in headers.get("X-Forwarded-For", "").split(",")[-_MAX_FORWARDED:]
+        entry.strip() for entry in headers.get("X-Forwarded-For", "").split(",")[-_MAX_FORWARDED:]
     ]
     real = headers.get("X-Real-Ip", "").strip()
     if real not in found:
         found.append(real)
-    addresses = [each for each in found if _is_address(each)]
+    addresses = [entry for entry in found if _is_address(entry)]
     if remote and addresses[-1:] != [remote]:
         addresses.append(remote)
     return addresses

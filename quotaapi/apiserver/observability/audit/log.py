@@ -1,10 +1,10 @@
-"""Writes audit events in a thread, so that no request waits for the log.
+"""Writes audit events in a background thread, so that requests never wait for the log.
 
-The thread writes all events that have gathered since its last write. It runs only every GATHER_SECONDS, and does little
-but write, because only one thread of the process can run Python code: each time it runs, the event loop may have to wait.
-If the process is killed, the events since the last write are lost.
+Each time the thread wakes up, it writes all events that have accumulated. It wakes only every GATHER_SECONDS
+and does little besides writing, because only one thread can run Python code at a time, so the event loop may
+have to wait whenever it runs. If the process is killed, any events that haven't been written yet are lost.
 
-A log that cannot be written, or not fast enough, does not affect requests: their events are dropped and counted.
+If the log can't be written, or can't keep up, requests aren't affected. Their events are dropped and counted.
 """
 
 import logging
@@ -25,7 +25,7 @@ _log = logging.getLogger(__name__)
 GATHER_SECONDS: Final = 0.2
 
 MAX_QUEUED_BYTES: Final = 64 * 1024 * 1024
-"""About 50,000 events without objects."""
+"""The maximum size of the queue. This is about 50,000 events without request or response bodies."""
 
 MAX_WRITE_BYTES: Final = 1024 * 1024
 
@@ -49,9 +49,10 @@ class Output(Protocol):
 
 
 class AuditLog:
-    """A bounded queue of events, and the thread that writes them between `start` and `close`.
+    """A bounded queue of audit events, and the thread that writes them out between `start` and `close`.
 
-    Of all `events`, `dropped` did not fit into the queue and `failed` could not be written.
+    `events` counts all events, `dropped` counts the ones that didn't fit in the queue, and `failed` counts
+    the ones that couldn't be written.
     """
 
     def __init__(
@@ -66,7 +67,7 @@ class AuditLog:
         self._monotonic = monotonic
         self._max_queued_bytes = max_queued_bytes
         self._queue: deque[Event] = deque()
-        # Each of the two is written by one thread only, so they need no lock.
+        # Each of these counters is updated by only one thread, so they need no lock.
         self._added_bytes = self._removed_bytes = 0
         self._closed = Signal()
         self._thread = Thread(target=self._run, name="audit log", daemon=True)
@@ -87,7 +88,7 @@ class AuditLog:
         self._queue.append(event)
 
     def close(self, timeout_seconds: float) -> None:
-        """Writes the queued events, waiting at most for the timeout."""
+        """Writes the remaining events and stops the thread, waiting no longer than the timeout."""
         self._closed.set()
         self._thread.join(timeout_seconds)
 
@@ -111,7 +112,7 @@ class AuditLog:
             size += len(event)
             try:
                 lines.append(event if isinstance(event, bytes) else event.line())
-            # A fault of one event must not end the log.
+            # An error in one event must not stop the log.
             except Exception:  # noqa: BLE001 -- see above
                 self.failed += 1
                 _log.exception("an audit event was lost")

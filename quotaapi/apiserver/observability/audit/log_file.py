@@ -1,7 +1,7 @@
-"""Writes the audit log to a rotated file or to standard output.
+"""Writes the audit log to a file with rotation, or to standard output.
 
-Each write appends whole lines. If a program such as logrotate has moved the file away, a new one is created. A full
-file is renamed to `audit-2026-12-01T03-04-46.082.log`, as in kube-apiserver.
+Each write appends whole lines. If a program such as logrotate has moved the file, a new one is created. When
+the file is full, it is renamed to something like `audit-2026-12-01T03-04-46.082.log`, as in kube-apiserver.
 """
 
 import gzip
@@ -20,12 +20,12 @@ STDOUT: Final = 1
 _MODE: Final = 0o600
 _TIME: Final = "%Y-%m-%dT%H-%M-%S.%f"
 _MILLISECONDS: Final = -3
-"""The end of the slice that cuts formatted microseconds to milliseconds."""
+"""The slice end that truncates a formatted time from microseconds to milliseconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rotation:
-    """The size at which a file is rotated, and the number and age of the backups to keep. 0 keeps them all."""
+    """The size at which the log file is rotated, and the maximum number and age of backups (0 means no limit)."""
 
     max_bytes: int
     max_backups: int = 0
@@ -34,7 +34,7 @@ class Rotation:
 
 
 class LogFile:
-    """A rotated file for use by one thread. Every method may raise OSError."""
+    """A log file with rotation. It must only be used by one thread, and every method may raise OSError."""
 
     def __init__(self, path: Path, rotation: Rotation, clock: Callable[[], datetime]) -> None:
         self._path = path
@@ -60,7 +60,7 @@ class LogFile:
             self._file = -1
 
     def _open(self) -> int:
-        """Opens the file that the path leads to now, and returns its size."""
+        """Opens the file that is currently at the log's path, and returns its size."""
         if self._file < 0 or not self._is_current():
             self.close()
             self._file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, _MODE)
@@ -91,35 +91,35 @@ class LogFile:
                 backup.unlink(missing_ok=True)
 
     def _backups(self) -> list[tuple[datetime, Path]]:
-        """Returns the rotated files, the latest first."""
+        """Returns the rotated files, newest first."""
         path = self._path
         name = re.compile(f"{re.escape(path.stem)}-(.+){re.escape(path.suffix)}(?:\\.gz)?")
         found = []
-        for each in path.parent.iterdir():
-            if match := name.fullmatch(each.name):
-                with suppress(ValueError):  # another file with a similar name
+        for file in path.parent.iterdir():
+            if match := name.fullmatch(file.name):
+                with suppress(ValueError):  # Some other file with a similar name.
                     written = datetime.strptime(match[1], _TIME).replace(tzinfo=UTC)
-                    found.append((written, each))
+                    found.append((written, file))
         return sorted(found, reverse=True)
 
 
 class StandardOutput:
-    """The audit log on standard output."""
+    """Writes the audit log to standard output."""
 
     def write(self, lines: bytes) -> None:
-        """Writes the lines, blocking while the reader of a pipe is slow. Raises OSError."""
+        """Writes the lines, blocking if standard output is a pipe with a slow reader. Raises OSError on failure."""
         _write_all(STDOUT, lines)
 
     def close(self) -> None:
-        """Leaves standard output open, since others write to it too."""
+        """Leaves standard output open, because other code writes to it too."""
 
 
 def _append(file: int, lines: bytes, size: int) -> None:
     try:
         _write_all(file, lines)
     except OSError:
-        # A partial line would corrupt the next one.
-        with suppress(OSError):  # a device cannot be truncated
+        # Remove any partially written line, which would corrupt the next one.
+        with suppress(OSError):  # A device can't be truncated.
             os.ftruncate(file, size)
         raise
 

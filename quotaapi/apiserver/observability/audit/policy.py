@@ -19,7 +19,7 @@ class Level(IntEnum):
 
 
 LEVEL_NAMES: Final = ("None", "Metadata", "Request", "RequestResponse")
-"""Indexed by `Level`."""
+"""The name of each audit level, indexed by `Level`."""
 
 REQUEST_RECEIVED: Final = "RequestReceived"
 RESPONSE_STARTED: Final = "ResponseStarted"
@@ -27,12 +27,12 @@ RESPONSE_COMPLETE: Final = "ResponseComplete"
 PANIC: Final = "Panic"
 
 STAGES: Final = (REQUEST_RECEIVED, RESPONSE_STARTED, RESPONSE_COMPLETE, PANIC)
-"""The points at which an event is written. Only long-running requests have RESPONSE_STARTED."""
+"""The stages at which an audit event can be written. RESPONSE_STARTED only applies to long-running requests."""
 
 
 @valueclass
 class Recording:
-    """The level and omissions that the policy prescribes for a request."""
+    """How the policy says a request should be recorded: the audit level, and which stages and fields to omit."""
 
     level: Level
     omit_stages: frozenset[str] = frozenset()
@@ -41,8 +41,10 @@ class Recording:
 
 @valueclass
 class GroupResources:
-    """Matches resources by patterns: `pods`, `pods/status`, `pods/*`, `*/status` or `*`. No pattern matches
-    all.
+    """Matches the resources of an API group against patterns like `pods`, `pods/status`, `pods/*`, `*/status`
+    or `*`.
+
+    If there are no patterns, every resource in the group matches.
     """
 
     group: str = ""
@@ -61,7 +63,10 @@ class GroupResources:
 
 @valueclass
 class Rule:
-    """Matches a request if every non-empty field does. In `namespaces`, the empty name stands for cluster scope."""
+    """An audit policy rule, which matches a request if all of its non-empty fields match.
+
+    In `namespaces`, the empty string matches cluster-scoped resources.
+    """
 
     recording: Recording
     users: frozenset[str] = frozenset()
@@ -87,7 +92,7 @@ class Rule:
     def _names(self, asked: AuthorizationAttributes) -> bool:
         if self.namespaces and asked.namespace not in self.namespaces:
             return False
-        return not self.resources or any(each.matches(asked) for each in self.resources)
+        return not self.resources or any(group.matches(asked) for group in self.resources)
 
 
 Evaluate = Callable[[UserInfo, AuthorizationAttributes], Recording]

@@ -1,4 +1,4 @@
-"""Reads an audit policy: audit.k8s.io/v1 Policy."""
+"""Reads an audit policy file, which contains an audit.k8s.io/v1 Policy."""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -55,7 +55,9 @@ _POLICY: Final = Schema(
 
 
 def read_policy(path: Path) -> Sequence[Rule]:
-    """Reads and validates a policy file. Raises ConfigFileError or OSError."""
+    """Reads a policy file and returns its rules. Raises ConfigFileError if it is invalid, or OSError if it is
+    unreadable.
+    """
     policy = read_config_file(path, "Policy", ("audit.k8s.io/v1",), _POLICY)
     if faults := [str(fault) for fault in _conflicts(policy["rules"])]:
         raise ConfigFileError(f"{path}: {'; '.join(faults)}")
@@ -79,11 +81,11 @@ def _rule(rule: Object, policy: Object) -> Rule:
         names("namespaces"),
         tuple(
             GroupResources(
-                each.get("group", ""),
-                tuple(each.get("resources", ())),
-                frozenset(each.get("resourceNames", ())),
+                entry.get("group", ""),
+                tuple(entry.get("resources", ())),
+                frozenset(entry.get("resourceNames", ())),
             )
-            for each in rule.get("resources", ())
+            for entry in rule.get("resources", ())
         ),
         tuple(rule.get("nonResourceURLs", ())),
     )
@@ -98,8 +100,8 @@ def _conflicts(rules: Sequence[Object]) -> Iterator[FieldError]:
         if rule.get("nonResourceURLs") and (rule.get("resources") or rule.get("namespaces")):
             why = "may not be set together with resources or namespaces: no request matches both"
             yield field_errors.forbidden(f"{path}.nonResourceURLs", why)
-        for at, each in enumerate(rule.get("resources", ())):
-            yield from _resource_faults(f"{path}.resources[{at}]", each)
+        for at, entry in enumerate(rule.get("resources", ())):
+            yield from _resource_faults(f"{path}.resources[{at}]", entry)
 
 
 def _url_faults(path: str, url: str) -> Iterator[FieldError]:

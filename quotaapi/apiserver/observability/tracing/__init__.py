@@ -1,1 +1,1 @@
-"""Traces of requests for an OpenTelemetry collector. The module `spans` needs the extra `tracing`."""
+"""Sends request traces to an OpenTelemetry collector. The `spans` module requires the `tracing` extra."""

@@ -1,4 +1,4 @@
-"""Reads a TracingConfiguration in the format of kube-apiserver."""
+"""Reads a TracingConfiguration file, in the same format that kube-apiserver uses."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,7 +11,7 @@ from quotaapi.apiserver.options.config_file import read_config_file
 _DEFAULT_ENDPOINT: Final = "localhost:4317"
 _MILLION: Final = 1_000_000
 _API_VERSIONS: Final = tuple(
-    f"apiserver.config.k8s.io/{each}" for each in ("v1", "v1beta1", "v1alpha1")
+    f"apiserver.config.k8s.io/{version}" for version in ("v1", "v1beta1", "v1alpha1")
 )
 _SCHEMA: Final = Schema(
     Struct(
@@ -25,10 +25,10 @@ _SCHEMA: Final = Schema(
 
 @dataclass(frozen=True, slots=True)
 class TracingConfiguration:
-    """The collector and the sampling rate.
+    """The address of the OpenTelemetry collector, and the sampling rate.
 
-    `endpoint` is a host and port that speak OTLP over gRPC without TLS. `ratio` is the fraction of requests that are
-    traced in addition to those that belong to a client's trace.
+    `endpoint` is the host and port of a collector that accepts OTLP over gRPC without TLS. `ratio` is the
+    fraction of requests to trace, in addition to the ones that are already part of a client's trace.
     """
 
     endpoint: str
@@ -36,7 +36,7 @@ class TracingConfiguration:
 
 
 def read_configuration(path: Path) -> TracingConfiguration:
-    """Reads and validates the file. Raises ConfigFileError or OSError."""
+    """Reads a tracing configuration file. Raises ConfigFileError if it is invalid, or OSError if it is unreadable."""
     found = read_config_file(path, "TracingConfiguration", _API_VERSIONS, _SCHEMA)
     return TracingConfiguration(
         found.get("endpoint", _DEFAULT_ENDPOINT),

@@ -1,4 +1,4 @@
-"""Sends the spans of requests to a collector. The only module that uses OpenTelemetry."""
+"""Sends request spans to a collector. This is the only module that uses OpenTelemetry."""
 
 from collections.abc import Callable, Mapping
 from threading import Thread
@@ -19,13 +19,14 @@ from quotaapi.apiserver.observability.tracing.configuration import TracingConfig
 _NANOS: Final = 1_000_000_000
 
 _MAX_STEPS: Final = 100
-"""The deletion of a collection has three steps for each object."""
+"""The maximum number of child spans. A limit is needed because deleting a collection has three steps per object."""
 
 
 class Spans:
-    """Queues spans for a thread that sends them. The queue is bounded: if the collector is down, spans are lost.
+    """Records spans and queues them for a background thread to send.
 
-    `clock_offset` returns Unix time minus the monotonic clock, in nanoseconds.
+    The queue is bounded, so spans are lost if the collector is down. `clock_offset` returns Unix time minus
+    the monotonic clock, in nanoseconds.
     """
 
     def __init__(
@@ -48,9 +49,10 @@ class Spans:
         parent: Mapping[str, str],
         attributes: Mapping[str, str | int],
     ) -> None:
-        """Records a span for a finished request, with a child for each step.
+        """Records a span for a finished request, with a child span for each step.
 
-        `parent` holds the caller's W3C trace headers. It is empty if there are none or the caller is not trusted.
+        `parent` contains the caller's W3C trace headers. It is empty if there are none or the caller isn't
+        trusted.
         """
         offset = self._clock_offset()
 
@@ -74,7 +76,7 @@ class Spans:
         whole.end(unix(trace.steps[-1][1]))
 
     def close(self, timeout_seconds: float) -> None:
-        """Sends the queued spans, waiting at most for the timeout."""
+        """Sends the remaining spans, waiting no longer than the timeout."""
         last = Thread(target=self._provider.shutdown, name="last spans", daemon=True)
         last.start()
         last.join(timeout_seconds)
