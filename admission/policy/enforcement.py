@@ -45,9 +45,8 @@ class Enforcement:
             actions = ["Allow"]
         elif check.index is None:
             actions = ["Deny"]
-        error_type = (
-            check.error_type or "invalid_error"
-        )  # kube-apiserver's label, even for `false`.
+        # kube-apiserver also uses the label `invalid_error` for an expression that is false.
+        error_type = check.error_type or "invalid_error"
         for action in actions:
             labels = policy.name, binding.name, error_type, action.lower()
             _CHECKS.labels(*labels).inc()

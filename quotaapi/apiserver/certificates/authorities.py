@@ -95,9 +95,7 @@ def _valid_until(
     )
     chain = verifier.verify(leaf, sent).chain
     # TLS has also checked the key usages, but possibly along a chain that leads to a CA in another bundle.
-    if not all(is_for(certificate, purpose) for certificate in chain) or not all(
-        map(may_sign, chain[1:])
-    ):
+    if not all(is_for(cert, purpose) for cert in chain) or not all(map(may_sign, chain[1:])):
         raise VerificationError("the key usages in the chain do not allow this purpose")
     return min(certificate.not_valid_after_utc for certificate in chain)
 

@@ -80,9 +80,8 @@ def _resource_request(
     method: str, path: str, query: str, parts: list[str], served: GroupVersion
 ) -> RequestInfo:
     valid = all(parts)
-    watched = (
-        parts[0] == "watch" and len(parts) > 1
-    )  # The deprecated form, with /watch/ before the resource.
+    # In the deprecated form of a watch path, /watch/ comes before the resource.
+    watched = parts[0] == "watch" and len(parts) > 1
     if watched:
         parts = parts[1:]
     namespace = ""

@@ -111,11 +111,11 @@ def _url_faults(path: str, url: str) -> Iterator[FieldError]:
         yield field_errors.invalid(path, url, "may have a * only at its end")
 
 
-def _resource_faults(path: str, each: Object) -> Iterator[FieldError]:
-    group = each.get("group", "")
+def _resource_faults(path: str, entry: Object) -> Iterator[FieldError]:
+    group = entry.get("group", "")
     if group not in ("", "*"):
         for message in dns1123_subdomain(group):
             yield field_errors.invalid(f"{path}.group", group, message)
-    if each.get("resourceNames") and not each.get("resources"):
+    if entry.get("resourceNames") and not entry.get("resources"):
         why = "must be set together with resourceNames"
         yield field_errors.required(f"{path}.resources", why)
