@@ -11,7 +11,7 @@ from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION, ready_conditi
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, find_condition, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.cli.doctor.dependencies import dependencies
+from quotaapi.cli.doctor.dependencies import dependencies, intercepts
 from quotaapi.cli.doctor.state import API_SERVICE, ClusterState
 from quotaapi.meter.installation.configuration import NAME as WEBHOOK_NAME
 
@@ -123,7 +123,11 @@ def check_clients(state: ClusterState) -> Iterator[Finding]:
 
 
 def check_dependencies(state: ClusterState) -> Iterator[Finding]:
-    blocking = [webhook for webhook in state.webhooks if webhook.get("failurePolicy") == "Fail"]
+    blocking = [
+        webhook
+        for webhook in state.webhooks
+        if webhook.get("failurePolicy") == "Fail" and intercepts(webhook, "", "pods")
+    ]
     for namespace, component in sorted(dependencies(state).items()):
         labels = state.namespaces.get(namespace)
         if labels is not None and any(_selects(webhook, labels) for webhook in blocking):

@@ -40,12 +40,13 @@ def _can_block_quotaapi(webhook: Object, state: ClusterState) -> bool:
         return False
     selector = LabelSelector.of_object(dict_at(webhook, "namespaceSelector"))
     sees_our_pods = selector.matches(state.namespaces.get(state.server_namespace, {}))
-    return (sees_our_pods and _intercepts(webhook, "", "pods")) or _intercepts(
+    return (sees_our_pods and intercepts(webhook, "", "pods")) or intercepts(
         webhook, GROUP, "quotaclaims"
     )
 
 
-def _intercepts(webhook: Object, group: str, resource: str) -> bool:
+def intercepts(webhook: Object, group: str, resource: str) -> bool:
+    """Reports whether a webhook is called when an object of this resource is created."""
     return any(
         {"*", group} & set(list_at(rule, "apiGroups"))
         and {"*", "*/*", resource} & set(list_at(rule, "resources"))

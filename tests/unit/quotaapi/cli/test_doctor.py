@@ -43,13 +43,17 @@ def using_etcd(url: str) -> Object:
 
 PRICED = a_meter("pods", action="Deny", prices=[{"metric": "pods", "perHour": "1"}], **METERED)
 SERVICE = {"spec": {"service": {"namespace": "quotaapi"}}}
+PROBE = webhook(
+    "quotaapi", rules=[{"apiGroups": [""], "resources": ["secrets"], "operations": ["UPDATE"]}]
+)
+"""The meter tests its connection with this webhook, which applies to its own namespace."""
 SOUND = ClusterState(
     namespaces={"quotaapi": {}, "kube-system": {}, "vision": LABEL},
     api_service=SERVICE | status("Available", "True"),
     meters=[PRICED | status("Ready", "True")],
     quotas=[a_quota() | status("Enforced", "False", QUOTA_ONLY_WARNS)],
     server_deployment=using_etcd("https://quotaapi-etcd-0.quotaapi.svc:2379"),
-    webhook_configuration={"webhooks": [webhook("quotaapi", **METERED)]},
+    webhook_configuration={"webhooks": [webhook("quotaapi", **METERED), PROBE]},
     ready_meters=2,
     network_policy={"spec": {"ingress": [{"from": [{"ipBlock": {"cidr": "10.0.0.0/28"}}]}]}},
     policy_binding={"spec": {"matchResources": METERED}},
