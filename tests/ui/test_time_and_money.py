@@ -164,7 +164,9 @@ def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -
     page.press("November")
     assert "Cost 720.00" in page.text()
     assert '"red"' not in download(page, "Export CSV", MEMBER)
-    assert Reader(site.url, MEMBER, BILL_OF_TOTAL).status == 403
+    page.open("/?namespace=blue")
+    page.open(BILL_OF_TOTAL)
+    assert "Cost 228.00" in page.text()
 
 
 def test_an_overdrawn_budget_shows_on_the_project(site) -> None:
