@@ -1,4 +1,4 @@
-"""The attributes of one operation on one object, as admission sees them, with a type per operation."""
+"""The attributes that describe an operation to admission plugins, with one class each for create, update and delete."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -12,17 +12,18 @@ from apis.meta.values import Object, valueclass
 
 
 class OperationOptions(Protocol):
-    """The options of a request."""
+    """The options that a client sent with an API request."""
 
     def to_object(self, operation: str) -> Object:
-        """Returns them as CreateOptions, UpdateOptions or DeleteOptions of `meta.k8s.io/v1`."""
+        """Returns the options as a CreateOptions, UpdateOptions or DeleteOptions object of `meta.k8s.io/v1`."""
 
 
 @dataclass(slots=True)
 class FieldOwners:
-    """The managedFields of a write.
+    """Computes the managedFields for the object in a create or update.
 
-    They become `final` once a webhook has changed the object, since what a webhook sets has no owner.
+    Once a webhook has changed the object, the result is fixed in `final`, because fields set by a webhook
+    have no owner.
     """
 
     compute: Callable[[Object], list[Object]]
@@ -34,22 +35,22 @@ class FieldOwners:
 
 @valueclass
 class _Common:
-    """The attributes that all operations have.
+    """The attributes that are common to all operations.
 
-    `subresource` is "", "status" or the name of another one. A `dry_run` is decided, but not stored.
-
-    `obj` is the object as it would be stored, `old` the stored one. Only mutating plugins change
-    `obj`, in place; nothing changes `old`.
-    `warnings` are sent to the client also if the write is refused, one sentence each. Plugins may run
-    several times for one request, so duplicates count once.
-    `defaulted` maps field paths to the source of a value that admission filled in, so that refusals
-    do not blame the client for it.
-    `relied_on` has what a plugin read of other objects before they were guarded, under a key that the
-    plugin defines. The final admission compares it with what is stored when it decides.
-    `sent` is a shallow copy of the client's object, from before the server overwrote the fields that
-    it controls. Only mutating webhooks see it.
-    `owners` is None for a write that leaves managedFields as they are.
-    `options` is None for a write that no client has asked for.
+    * `subresource` is empty, "status", or the name of another subresource.
+    * `dry_run` means that the request is checked but not stored.
+    * `obj` is the object as it would be stored, and `old` is the currently stored one. Only mutating plugins
+      change `obj`, and they do so in place. Nothing changes `old`.
+    * `warnings` are sent to the client even if the request is refused. Each is one sentence. Duplicates are
+      sent only once, because plugins may run several times for one request.
+    * `defaulted` maps the path of each field that admission filled in to the source of its value, so that a
+      refusal does not blame the client for it.
+    * `relied_on` records what a plugin read from other objects before they were locked, under a key that the
+      plugin defines. The final admission step compares it with the stored state when it decides.
+    * `sent` is a shallow copy of the client's object, taken before the server overwrote the fields that it
+      controls. Only mutating webhooks see it.
+    * `owners` is None if the request leaves managedFields unchanged.
+    * `options` is None if the operation was not requested by a client.
     """
 
     resource: Resource
@@ -71,14 +72,16 @@ class _Common:
         return errors.forbidden(self.resource, self.name, why)
 
     def invalid(self, *causes: FieldError) -> errors.StatusError:
-        """Returns a 422 that also tells which of the refused values are defaults."""
+        """Builds a 422 error that also points out which of the invalid values were filled in as defaults."""
         faults = explain_defaults(causes, self.defaulted)
         return errors.invalid(self.resource.kind, self.resource.group, self.name, faults)
 
 
 @valueclass
 class CreateAttributes(_Common):
-    """A create. `name_suffix` is the random part of a generated name, and otherwise empty."""
+    """The attributes of a create. `name_suffix` is the random part of a generated name, and is empty for
+    other names.
+    """
 
     operation: ClassVar[str] = "CREATE"
     obj: Object
@@ -93,7 +96,9 @@ class UpdateAttributes(_Common):
     old: Object
 
     def as_delete(self) -> "DeleteAttributes":
-        """Returns the delete that follows when the last finalizer of a terminating object is removed."""
+        """Returns the attributes of the delete that follows when this update removes a terminating object's
+        last finalizer.
+        """
         return DeleteAttributes(
             self.resource,
             self.namespace,
@@ -112,7 +117,9 @@ class DeleteAttributes(_Common):
     old: Object
 
     def as_update(self, obj: Object) -> UpdateAttributes:
-        """Returns the update that marks an object as terminating, if finalizers keep it."""
+        """Returns the attributes of the update that marks the object as terminating, when finalizers prevent
+        its removal.
+        """
         return UpdateAttributes(
             self.resource,
             self.namespace,
@@ -130,7 +137,7 @@ Attributes = CreateAttributes | UpdateAttributes | DeleteAttributes
 
 
 def is_terminating(obj: Object | None) -> bool:
-    """Returns whether the object is marked for deletion, and only kept by finalizers."""
+    """Returns whether the object is marked for deletion, and is only being kept by its finalizers."""
     return obj is not None and "deletionTimestamp" in obj["metadata"]
 
 

@@ -1,9 +1,9 @@
-"""The plugins of one server in their order. The first refusal ends a request.
+"""Runs the server's admission plugins in order. The first plugin that refuses a request ends it.
 
-    mutating    fills in what a request left open, before schema validation
-    validating  checks the object as it would be stored, after schema validation
+    mutating plugins      fill in fields that the request left unset, before schema validation
+    validating plugins    check the object as it would be stored, after schema validation
 
-The step that commits the write comes last and is no plugin: see `admission.interface.FinalAdmission`.
+The last step, which commits the request, is not a plugin. See `admission.interface.FinalAdmission`.
 """
 
 import time
@@ -47,9 +47,9 @@ _PLUGIN_DURATION = metrics.histogram(
 
 @dataclass(frozen=True, slots=True)
 class Chain:
-    """Runs the plugins. After a conflict, both steps run again on the fresh object.
+    """Runs the mutating and validating plugins. After a conflict, both steps run again on the updated object.
 
-    The mutating step of a delete consists of `before_delete`.
+    For a delete, the mutating step consists of the plugins in `before_delete`.
     """
 
     mutating: Sequence[MutatingPlugin] = ()
@@ -61,24 +61,28 @@ class Chain:
     )
 
     async def mutate(self, attributes: Attributes) -> None:
-        """Changes `attributes.obj` in place. Raises StatusError."""
+        """Runs the mutating plugins, which change `attributes.obj` in place. Raises StatusError if one
+        refuses the request.
+        """
         step = self._steps.get(("admit", attributes.resource.plural, attributes.operation))
         if step is None:
             plugins = self.before_delete if attributes.obj is None else self.mutating
-            step = self._step("admit", attributes, plugins, [each.admit for each in plugins])
+            step = self._step("admit", attributes, plugins, [plugin.admit for plugin in plugins])
         await step.run(attributes)
 
     async def validate(self, attributes: Attributes) -> None:
-        """Checks `attributes.obj`. Raises StatusError.
+        """Runs the validating plugins on `attributes.obj`. Raises StatusError if one refuses the request.
 
-        A delete has no object to prepare, so its mutating step runs here.
+        A delete has no object to prepare beforehand, so its mutating step also runs here.
         """
         if attributes.obj is None and self.before_delete:
             await self.mutate(attributes)
         step = self._steps.get(("validate", attributes.resource.plural, attributes.operation))
         if step is None:
             plugins = self.validating
-            step = self._step("validate", attributes, plugins, [each.validate for each in plugins])
+            step = self._step(
+                "validate", attributes, plugins, [plugin.validate for plugin in plugins]
+            )
         await step.run(attributes)
 
     def _step(
@@ -135,7 +139,7 @@ class _Step:
 
 
 class MeasuredAdmission:
-    """Times the final admission as if it were the last validating plugin, called `name`."""
+    """Wraps the final admission step, and reports its duration in the metrics as a validating plugin called `name`."""
 
     def __init__(self, name: str, inner: FinalAdmission) -> None:
         self._name = name

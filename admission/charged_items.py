@@ -1,4 +1,6 @@
-"""Describes a Shoot or a claim as an item of `objects` in a UsageReport. Server and console both do."""
+"""Describes a Shoot or a claim as an entry in the `objects` list of a UsageReport, for both the server and
+the console.
+"""
 
 from collections.abc import Mapping
 
@@ -13,7 +15,9 @@ from apis.meta.values import Object, ReadOnlyObject
 
 
 def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
-    """Returns the item of an object that has its `kind`."""
+    """Returns the UsageReport entry for a Shoot or a claim with the given charge. The object must have its
+    `kind` set.
+    """
     if obj["kind"] == SHOOT.kind:
         expires = expiration_of(obj)
         fields = {
@@ -39,7 +43,7 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
 
 
 def group_of(item: ReadOnlyObject, group_by: str) -> str:
-    """Returns the name of an item's group when objects are added up by workload, creator or label."""
+    """Returns the name of the group that a report entry belongs to when grouping by workload, creator or label."""
     if group_by == CREATOR:
         return text_at(item, "createdBy")
     if group_by != WORKLOAD:

@@ -1,4 +1,4 @@
-"""The kinds that are charged on quotas. `admission.quota.charged_kind` says how one is written."""
+"""The kinds that are charged against quotas. `admission.quota.charged_kind` explains how to implement one."""
 
 from typing import Final
 

@@ -1,36 +1,41 @@
-"""QuotaClaim as a charged kind (`admission.quota.charged_kind`): exact quotas for anything, over HTTP.
+"""Charges QuotaClaims against quotas (`admission.quota.charged_kind`), so that any HTTP client can get exact
+quotas.
 
-A Shoot has to be priced. A claim states its own price, so it reads nothing, and the engine does the
-rest: batches, all quotas or none, refusals, warnings, grants and resync.
+A Shoot's cost has to be computed. A claim states its own cost, so this module reads no other objects. The
+quota engine does the rest: batching, charging all quotas or none, refusals, warnings, grants and resync.
 
 **Requests and facts.** `spec.metrics` is a request, and may be refused. `status.observed` is a fact, and
-refusing it would only make `used` wrong. The charge is the larger of the two, for each metric:
+refusing it would only make `used` wrong. For each metric, the charge is the larger of the two:
 
-    write                                   the charge        checked against limits
-    create, or spec grows beyond observed   grows             yes
-    observed grows beyond spec              grows             no; the quota may then be over its limit
-    the larger one shrinks, or a delete     shrinks           no
-    only what it spends changes             stays             no
-    a meter declares an increase            stays             only against budgets (`claim_increase`)
-    anything else                           stays             no; no ledger is locked or written
+    operation                                 the charge    checked against limits
+    create, or spec increases past observed   increases     yes
+    observed increases past spec              increases     no; the quota may then be over its limit
+    the larger one decreases, or a delete     decreases     no
+    only the spent amount changes             unchanged     no
+    a meter declares an increase              unchanged     only against budgets (`claim_increase`)
+    anything else                             unchanged     no; no ledger is locked or written
 
-So whoever reports what exists never has to coordinate with whoever asks: each writes its own field.
+So the client that reports actual usage never has to coordinate with the client that asks for quota. Each
+writes its own field.
 
-**Facts need a right of their own**, the verb `update` on `quotaclaims/status`
-(`admission.plugins.claim_rights`). A create cannot carry a status. So that a fact can always be
-recorded, a holder of that right can create a claim that asks for nothing even if the namespace or the
-binding is being deleted, or the number of claims is at its limit. The same right protects the claims
-that stand for the objects of a cluster, since deleting one would free what still exists.
+**Reporting facts needs a separate permission,** the verb `update` on `quotaclaims/status`
+(`admission.plugins.claim_rights`). A client with this permission is called an *observer*. A create cannot
+include a status. So that a fact can always be recorded, an observer can create a claim that asks for nothing
+even if the namespace or the binding is being deleted, or the number of claims is at its limit. The same
+permission protects the claims that represent objects in a cluster, because deleting one would release quota
+that is still in use.
 
-**What a claim spends** of budgets is its charge, unless it stands for an object of a cluster. Then it spends
-`status.running`, and so nothing until an observer has seen the object run. The rule depends on the spec since
-a claim is created without a status, and only observers can set `spec.objectRef.cluster`.
+**A claim spends** its charge from budgets, unless it represents an object in a cluster. In that case it
+spends `status.running`, which is nothing until an observer has seen the object run. The spec decides which
+rule applies, because a claim is created without a status, and only observers can set
+`spec.objectRef.cluster`.
 
-**Names are open, and ledgers sum all of them**, so that a limit can be added without a recount. A
-claim has at most 32 names, and `admission.quota.write_rules.metric_bounds` bounds those of a ledger.
+**Clients can choose any metric name, and ledgers add up all of them,** so that a limit can be added without a
+recount. A claim has at most 32 names, and `admission.quota.write_rules.metric_bounds` limits the number in a
+ledger.
 
-**Expiration** is an ordinary delete by the leader (`quotaapi.controllers.claim_expiration`). A claim
-is charged until it is gone, so exactness depends on no clock.
+**Expiration** is an ordinary delete by the leader (`quotaapi.controllers.claim_expiration`). A claim is
+charged until it is gone, so exact accounting does not depend on any clock.
 """
 
 from collections.abc import Sequence
@@ -50,11 +55,11 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 
 FOR_OBSERVATION: Final = "for observation"
-"""A key in `Attributes.relied_on`: the new claim asks for nothing, and its author may write its status."""
+"""A key in `Attributes.relied_on`, set when a new claim asks for nothing and its author may update its status."""
 
 
 class ClaimKind:
-    """Charges a claim the larger of what is asked for and what is observed."""
+    """Charges a QuotaClaim for the larger of its requested and its observed usage."""
 
     resource = QUOTA_CLAIM
     count_metric = CLAIM_COUNT
@@ -84,7 +89,7 @@ class ClaimKind:
         return Cost(Header(charge=encode(charge)), {}, is_fact)
 
     def prolonged(self, attributes: Attributes, claim: Object, charge: Usage) -> Usage:
-        # A later expiration doesn't count, because no quota limits the life of a claim.
+        # Postponing the expiration doesn't count, because quotas don't limit the lifetime of a claim.
         increased = increased_metrics(claim, attributes.old)
         return {metric: charge[metric] for metric in increased if metric in charge}
 

@@ -1,6 +1,7 @@
-"""What plugins can ask about the cluster: rights, secrets and namespaces. The server's access control answers.
+"""The interfaces through which admission plugins look up permissions, secrets and namespaces in the cluster.
 
-The methods raise StatusError if they cannot answer: what cannot be checked is refused.
+The server's access control implements them. The methods raise StatusError if they cannot answer, so a request
+that cannot be checked is refused.
 """
 
 from enum import StrEnum
@@ -13,9 +14,9 @@ class Rights(Protocol):
     async def may(
         self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str
     ) -> bool:
-        """Returns whether the user may `verb` this object, which need not exist.
+        """Returns whether the user is allowed to perform `verb` on an object. The object need not exist.
 
-        A subresource is named as in RBAC: `pods/status`.
+        A subresource is named as in RBAC, for example `pods/status`.
         """
 
 
@@ -23,7 +24,10 @@ class ReferenceChecker(Rights, Protocol):
     async def secret_exists(
         self, namespace: str, name: str, *, cached: bool = False
     ) -> bool | None:
-        """Returns None on a stand-alone server, which knows no secrets. A `cached` answer may be outdated."""
+        """Returns whether a Secret exists, or None on a stand-alone server, which has no access to Secrets.
+
+        If `cached` is set, the answer may be outdated.
+        """
 
 
 class NamespacePhase(StrEnum):
@@ -36,7 +40,9 @@ class NamespacePhase(StrEnum):
 
 class NamespaceLookup(Protocol):
     async def phase(self, name: str) -> NamespacePhase | None:
-        """Returns None if the namespace does not exist."""
+        """Returns the phase of a namespace, or None if the namespace does not exist."""
 
     async def annotation(self, name: str, key: str) -> str | None:
-        """Returns an annotation of the namespace; None if it lacks that one, does not exist or is unknown."""
+        """Returns the value of a namespace's annotation, or None if it isn't set or the namespace is missing
+        or unknown.
+        """

@@ -1,17 +1,20 @@
-"""Judges whether the limits of a quota with a selector are enforced: its condition `Enforced`.
+"""Computes the `Enforced` condition, which says whether the limits of a quota with a selector are really
+enforced.
 
-A quota refuses only what it is asked about. For pods and the other objects of a cluster, a Meter has to ask. So each
-metric that the quota limits is traced to the Meters that can charge it, and every one of them has to exist, be ready,
-refuse, and cover the quota's namespaces. A metric that no Meter is known to charge is no fault, because programs may
-claim any name. The exceptions are names that are clearly meant for the objects of a cluster, such as `cpu`,
-`nvidia.com/gpu` and `secrets` (see `correction_of`).
+A quota can only refuse usage that is submitted to it. For pods and other objects in a cluster, that is the
+job of a Meter. So each metric that the quota limits is traced to the Meters that can charge it. Each of those
+Meters has to exist, be ready, deny requests, and cover the quota's namespaces. It is not a problem if no
+Meter is known to charge a metric, because programs may claim any name. The exceptions are names that are
+clearly meant for objects in a cluster, such as `cpu`, `nvidia.com/gpu` and `secrets` (see `correction_of`).
 
-The stored condition, the AppliedQuota and the warnings of a write all come from `judge`. They differ only in the
-namespaces that they pass, and a verdict names no others. Its readers may have no right to read Meters, so it quotes
-nothing from a Meter's status, which names objects of any namespace.
+The stored condition, the AppliedQuota and the warnings on a create or update all come from `judge`. They
+differ only in the namespaces that they pass, and a verdict never mentions any other namespace. Its readers
+may not be allowed to read Meters, so it quotes nothing from a Meter's status, which can name objects in any
+namespace.
 
-A Meter withdraws `Ready` after each edit and during a backlog. That counts only after `UNREADY_GRACE_PERIOD`, so the condition does
-not flap. A Meter that has never been ready gets no such credit: until `UNREADY_GRACE_PERIOD` is over, the status is Unknown.
+A Meter stops being `Ready` after each edit and while it has a backlog. To keep the condition from flapping,
+that only counts after `UNREADY_GRACE_PERIOD`. A Meter that has never been ready doesn't get the benefit of
+the doubt: the status is Unknown until the grace period is over.
 """
 
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
@@ -47,11 +50,11 @@ _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _DEVICE_VENDORS: Final = ("nvidia.com/", "amd.com/", "gpu.intel.com/")
 _OBJECT_COUNTS: Final = ("configmaps", "replicationcontrollers", "resourcequotas", "secrets")
 _MAX_NAMED: Final = 10
-"""The most faults in a message, and the most namespaces in a command."""
+"""The maximum number of problems listed in a message, and of namespaces listed in a suggested command."""
 
 
 class Verdict(NamedTuple):
-    """The status, reason and message of the condition."""
+    """The status, reason and message of a quota's `Enforced` condition."""
 
     status: str
     reason: str
@@ -59,10 +62,11 @@ class Verdict(NamedTuple):
 
 
 class MeterState:
-    """What a verdict needs to know about a stored Meter.
+    """The information about a stored Meter that is needed to compute a quota's `Enforced` condition.
 
-    `unready_since` is the time since which one of its clusters has not been ready, or none has reported; else None.
-    Shoots' clusters do not count: they come and go, and their meters ignore the selector.
+    `unready_since` is the time since which one of the Meter's clusters has not been ready, or no cluster has
+    reported. It is None if the Meter is ready. Shoot clusters do not count, because they come and go, and
+    their meters ignore the selector.
     """
 
     def __init__(self, meter: Object) -> None:
@@ -71,24 +75,30 @@ class MeterState:
         self.metrics: ChargedMetrics = charged_metrics(meter)
         self.selector = LabelSelector.of_object(self.spec["namespaceSelector"])
         clusters = clusters_of(meter)
-        own = [ready_condition(each) for each in clusters if shoot_of_cluster(each) is None]
+        own = [
+            ready_condition(cluster) for cluster in clusters if shoot_of_cluster(cluster) is None
+        ]
         self.uses_selector = self.name != NODES and (bool(own) or not clusters)
         self.has_shoots = len(own) < len(clusters)
         self.is_skipped = bool(clusters) and all(map(is_skipped, clusters))
-        self.has_observer = any(each.get("reason") == OBSERVING for each in own)
+        self.has_observer = any(ready.get("reason") == OBSERVING for ready in own)
         self.has_emergency = any(ready.get("reason") == EMERGENCY_SWITCH for ready in own)
         self.may_evict = all(
             cluster.get("mayEvict") for cluster in clusters if shoot_of_cluster(cluster) is None
         )
         created = meter["metadata"]["creationTimestamp"]
         overall = ready_condition(meter["status"])
-        behind = [each for each in (own if clusters else [overall]) if each.get("status") != "True"]
-        times = (text_at(each, "lastTransitionTime") or created for each in behind)
+        behind = [
+            ready for ready in (own if clusters else [overall]) if ready.get("status") != "True"
+        ]
+        times = (text_at(ready, "lastTransitionTime") or created for ready in behind)
         self.unready_since = min(map(parse_rfc3339, times), default=None)
         self.was_ready = parse_rfc3339(overall["lastTransitionTime"]) > parse_rfc3339(created)
 
     def always_charges(self, metric: str) -> bool:
-        """Reports whether the Meter charges one of its canonical metrics even if no quota names it."""
+        """Returns whether the Meter charges a metric even when no quota names it. It must be a metric that
+        the Meter can charge.
+        """
         priced = (canonical_metric(price["metric"]) for price in self.spec.get("prices") or ())
         is_built_in = is_fixed_name(metric) or metric.startswith("count/")
         return is_built_in or metric in self.metrics.named or metric in priced
@@ -96,10 +106,12 @@ class MeterState:
 
 @dataclass(frozen=True, slots=True)
 class Metering:
-    """What can charge quotas at the time `now`: the Meters by name, and Shoots if there is a CloudProfile.
+    """The possible sources of charges at the time `now`: the Meters by name, and Shoots if there is a
+    CloudProfile.
 
-    `ignored` returns the metrics that child quotas name in vain (`admission.meter_pricing.limited_metrics`). It reads
-    all quotas, so it is only called for a quota that has such a kind of metric.
+    `ignored` returns the metrics that child quotas name but the meter does not charge
+    (`admission.meter_pricing.limited_metrics`). It reads all quotas, so it is only called for a quota with a
+    metric that could be affected.
     """
 
     meters: Mapping[str, MeterState]
@@ -113,17 +125,20 @@ class Metering:
 
 
 def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Metering) -> Verdict:
-    """Returns the condition for a Quota or an AppliedQuota. The first fault gives the reason.
+    """Computes the `Enforced` condition of a Quota or an AppliedQuota. The first problem found determines the
+    reason.
 
-    `namespaces` are the Namespaces to judge, by name, or None if they are not known at present.
+    `namespaces` contains the Namespaces to check, by name, or is None if they are currently unknown.
     """
     charging = {metric: metering.charging(metric) for metric in limited_metrics(quota["spec"])}
     if not charging:
         return Verdict(
             "False", NO_LIMITS, "the quota has no limit or budget, so it only tracks usage"
         )
-    meters = sorted({meter for each in charging.values() for meter in each}, key=lambda it: it.name)
-    uncharged = [metric for metric, each in charging.items() if not each]
+    meters = sorted(
+        {meter for group in charging.values() for meter in group}, key=lambda state: state.name
+    )
+    uncharged = [metric for metric, group in charging.items() if not group]
     found = list(_of_uncharged(uncharged, metering))
     found += _of_ignored(charging, metering)
     for meter in meters:
@@ -139,9 +154,9 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     # This comes last, so that the reason names any fault that would remain after switching to Deny.
     found += _of_action(quota)
     for status in ("False", "Unknown"):
-        if worst := [each for each in found if each.status == status][:_MAX_NAMED]:
-            return worst[0]._replace(message="; ".join(each.message for each in worst))
-    said = [each.message for each in found][:_MAX_NAMED]
+        if worst := [verdict for verdict in found if verdict.status == status][:_MAX_NAMED]:
+            return worst[0]._replace(message="; ".join(verdict.message for verdict in worst))
+    said = [verdict.message for verdict in found][:_MAX_NAMED]
     if meters:
         names = some_names([meter.name for meter in meters])
         said.insert(0, f"API requests that exceed a limit are refused by these Meters: {names}")
@@ -176,7 +191,7 @@ def correction_of(metric: str, metering: Metering) -> str:
 def _of_ignored(
     charging: Mapping[str, Sequence[MeterState]], metering: Metering
 ) -> Iterator[Verdict]:
-    """Yields a fault if the meter leaves out some metrics because child quotas name too many."""
+    """Yields a negative verdict if the meter ignores some of the metrics because child quotas name too many."""
     ignored = [
         metric
         for metric, meters in charging.items()
@@ -199,7 +214,10 @@ def _of_eviction(
     namespaces: Mapping[str, Object] | None,
     metering: Metering,
 ) -> Iterator[Verdict]:
-    """Yields what keeps the meter from carrying out `whenSpent: Evict`. `charging` are the Meters that were judged already."""
+    """Yields the problems that keep the meter from carrying out `whenSpent: Evict`.
+
+    `charging` contains the Meters that have already been checked.
+    """
     if declared_when_spent(quota) is not WhenSpent.EVICT:
         return
     if (pods := metering.meters.get(PODS)) is None:
@@ -224,7 +242,7 @@ def _of_action(quota: Object) -> Iterator[Verdict]:
 
 
 def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdict]:
-    """Yields the faults of metrics that none of the Meters can charge."""
+    """Yields the problems with metrics that no Meter can charge."""
     missing: dict[str, list[str]] = {}
     for metric in metrics:
         if name := meter_for(metric):
@@ -241,7 +259,7 @@ def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdic
 
 
 def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
-    """Yields what keeps a Meter from refusing in any namespace."""
+    """Yields the problems that keep a Meter from refusing requests, regardless of the namespace."""
     subject = f"the Meter {meter.name}"
     see = f"run `kubectl describe meter {meter.name}` for details"
     if meter.has_emergency:
@@ -277,7 +295,7 @@ def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
 
 
 def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -> Iterator[Verdict]:
-    """Yields the faults of the namespaces that a Meter leaves out."""
+    """Yields a verdict if a Meter doesn't select some of the quota's namespaces, or if the namespaces are unknown."""
     if namespaces is None:
         yield Verdict("Unknown", "NamespacesUnknown", "the server cannot list the namespaces")
         return
@@ -291,7 +309,7 @@ def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -
         command = f"kubectl edit meter {meter.name}"
         selector = meter.spec["namespaceSelector"]
         labels = [f"{key}={value}" for key, value in dict_at(selector, "matchLabels").items()]
-        # The label with a namespace's name cannot be changed.
+        # The label that contains a namespace's name cannot be changed.
         if not selector.get("matchExpressions") and _NAME_LABEL not in dict_at(
             selector, "matchLabels"
         ):
@@ -302,7 +320,10 @@ def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -
 
 
 def _exclusion(quota: Object) -> str:
-    """Returns the command that takes kube-system out of a quota's selector. An AppliedQuota does not show the selector."""
+    """Returns a kubectl command that excludes kube-system from a quota's selector.
+
+    An AppliedQuota doesn't include the selector, so in that case the command is `kubectl edit`.
+    """
     named = quota["spec"].get("quotaRef") or quota["metadata"]
     target = f"squota {named['name']} -n {named['namespace']}"
     if (selector := selector_of(quota)) is None:

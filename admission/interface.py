@@ -1,4 +1,4 @@
-"""The interfaces of admission: plugins, and the final admission that commits a write."""
+"""The interfaces for admission plugins, and for the final admission step that commits a request."""
 
 from typing import Protocol, runtime_checkable
 
@@ -11,46 +11,51 @@ from apis.meta.values import valueclass
 
 
 class MutatingPlugin(Protocol):
-    """Fills in what a request left open. Runs before schema validation, in the chain's order."""
+    """A plugin that fills in fields that a request left unset. Such plugins run in order, before schema validation."""
 
     async def admit(self, attributes: WriteAttributes) -> None:
-        """Changes `attributes.obj` in place, if necessary. Raises StatusError to refuse.
+        """Changes `attributes.obj` in place if necessary, or raises StatusError to refuse the request.
 
-        May run several times for one request (after a conflict everything runs again on the fresh
-        object), so it keeps no state between calls. May add to `attributes.warnings`.
+        It may add to `attributes.warnings`. It must not keep state between calls, because it can run several
+        times for one request: after a conflict, everything runs again on the updated object.
         """
 
 
 class DeletePlugin(Protocol):
-    """A mutating plugin that also sees deletes. It has nothing to change in them, but can refuse them."""
+    """A mutating plugin that is also called for deletes. It has no object to change in a delete, but can refuse it."""
 
     async def admit(self, attributes: Attributes) -> None: ...
 
 
 class ValidatingPlugin(Protocol):
-    """Checks the object as it would be stored. Runs after schema validation."""
+    """A plugin that checks the object as it would be stored. It runs after schema validation."""
 
     async def validate(self, attributes: Attributes) -> None:
-        """Changes nothing, but may add to `attributes.warnings`. Raises StatusError to refuse.
+        """Checks the request, and raises StatusError to refuse it.
 
-        May run several times for one request.
+        It must not change the object, but may add to `attributes.warnings`. It can run several times for one
+        request.
         """
 
 
 @runtime_checkable
 class ScopedPlugin(Protocol):
-    """A plugin that is not called, and not measured, for requests that do not concern it."""
+    """A plugin that only applies to some resources or operations. For other requests, it is neither called
+    nor timed.
+    """
 
     def handles(self, resource: Resource, operation: str, /) -> bool:
-        """Returns whether the plugin applies, like kube-apiserver's `Handles`. The answer is kept."""
+        """Returns whether the plugin applies to a resource and operation, like kube-apiserver's `Handles`.
+        The result is cached.
+        """
 
 
 @valueclass
 class FencingToken:
-    """The leader's key at the revision at which this replica took it.
+    """Proof of leadership: the leader election key, and the revision at which this replica acquired it.
 
-    A write with a token is guarded by `key` at `mod_revision`. So a replica whose lease has ended,
-    and which does not know it yet, cannot commit anything as the leader.
+    A write with a token only succeeds if `key` is still at `mod_revision`. So a replica whose lease has ended
+    cannot commit anything as the leader, even if it hasn't noticed yet.
     """
 
     key: str
@@ -59,11 +64,11 @@ class FencingToken:
 
 @valueclass
 class ObjectWrite:
-    """A write of one object, ready to be admitted and committed.
+    """A create, update or delete of one object, ready to be admitted and committed.
 
-    `attributes.obj` is stored under `key`; for a delete, the key is removed. `stored` is the record
-    that the caller read while it held the lock of `key`, or None if the key must not exist.
-    Writes of controllers have a `fencing_token`.
+    `attributes.obj` will be stored under `key`, or for a delete, the key will be removed. `stored` is the
+    record that the caller read while holding the lock on `key`, or None if the key must not exist. Writes by
+    controllers have a `fencing_token`.
     """
 
     attributes: Attributes
@@ -73,10 +78,18 @@ class ObjectWrite:
 
 
 class InUseError(errors.StatusError):
-    """A 409 for a write that would give up an object in use. `warning` is the answer to a DELETE."""
+    """A 409 error for a request that would remove an object that is still in use, or the finalizer that
+    protects it.
+
+    A DELETE is answered with `warning` instead of the error.
+    """
 
     def __init__(self, attributes: Attributes, used_by: str, *, meanwhile: str) -> None:
-        """Takes the users in words, and what the object does until they are gone, such as "stays in force"."""
+        """Builds the error and the warning.
+
+        `used_by` describes the objects that use this one. `meanwhile` says how the object behaves until they
+        are gone, for example "stays in effect".
+        """
         finalizer = attributes.resource.in_use_finalizer
         why = (
             f"it is used by {used_by}; the server removes the finalizer {finalizer} once it is no "
@@ -95,12 +108,14 @@ class FinalAdmission(Protocol):
     """The last step of admission, which also commits the write. `admission.quota.evaluator` implements it."""
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
-        """Decides, and stores the object in one transaction with all that the decision changes.
+        """Decides whether to admit a request, and stores the object in one transaction with all the resulting
+        changes.
 
-        The caller has locked the object and has done everything else: metadata,
-        defaults, schema, plugins. Returns None for a dry run that would succeed.
+        The caller has locked the object, and has already handled metadata, defaults, the schema and the
+        plugins. Returns None for a dry run that would succeed. It must not be cancelled, so callers run it in
+        a task that the server owns.
 
-        Raises StatusError (refused, or 504 after ten seconds), TransactionConflict if the object itself was
-        written by another replica (the caller starts over on the fresh one), Unavailable,
-        OutcomeUnknown, TooLarge. Must not be cancelled: callers run in a task of the server's own.
+        Raises StatusError if the request is refused, or with code 504 after ten seconds. Raises
+        TransactionConflict if another replica has written the object itself, in which case the caller starts
+        over with the updated object. May also raise Unavailable, OutcomeUnknown or TooLarge.
         """

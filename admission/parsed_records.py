@@ -1,4 +1,4 @@
-"""Caches for values that are parsed from records which many requests read, such as profiles."""
+"""Caches for the parsed form of records that many requests read, such as CloudProfiles."""
 
 from collections.abc import Callable
 from typing import Any, Final, Generic, TypeVar
@@ -11,19 +11,23 @@ from apis.meta.values import Object
 T = TypeVar("T")
 
 MAX_BODY_BYTES: Final = 16 * 1024 * 1024
-"""The bound on the bodies in one cache, including those of changed or deleted objects."""
+"""The maximum total size of the record bodies in one cache, including bodies of changed or deleted objects."""
 
 
 def bounded_cache(entries: int, bytes_of: Callable[[T], int]) -> LRUCache[Any, T]:
-    """Returns a cache of at most `entries` values and MAX_BODY_BYTES. A larger value fills it alone."""
+    """Returns an LRU cache that is limited to `entries` values and to MAX_BODY_BYTES in total.
+
+    A value that is larger than MAX_BODY_BYTES is still cached, but evicts all others.
+    """
     least = MAX_BODY_BYTES // entries
     return LRUCache(MAX_BODY_BYTES, lambda value: min(max(bytes_of(value), least), MAX_BODY_BYTES))
 
 
 class ParsedRecords(Generic[T]):
-    """Keeps `parse(object)` for at most `size` recently used records.
+    """Caches the result of `parse` for at most `size` recently used records.
 
-    The key is the body: unlike a version, it cannot stand for other content after etcd was restored.
+    The cache key is the record's body. A resourceVersion would not be safe, because it can refer to different
+    content after an etcd restore.
     """
 
     def __init__(self, parse: Callable[[Object], T], *, size: int = 128) -> None:

@@ -1,4 +1,4 @@
-"""Which metrics a Meter can charge, as far as its name and its spec tell."""
+"""Determines which metrics a Meter can charge, as far as that is possible from its name and spec."""
 
 from dataclasses import dataclass
 from functools import lru_cache
@@ -13,7 +13,7 @@ _POD_LIMITS: Final = ("limits.cpu", "limits.memory", "limits.ephemeral-storage")
 
 
 def meter_for(metric: str) -> str:
-    """Returns the name of the Meter that charges a canonical metric without any expression, or an empty string."""
+    """Returns the name of the Meter that charges a canonical metric by default, or an empty string if there is none."""
     if metric.startswith("count/"):
         return metric.removeprefix("count/")
     if metric.rpartition(".storageclass.storage.k8s.io/")[2] in (VOLUME_CLAIMS, "requests.storage"):
@@ -34,9 +34,10 @@ def _is_pod_resource(metric: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class ChargedMetrics:
-    """The canonical metrics that a Meter can charge; ask with `in`. Names that its expressions compute are missing.
+    """The set of canonical metrics that a Meter can charge. Use the `in` operator to test for one.
 
-    `named` are those that its spec spells out, and `cost` if it has a price that can apply.
+    It doesn't include names that the Meter's expressions compute at run time. `named` contains the names that
+    appear literally in the spec, plus `cost` if the Meter has a price that can apply.
     """
 
     meter: str
@@ -58,12 +59,14 @@ def charged_metrics(meter: Object) -> ChargedMetrics:
 
 @lru_cache(maxsize=128)
 def _compile(name: str, encoded_spec: bytes) -> ChargedMetrics:
-    # A server without Meters does not load the parser, RE2 and the library.
+    # Imported here so that a server without Meters doesn't load the CEL parser, the CEL library or RE2.
     from admission.meter_pricing.program import Program
 
     spec = codec.decode_json(encoded_spec).value
     program = Program(spec)
-    priced = {meter_for(canonical_metric(it["metric"]) or "") for it in spec.get("prices") or ()}
+    priced = {
+        meter_for(canonical_metric(price["metric"]) or "") for price in spec.get("prices") or ()
+    }
     has_cost = name in priced or (priced and spec.get("charges"))
     named = program.written_metrics | ({COST} if has_cost else set())
     return ChargedMetrics(name, frozenset(named), program.calls_pod_resources)

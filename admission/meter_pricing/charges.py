@@ -14,15 +14,15 @@ from apis.garden.v1beta1.quotaclaim import COUNTED_BY_THE_SERVER
 from apis.meta.types.quantity import NANOS, text_of
 
 ITEM: Final = "item"
-"""The name under which expressions see the current item of `forEach`, also in `Frame.bound`."""
+"""The variable name for the current item of `forEach`, both in expressions and in `Frame.bound`."""
 
 _ENTRY_COST: Final = 40
-"""The CEL cost of checking one name and amount."""
+"""The CEL evaluation cost of checking one metric name and its amount."""
 
 
 @dataclass(frozen=True, slots=True)
 class Charge:
-    """An entry of `spec.charges`."""
+    """A compiled entry of a Meter's `spec.charges`."""
 
     for_each: FieldExpression | None
     times: FieldExpression | None

@@ -1,4 +1,4 @@
-"""One compiled expression of a Meter, and the error of an object that cannot be priced."""
+"""A compiled CEL expression from a Meter, and the error that is raised when an object cannot be priced."""
 
 from dataclasses import dataclass
 from typing import Any, Final
@@ -17,7 +17,7 @@ from admission.policy.cel.evaluation import CostLimitExceeded, Evaluate, Frame
 TOO_EXPENSIVE: Final = "the expression exceeded the CEL cost limit: shorten the lists in the object, or simplify the Meter"
 
 _SHOWN: Final = 300
-"""The most characters of an expression that a message shows."""
+"""The maximum number of characters of an expression that an error message quotes."""
 
 
 def _with_hint(error: EvaluationError) -> str:
@@ -37,10 +37,11 @@ def _with_hint(error: EvaluationError) -> str:
 
 
 class Unpriceable(Exception):
-    """An object has no price. The message says why, and is meant for the object's author.
+    """Raised when an object's cost cannot be computed. The message explains why, and is meant for the
+    object's author.
 
-    `field` and `expression` are those of the Meter, or empty if no expression is at fault. `read` has the
-    references that were looked up: a change of one of them may give the object a price.
+    `field` and `expression` identify the Meter's expression that failed, and are empty if none did. `read`
+    contains the referenced objects that were looked up, because a change to one of them may fix the problem.
     """
 
     def __init__(
@@ -70,14 +71,14 @@ class InnerFailure(EvaluationError):
 
 @dataclass(frozen=True, slots=True)
 class FieldExpression:
-    """A compiled expression, and the field of the Meter that has it."""
+    """A compiled CEL expression, with its source text and the path of the Meter field that contains it."""
 
     field: str
     text: str
     program: Evaluate
 
     def evaluate(self, frame: Frame) -> Any:
-        """Returns the result. Raises Unpriceable."""
+        """Evaluates the expression and returns its result. Raises Unpriceable if the evaluation fails."""
         try:
             return self.program(frame)
         except InnerFailure as error:
@@ -94,7 +95,7 @@ class FieldExpression:
 
 
 def plain(value: Any) -> Any:
-    """Returns the content of an optional value, None for an empty one, and any other value as it is."""
+    """Unwraps a CEL optional, returning None if it is empty. Any other value is returned unchanged."""
     if value is ABSENT:
         return None
     return value.value if type(value) is OptionalValue else value

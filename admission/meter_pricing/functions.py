@@ -1,6 +1,7 @@
-"""The CEL dialect of Meters: the functions of policies, arithmetic on quantities, `podResources` and `fail`.
+"""The CEL dialect for Meters, which extends that of admission policies with quantity arithmetic,
+`podResources` and `fail`.
 
-Kubernetes rejects each of these additions, so an expression that works in a policy means the same here.
+Kubernetes rejects each of these additions, so an expression that works in a policy has the same meaning here.
 """
 
 import operator
@@ -23,13 +24,13 @@ from admission.policy.cel.library.quantity_semver_functions import QuantityValue
 from apis.meta.types.quantity import NANOS
 
 _CEILING: Final = 2**2048
-"""Arithmetic on quantities saturates here, which bounds the cost of repeated multiplication."""
+"""The value at which arithmetic on quantities saturates. It bounds the cost of repeated multiplication."""
 
 _NEEDS_POD_SPEC: Final = "podResources() needs the spec of a pod"
 
 
 def nanos_of_amount(amount: Any) -> int:
-    """Returns a number, a quantity or the text of one in nanos. Raises ValueError for anything else."""
+    """Converts a number, a quantity or a quantity string to nanos (10^-9). Raises ValueError for anything else."""
     if type(amount) is QuantityValue:
         return int(amount)
     if type(amount) is float:
@@ -37,7 +38,7 @@ def nanos_of_amount(amount: Any) -> int:
             return LARGEST
         if not isfinite(amount):
             raise ValueError(f"{amount} is not an amount")
-        # The nearest nano, so that 0.1 * 3.0 is 300m.
+        # Round to the nearest nano, so that 0.1 * 3.0 is 300m.
         return round(Fraction(amount) * NANOS)
     if type(amount) in NUMBERS:
         return int(amount) * NANOS
@@ -50,7 +51,7 @@ def nanos_of_amount(amount: Any) -> int:
 
 
 def product(left: int, right: int) -> int:
-    """Multiplies two amounts in nanos, rounding up."""
+    """Multiplies two amounts that are given in nanos (10^-9), and rounds the result up to whole nanos."""
     return -(-left * right // NANOS)
 
 
@@ -65,7 +66,7 @@ def _quantity(amount: Any) -> QuantityValue:
 
 
 def _operator(name: str, compute: Callable[[int, int], int]) -> Iterator[Overload]:
-    """Yields the overloads of an operator for a quantity and any other amount, in either order."""
+    """Yields the overloads that let an operator combine a quantity with any other amount, in either order."""
 
     def run(left: Any, right: Any) -> bool | QuantityValue:
         result = compute(nanos_of_amount(left), nanos_of_amount(right))
@@ -78,7 +79,9 @@ def _operator(name: str, compute: Callable[[int, int], int]) -> Iterator[Overloa
 
 
 def _mixed(name: str, compute: Callable[[float, float], float]) -> Iterator[Overload]:
-    """Yields the overloads of an operator for an int and a double. JSON does not keep 2.0 and 2 apart."""
+    """Yields the overloads that let an operator combine an int with a double, because JSON doesn't
+    distinguish 2 from 2.0.
+    """
     yield Overload(name, (int, float), compute)
     yield Overload(name, (float, int), compute)
 
@@ -97,7 +100,8 @@ def _of_list(name: str, compute: Callable[[list[int]], int]) -> Overload:
 
 
 def _pod_resources(frame: Frame, spec: dict[str, Any]) -> dict[str, QuantityValue]:
-    # Operators complete templates, so `containers` may be missing. A path that ends too early must not be free.
+    # `containers` may be missing, because operators fill in templates later. But if the Meter passes the
+    # parent of a pod spec by mistake, the object must not be free.
     if "spec" in spec or "template" in spec:
         raise ValueError(f"{_NEEDS_POD_SPEC}, such as object.spec.template.spec")
     try:

@@ -1,9 +1,9 @@
-"""Counts the slices of NVIDIA GPUs as GPUs.
+"""Counts slices of NVIDIA GPUs as fractions of a whole GPU.
 
-The device plugin offers MIG instances and time slices under resource names of their own, such as
-`nvidia.com/mig-3g.40gb` and `nvidia.com/gpu.shared`. A ResourceQuota treats those as unrelated to `nvidia.com/gpu`, so a
-limit or price for GPUs wouldn't apply to them. Here a pod is charged its slices under their own names, and also their
-share of `requests.nvidia.com/gpu`.
+The device plugin offers MIG instances and time slices under their own resource names, such as
+`nvidia.com/mig-3g.40gb` and `nvidia.com/gpu.shared`. A ResourceQuota treats those as unrelated to
+`nvidia.com/gpu`, so a limit or price for GPUs wouldn't apply to them. Here, a pod is charged for its slices
+under their own names, and also for the equivalent amount of `requests.nvidia.com/gpu`.
 """
 
 import re
@@ -32,7 +32,7 @@ this bound, a pod could get its real GPUs for free by also requesting an absurd 
 
 
 class GpuWeights:
-    """The number of GPUs that each slice counts as, given the spec of a valid Meter."""
+    """The number of GPUs that each kind of GPU slice counts as, according to the spec of a valid Meter."""
 
     def __init__(self, spec: ReadOnlyObject) -> None:
         self._chosen = {
@@ -49,9 +49,9 @@ class GpuWeights:
         return 1 if metric == _TIME_SLICE else 0
 
     def gpus(self, usage: Usage, metrics: Iterable[str]) -> int:
-        """Returns the GPUs, in nanos, that the slices among `metrics` add up to.
+        """Returns the number of GPUs, in nanos (10^-9), that the slices among `metrics` add up to.
 
-        The sum is rounded down, so that seven pods with a seventh each fit into a limit of one.
+        The sum is rounded down, so that seven pods with a seventh of a GPU each fit into a limit of one.
         """
         shares = (
             self.weight(metric) * min(usage.get(metric, 0), _MAX_SLICES) for metric in metrics
@@ -59,7 +59,7 @@ class GpuWeights:
         return floor(sum(shares))
 
     def with_slices(self, usage: Usage) -> Usage:
-        """Returns the usage with its slices added to the GPUs."""
+        """Returns the usage with the GPU equivalent of its slices added to `requests.nvidia.com/gpu`."""
         gpus = self.gpus(usage, (metric for metric in usage if "/" in metric))
         return usage | {GPU: usage.get(GPU, 0) + gpus} if gpus else usage
 

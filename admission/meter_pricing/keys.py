@@ -1,10 +1,10 @@
-"""The identities of the resources and objects that Meters refer to."""
+"""Identifiers for the resources and objects that a Meter's references read."""
 
 from typing import NamedTuple
 
 
 class ReferencedResource(NamedTuple):
-    """A resource whose objects a Meter reads. The core group is empty."""
+    """A resource whose objects a Meter reads. `group` is empty for the core API group."""
 
     group: str
     version: str
@@ -15,7 +15,7 @@ class ReferencedResource(NamedTuple):
 
 
 class ObjectKey(NamedTuple):
-    """The identity of a referenced object. The namespace is empty if the resource has none."""
+    """Identifies an object that a Meter reads. `namespace` is empty for a cluster-scoped resource."""
 
     resource: ReferencedResource
     namespace: str

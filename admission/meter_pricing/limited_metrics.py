@@ -1,12 +1,14 @@
 """Decides which metrics the meter charges because a quota has a limit or a budget for them.
 
-Tenants can invent the names of extended resources, so the meter only charges those that a quota names. But department
-admins write quotas too. Every charged name adds a sum to the ledgers, and each write of a claim stores those ledgers.
-The server's own bounds don't help, because an object that already exists is always charged. Without a bound here, a department could grow
-its ledgers until etcd refuses those writes, and its pods would then spend nothing.
+Tenants can invent names for extended resources, so the meter only charges the ones that a quota names. But
+department admins write quotas too. Every charged name adds a sum to the ledgers, and each write of a claim
+stores those ledgers. The server's own limits on metric names don't help, because an object that already
+exists is always charged. Without a limit here, a department could grow its ledgers until etcd refuses those
+writes, and its pods would then spend nothing.
 
-So the names of a top-level quota with a selector always count, because only administrators can create one. Its
-descendants together can add a bounded number. Any other quota selects no namespace, and its names are ignored.
+So the names in a top-level quota with a selector always count, because only administrators can create one.
+All its descendants together can add a limited number of names. Any other quota selects no namespace, and its
+names are ignored.
 
 The server applies the same rule, so that a quota whose limit is ignored doesn't claim to be enforced.
 """
@@ -24,7 +26,9 @@ from apis.meta.values import Object, valueclass
 
 MAX_ADDED_NAMES: Final = 64
 MAX_ADDED_CHARACTERS: Final = 2048
-"""The bounds on the names that the descendants of one quota add. Built-in metrics don't count."""
+"""The maximum number and total length of the metric names that a quota's descendants may add, excluding
+built-in ones.
+"""
 
 Key = TypeVar("Key", bound=tuple[str, str])
 """The namespace and name of a quota."""
@@ -32,7 +36,9 @@ Key = TypeVar("Key", bound=tuple[str, str])
 
 @valueclass
 class Quota:
-    """The parts of a quota that the meter keeps. `shared_by` is its namespace selector if its scope is `shared`."""
+    """The fields of a quota that the meter keeps in memory. `shared_by` is its namespace selector if its
+    scope is `shared`.
+    """
 
     metrics: frozenset[str]
     selects: bool
@@ -43,7 +49,9 @@ class Quota:
 
 
 def parse_quota(obj: Object) -> Quota:
-    """Reduces a Quota, or an AppliedQuota, which has neither a selector nor a parent."""
+    """Extracts the fields that the meter needs from a Quota, or from an AppliedQuota, which has no selector
+    or parent.
+    """
     quota = cast("RawQuota", obj)
     spec = quota["spec"]
     selector = spec.get("namespaceSelector")
@@ -59,7 +67,7 @@ def parse_quota(obj: Object) -> Quota:
 
 
 def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:
-    """Returns the canonical metrics that count because the quotas name them."""
+    """Returns the canonical metrics that the meter charges because one of the quotas names them."""
     limited: set[str] = set()
     for root, descendants in _trees(quotas):
         limited |= root.metrics | _added(root, descendants)
@@ -67,7 +75,7 @@ def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:
 
 
 def ignored_in(quotas: Mapping[Key, Quota]) -> frozenset[str]:
-    """Returns the canonical metrics that child quotas name, but that don't count because of the bounds."""
+    """Returns the canonical metrics that the meter ignores because child quotas name too many."""
     named = {
         metric
         for _, descendants in _trees(quotas)
@@ -78,7 +86,7 @@ def ignored_in(quotas: Mapping[Key, Quota]) -> frozenset[str]:
 
 
 def _trees(quotas: Mapping[Key, Quota]) -> Iterator[tuple[Quota, list[Quota]]]:
-    """Yields each top-level quota with a selector, and its descendants."""
+    """Yields each top-level quota that has a selector, together with its descendants."""
     children: defaultdict[tuple[str, str], list[Key]] = defaultdict(list)
     for key in sorted(quotas, key=lambda key: (quotas[key].created, key)):
         if parent := quotas[key].parent:
@@ -89,7 +97,9 @@ def _trees(quotas: Mapping[Key, Quota]) -> Iterator[tuple[Quota, list[Quota]]]:
 
 
 def _descendants(root: Key, children: Mapping[tuple[str, str], list[Key]]) -> Iterator[Key]:
-    """Yields the descendants of a quota level by level, so that none can displace the names of its ancestors."""
+    """Yields a quota's descendants level by level, so that no quota's metric names can displace those of its
+    ancestors.
+    """
     level = [root]
     for _ in range(MAX_DEPTH - 1):
         level = [child for parent in level for child in children.get(parent, ())]
@@ -97,7 +107,9 @@ def _descendants(root: Key, children: Mapping[tuple[str, str], list[Key]]) -> It
 
 
 def _added(root: Quota, descendants: Iterable[Quota]) -> set[str]:
-    """Returns the names that descendants add to those of their root, in order, as far as the bounds allow."""
+    """Returns the metric names that descendants add to their top-level quota's, taken in order until the
+    maximum is reached.
+    """
     built_in: set[str] = set()
     added: set[str] = set()
     characters = 0

@@ -1,7 +1,8 @@
-"""Adds up the requests and limits of a pod as core ResourceQuota of Kubernetes 1.34 does.
+"""Adds up the resource requests and limits of a pod, in the same way as core ResourceQuota in Kubernetes
+1.34.
 
-The behaviour is that of kubernetes `pkg/quota/v1/evaluator/core/pods.go` and component-helpers `resource/helpers.go`.
-The one addition is that slices of a GPU also count as GPUs.
+It follows kubernetes `pkg/quota/v1/evaluator/core/pods.go` and component-helpers `resource/helpers.go`. The
+only addition is that GPU slices also count as GPUs.
 """
 
 import re
@@ -15,7 +16,7 @@ from apis.meta.types.quantity import NANOS, coerce, nanos_of
 from apis.meta.values import Object
 
 LARGEST: Final = MAX_AMOUNT * NANOS
-"""The largest amount of a claim, in nanos. Larger amounts are cut to it."""
+"""The maximum amount in a claim, in nanos (10^-9). Larger amounts are capped at this value."""
 
 _QUANTITY: Final = re.compile(r"\+?[0-9]++\.?[0-9]*+([eE][+-]?[0-9]+|[numkMGTPE]|[KMGTPE]i)?")
 _COMPUTE: Final = ("cpu", "memory", "ephemeral-storage")
@@ -24,13 +25,13 @@ _HUGE_PAGES: Final = "hugepages-"
 
 _Resources = dict[str, int]
 _Resized = Callable[[Object, Object, str], _Resources]
-"""Returns the `requests` or `limits` of a container that can be resized, from its spec and its status."""
+"""A function that returns the `requests` or `limits` of a resizable container, given its spec and status."""
 
 
 def pod_resources(
     spec: Object, status: Object, generation: int = 0, weights: GpuWeights = DEFAULT_WEIGHTS
 ) -> Usage:
-    """Returns the `requests.*` and `limits.*` of a pod. Raises ValueError for an invalid quantity."""
+    """Returns a pod's total `requests.*` and `limits.*` metrics. Raises ValueError for an invalid quantity."""
     infeasible = _is_resize_infeasible(status, generation)
 
     def charged(container: Object, actual: Object, side: str) -> _Resources:
@@ -46,9 +47,9 @@ def pod_resources(
 
 
 def running_pod_resources(spec: Object, status: Object, weights: GpuWeights) -> Usage:
-    """Returns the `requests.*` and `limits.*` that a started pod has on its node. A resize counts once its status shows it.
+    """Returns the `requests.*` and `limits.*` that are in effect for a started pod on its node.
 
-    Raises ValueError for an invalid quantity.
+    A resize only counts once the pod's status shows it. Raises ValueError for an invalid quantity.
     """
     is_resizing = any(c.get("type") == "PodResizePending" for c in status.get("conditions") or ())
 
@@ -81,7 +82,9 @@ def _as_applied(spec: Object, status: Object) -> Object:
 
 
 def _with_reported_resources(holder: Object, status: Object) -> Object:
-    """Returns a container or a pod spec, with the CPU and memory that its status reports."""
+    """Returns a copy of a container or pod spec, with its CPU and memory replaced by the values that its
+    status reports.
+    """
     if not holder.get("resources") or not status.get("resources"):
         return holder
     resources = dict(holder["resources"])
@@ -103,7 +106,9 @@ def _usage(spec: Object, status: Object, resized: _Resized) -> Usage:
 
 
 def with_default_requests(spec: Object) -> Object:
-    """Returns the spec of a pod template with the requests that its pods get: a missing one equals the limit."""
+    """Applies Kubernetes' defaulting to the spec of a pod template, so that a missing resource request equals
+    the limit.
+    """
 
     def defaulted(container: Object) -> Object:
         given = container.get("resources") or {}
@@ -111,9 +116,11 @@ def with_default_requests(spec: Object) -> Object:
         return {**container, "resources": {**given, "requests": requests}}
 
     lists = ("initContainers", "containers")
-    spec = spec | {key: [defaulted(each) for each in spec.get(key) or ()] for key in lists}
+    spec = spec | {
+        key: [defaulted(container) for container in spec.get(key) or ()] for key in lists
+    }
     if own := spec.get("resources"):
-        # The pod's own limit is the default only for what no container requests.
+        # A pod-level limit only becomes the default request for resources that no container requests.
         asked = _of_containers(spec, lambda container, _: _stated(container, "requests"))
         limits = {name: n for name, n in (own.get("limits") or {}).items() if name not in asked}
         spec["resources"] = {**own, "requests": limits | (own.get("requests") or {})}
@@ -121,7 +128,7 @@ def with_default_requests(spec: Object) -> Object:
 
 
 def amounts(resource_list: Mapping[str, Any] | None) -> _Resources:
-    """Returns a core/v1 ResourceList in nanos. Raises ValueError for an invalid or negative quantity."""
+    """Converts a core/v1 ResourceList to nanos (10^-9). Raises ValueError for an invalid or negative quantity."""
     if not resource_list:
         return {}
     found = {name: saturating_nanos(coerce(amount) or "") for name, amount in resource_list.items()}
@@ -149,11 +156,11 @@ def _is_counted(name: str) -> bool:
 
 
 def _of_pod(spec: Object, status: Object, side: str, resized: _Resized) -> _Resources:
-    """Returns the requests or the limits, as `side` says, without the overhead."""
+    """Returns a pod's total requests or total limits, depending on `side`, excluding the pod overhead."""
     reported = {
-        each["name"]: each
+        entry["name"]: entry
         for key in ("containerStatuses", "initContainerStatuses")
-        for each in status.get(key) or ()
+        for entry in status.get(key) or ()
     }
 
     def of_container(container: Object, resizable: bool) -> _Resources:
@@ -169,9 +176,10 @@ def _of_pod(spec: Object, status: Object, side: str, resized: _Resized) -> _Reso
 
 
 def _of_containers(spec: Object, of_container: Callable[[Object, bool], _Resources]) -> _Resources:
-    """Returns the most that a pod's containers need at one time.
+    """Returns the maximum amount of each resource that a pod's containers need at the same time.
 
-    That is either an init container with the sidecars before it, or all sidecars and ordinary containers.
+    That is either one init container plus the sidecars that start before it, or all sidecars plus all regular
+    containers.
     """
     running: _Resources = {}
     peak: _Resources = {}
@@ -189,9 +197,10 @@ def _of_containers(spec: Object, of_container: Callable[[Object, bool], _Resourc
 
 
 def _is_resize_infeasible(status: Object, generation: int) -> bool:
-    """Reports whether the kubelet has rejected a resize to the present spec.
+    """Returns whether the kubelet has rejected the resize to the pod's current spec as infeasible.
 
-    Kubernetes also accepts a verdict on an earlier spec, which makes the resize after an infeasible one free.
+    Kubernetes also accepts a condition that refers to an earlier spec, which lets the next resize after an
+    infeasible one escape the quota.
     """
     for condition in status.get("conditions") or ():
         if condition.get("type") == "PodResizePending":
@@ -210,4 +219,6 @@ def _add(total: _Resources, more: _Resources) -> None:
 
 
 def _largest(*lists: _Resources) -> _Resources:
-    return {name: max(each.get(name, 0) for each in lists) for one in lists for name in one}
+    return {
+        name: max(resources.get(name, 0) for resources in lists) for one in lists for name in one
+    }

@@ -1,12 +1,13 @@
-"""Estimates what the running objects of a Meter would cost per hour at other prices.
+"""Estimates how much a Meter's running objects would cost per hour at different prices.
 
-A claim records the amounts that its object spends, and for a pod also the labels of its node. That is nearly all that
-the meter needs to price the object, so the server can apply other prices without asking any cluster. Two things can be
-missing, and the estimate reports both:
+A claim records the amounts that its object spends, and for a pod also the labels of its node. That is nearly
+everything that the meter needs to price the object, so the server can apply other prices without asking any
+cluster. Two things can be missing, and the estimate warns about both:
 
-* A claim has only the node labels that the current prices name. If the new prices name another label, the pod counts at
-  the highest price that is still possible.
-* A claim has a custom metric only while a quota or a price names it. So its first price may find nothing to apply to.
+* A claim records only the node labels that the current prices use. If the new prices use another label, the
+  pod is counted at the highest price that is still possible.
+* A claim records a custom metric only while a quota or a price names it. So the first price for such a metric
+  may find no usage to apply to.
 """
 
 from collections.abc import Iterator, Sequence
@@ -23,7 +24,9 @@ from apis.meta.values import Object
 
 
 class PriceChange:
-    """Adds up the hourly cost of claims, in nanos, `before` and `after` a Meter gets the valid `prices`."""
+    """Adds up the hourly cost of claims, in nanos (10^-9), `before` and `after` a Meter's prices change to
+    the valid `prices`.
+    """
 
     def __init__(self, meter: Object, prices: Sequence[Object]) -> None:
         spec = meter["spec"]
@@ -42,7 +45,7 @@ class PriceChange:
         self.after = 0
 
     def add(self, claim: Object) -> None:
-        """Counts a claim if it stands for a running object of the Meter."""
+        """Adds a claim to the totals if it represents one of the Meter's running objects."""
         if resource_of(claim) != self._meter or not (running := decode(running_of(claim))):
             return
         if self._meter in (PODS, NODES) and at(claim, "spec", "shootRef"):

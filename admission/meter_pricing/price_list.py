@@ -1,7 +1,8 @@
-"""Computes the metric `cost` from a Meter's `spec.prices`.
+"""Computes the `cost` metric from a Meter's `spec.prices`.
 
-Each metric has the rate of its first entry whose `nodeLabels` the node has. Before a pod has a node, each metric has
-the highest rate on any node that the pod's nodeSelector admits, so that no limit on `cost` is exceeded later.
+Each metric is priced by the first entry whose `nodeLabels` match the node. Until a pod is scheduled, each
+metric is priced at the highest rate on any node that the pod's nodeSelector allows, so that scheduling it
+can't exceed a limit on `cost`.
 """
 
 from collections.abc import Mapping
@@ -17,10 +18,10 @@ from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import ReadOnlyObject
 
 NodeLabels = Mapping[str, str | None]
-"""Labels of a node. None stands for a label that the node is known to lack."""
+"""The labels of a node. A value of None means that the node is known not to have that label."""
 
 Rates = Mapping[str, Fraction]
-"""The price per hour of 1 of each canonical metric."""
+"""Maps each canonical metric to its price per unit and hour."""
 
 
 class _Entry(NamedTuple):
@@ -29,7 +30,11 @@ class _Entry(NamedTuple):
 
 
 class MeterPrices:
-    """The prices of a valid Meter. `metrics` are the canonical names that have one, and `keys` the labels that matter."""
+    """The price list of a valid Meter.
+
+    `metrics` contains the canonical metrics that have a price, and `keys` contains the node label keys that
+    prices depend on.
+    """
 
     def __init__(self, spec: ReadOnlyObject) -> None:
         self._entries: dict[str, list[_Entry]] = {}
@@ -39,12 +44,14 @@ class MeterPrices:
         self.metrics = frozenset(self._entries)
         self._weights = GpuWeights(spec)
         self._priced_slices = [metric for metric in self._entries if self._weights.weight(metric)]
-        self.keys = sorted({k for each in self._entries.values() for it in each for k in it.labels})
+        self.keys = sorted(
+            {k for group in self._entries.values() for entry in group for k in entry.labels}
+        )
         # The search is quadratic in the entries, and most pods have one of a few selectors.
         self._highest = lru_cache(maxsize=256)(self._find_highest)
 
     def on_node(self, labels: NodeLabels) -> Rates:
-        """Returns the rates on a node with these labels."""
+        """Returns the price of each metric on a node with these labels."""
         return {metric: _first(entries, labels) for metric, entries in self._entries.items()}
 
     def highest(self, node_selector: Mapping[str, str]) -> Rates:
@@ -52,20 +59,23 @@ class MeterPrices:
         return self._highest(tuple((k, node_selector[k]) for k in self.keys if k in node_selector))
 
     def billable(self, usage: Usage) -> Usage:
-        """Returns the amounts to multiply by the rates. A slice that has its own price doesn't also pay as a GPU."""
+        """Returns the amounts to multiply by the prices. A GPU slice that has its own price is not billed
+        again as a GPU.
+        """
         paid = self._weights.gpus(usage, self._priced_slices)
         return usage | {GPU: max(usage.get(GPU, 0) - paid, 0)} if paid else usage
 
     def _find_highest(self, required: tuple[tuple[str, str], ...]) -> Rates:
-        # If an entry applies on any such node, it applies on the one that has no further labels.
+        # If an entry applies on any matching node, it also applies on a node with only the required labels
+        # and its own.
         return {
-            metric: max(_first(entries, {**each.labels, **dict(required)}) for each in entries)
+            metric: max(_first(entries, {**entry.labels, **dict(required)}) for entry in entries)
             for metric, entries in self._entries.items()
         }
 
 
 def cost_of(usage: Usage, rates: Rates) -> int:
-    """Returns what amounts cost per hour, in nanos. The cost of each metric is rounded up."""
+    """Returns the hourly cost of `usage` in nanos (10^-9). The cost of each metric is rounded up."""
     return sum(
         -(-usage.get(metric, 0) * rate.numerator // rate.denominator)
         for metric, rate in rates.items()
@@ -73,4 +83,4 @@ def cost_of(usage: Usage, rates: Rates) -> int:
 
 
 def _first(entries: list[_Entry], labels: NodeLabels) -> Fraction:
-    return next(each.rate for each in entries if each.labels.items() <= labels.items())
+    return next(entry.rate for entry in entries if entry.labels.items() <= labels.items())

@@ -1,7 +1,7 @@
 """Compiles the references, variables and charges of a Meter, and evaluates them for an object.
 
-References and variables are evaluated when they are first read, once for each object. Each may use those that are
-declared before it, and references come first, so there are no cycles.
+References and variables are evaluated when they are first read, and at most once per object. Each may use the
+ones declared before it, and references come first, so there can be no cycles.
 """
 
 import re
@@ -23,21 +23,26 @@ from apis.meta.field_errors import FieldError, invalid
 from apis.meta.values import Object, ReadOnlyObject
 
 COST_LIMIT: Final = 1_000_000
-"""The most that all expressions together may cost for one object: about half a second."""
+"""The CEL cost limit for evaluating all of a Meter's expressions for one object. It corresponds to about half
+a second.
+"""
 
 _LOOKUPS: Final = ("_[_]", "_[?_]")
 
 FieldPath = tuple[str, ...]
-"""The names that lead from an object to one of its fields. An empty path stands for the whole object."""
+"""The path to a field of an object, as a tuple of field names. An empty path means the whole object."""
 
 
 class Program:
-    """The compiled expressions of a Meter's spec, which must match the schema.
+    """The compiled expressions of a Meter's spec, which must already match the schema.
 
-    `errors` has the fields that do not compile. If there are any, no object has a price. `resources` are the
-    resources that references read. `written_metrics` are the metrics whose names are literals in the Meter, so that
-    tenants cannot invent them. `calls_pod_resources` is true if an expression uses a whole result of `podResources`.
-    `paths` are the fields of the object that the expressions read. A path also stands for all fields below it.
+    * `errors` lists the fields that fail to compile. If there are any, no object can be priced.
+    * `resources` contains the resources that the references read.
+    * `written_metrics` contains the metric names that appear as literals in the Meter, and so can't have been
+      invented by tenants.
+    * `calls_pod_resources` is true if an expression uses the whole result of `podResources`.
+    * `paths` contains the fields of the object that the expressions read. A path also covers all fields below
+      it.
     """
 
     def __init__(self, spec: ReadOnlyObject) -> None:
@@ -55,7 +60,7 @@ class Program:
         self._charges = [self._charge(path, entry) for path, entry in _entries(spec, "charges")]
 
     def evaluate(self, obj: Object, lookup: Lookup, cost_limit: int = COST_LIMIT) -> Usage:
-        """Returns the sum of the charges. Raises Unpriceable."""
+        """Evaluates the Meter's charges for an object and returns their sum. Raises Unpriceable if that fails."""
         if self.errors:
             raise Unpriceable(f"the Meter is invalid: {self.errors[0]}")
         usage: Usage = {}
@@ -81,9 +86,11 @@ class Program:
 
     def _reference(self, path: str, entry: Object) -> Callable[[Frame], Any]:
         resources = {}
-        for each in entry["resources"]:
-            group, _, version = each["apiVersion"].rpartition("/")
-            resources[each.get("kind", "")] = ReferencedResource(group, version, each["resource"])
+        for listed in entry["resources"]:
+            group, _, version = listed["apiVersion"].rpartition("/")
+            resources[listed.get("kind", "")] = ReferencedResource(
+                group, version, listed["resource"]
+            )
         self.resources.update(resources.values())
         reference = Reference(
             resources,
@@ -150,7 +157,10 @@ def _entries(spec: ReadOnlyObject, key: str) -> Iterator[tuple[str, Object]]:
 
 
 def _nodes(tree: Expr) -> Iterator[Expr]:
-    """Yields the nodes that may name a charged metric. `podResources(spec)[name]` only reads an amount."""
+    """Yields the nodes of a syntax tree that may name a charged metric.
+
+    It skips the name in `podResources(spec)[name]`, which only reads an amount.
+    """
     pending = [tree]
     while pending:
         node = pending.pop()
@@ -162,7 +172,7 @@ def _nodes(tree: Expr) -> Iterator[Expr]:
 
 
 def _paths(tree: Expr) -> Iterator[FieldPath]:
-    """Yields the fields of `object` that an expression reads, as far as their names are literals."""
+    """Yields the path of each field of `object` that an expression reads, up to the first name that isn't a literal."""
     pending: list[tuple[Expr, FieldPath]] = [(tree, ())]
     while pending:
         node, below = pending.pop()
@@ -182,7 +192,7 @@ def _is_pod_resources(node: Expr) -> bool:
 
 
 def _metrics_problems(node: Expr) -> Iterator[str]:
-    """Yields the mistakes in a `metrics` expression that show without an object."""
+    """Yields the mistakes in a `metrics` expression that can be detected without evaluating it."""
     if node.kind == "conditional":
         for branch in node.operands[1:]:
             yield from _metrics_problems(branch)

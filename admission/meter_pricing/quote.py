@@ -1,11 +1,12 @@
-"""How the meter tells `kubectl quota why` what an object would be charged. Members cannot read Meters to compute that.
+"""Defines how the meter tells `kubectl quota why` how much an object would be charged.
 
-A warning is all that a webhook can return with an admitted write. So a dry run with the field manager `kubectl-quota`
-gets one in a fixed form, with exact canonical quantities as in `apis.garden.v1beta1.refusal_causes`:
+Users cannot compute this themselves, because they may not read Meters. A warning is the only thing that a
+webhook can return for an admitted request. So a dry run with the field manager `kubectl-quota` gets a warning
+in a fixed format, with exact canonical quantities as in `apis.garden.v1beta1.refusal_causes`:
 
     charged: cost=40m,count/pods=1,pods=1,requests.cpu=1
 
-docs/reference/metering.md promises this form.
+This format is documented in docs/reference/metering.md, and clients may rely on it.
 """
 
 from typing import Final
@@ -20,21 +21,21 @@ _PREFIX: Final = "charged: "
 
 
 def wants_quote(request: Object) -> bool:
-    """Reports whether the request of an AdmissionReview is a dry run of the plugin."""
+    """Returns whether the request in an AdmissionReview is a dry run sent by the kubectl plugin."""
     is_plugin = text_at(request, "options", "fieldManager") == FIELD_MANAGER
     return is_plugin and bool(request.get("dryRun")) and not request.get("subResource")
 
 
 def quote(usage: Usage) -> str:
-    """Returns the warning for a charge."""
+    """Formats a charge as the warning that the kubectl plugin parses."""
     return _PREFIX + ",".join(map("=".join, sorted(encode(usage).items())))
 
 
 def parse_quote(warning: str) -> Usage | None:
-    """Returns the charge in a warning, or None if the warning has another form."""
+    """Parses the charge from a warning that `quote` produced. Returns None for any other warning."""
     if not warning.startswith(_PREFIX):
         return None
     try:
-        return decode(dict(each.split("=") for each in warning.removeprefix(_PREFIX).split(",")))
+        return decode(dict(pair.split("=") for pair in warning.removeprefix(_PREFIX).split(",")))
     except ValueError:
         return None

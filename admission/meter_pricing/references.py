@@ -1,7 +1,7 @@
 """Finds the other objects that a Meter's expressions read, such as a CloudProfile or a machine template.
 
-A Meter does not say whether a resource has namespaces. An object is looked for in a namespace and then without one,
-and only one of the two can exist.
+A Meter does not say whether a resource is namespaced. So an object is first looked up in a namespace, and
+then as a cluster-scoped object. Only one of the two can exist.
 """
 
 from collections.abc import Callable
@@ -15,18 +15,25 @@ from admission.policy.cel.evaluation import Frame
 from apis.meta.values import Object
 
 MAX_NAMES: Final = 100
-"""The most objects that one reference may name."""
+"""The maximum number of objects that one reference may name."""
 
 _LONGEST_NAME: Final = 253
-"""No object has a longer name. The meter keeps each key that it has looked up, and tenants choose the names."""
+"""The maximum length of an object name.
+
+Longer names are not looked up, because tenants choose the names and the meter keeps every key that it has
+looked up.
+"""
 
 Lookup = Callable[[ObjectKey], Object | None]
-"""Returns the object with exactly this key, or None, also if the cluster lacks the resource."""
+"""A function that returns the object with exactly this key, or None if the object or its resource doesn't exist."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """An entry of `spec.references`. `resources` maps kinds to resources; a single resource needs no kind."""
+    """A compiled entry of a Meter's `spec.references`.
+
+    `resources` maps kinds to resources. If there is only one resource, it doesn't need a kind.
+    """
 
     resources: dict[str, ReferencedResource]
     kind: FieldExpression | None
@@ -35,9 +42,10 @@ class Reference:
     optional: bool
 
     def resolve(self, frame: Frame, own_namespace: str, lookup: Lookup) -> Any:
-        """Returns the referenced object, or None. For a list of names, returns a map from name to object.
+        """Looks up the referenced object and returns it, or None if there is none.
 
-        Raises Unpriceable.
+        If the reference evaluates to a list of names, it returns a map from name to object. Raises
+        Unpriceable.
         """
         names = plain(self.name.evaluate(frame))
         if names is None or names == "":
@@ -50,9 +58,12 @@ class Reference:
                 raise self.name.error(f"a name must be a string, not {type_name(name)}")
             if resource is None:
                 return None
-            for each in dict.fromkeys((namespace, "")):
-                is_possible = max(len(each), len(name)) <= _LONGEST_NAME
-                if is_possible and (found := lookup(ObjectKey(resource, each, name))) is not None:
+            for candidate in dict.fromkeys((namespace, "")):
+                is_possible = max(len(candidate), len(name)) <= _LONGEST_NAME
+                if (
+                    is_possible
+                    and (found := lookup(ObjectKey(resource, candidate, name))) is not None
+                ):
                     return found
             if self.optional:
                 return None

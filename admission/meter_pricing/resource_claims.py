@@ -1,6 +1,6 @@
-"""Counts the devices of a ResourceClaim of DRA, as core ResourceQuota of Kubernetes 1.34 does.
+"""Counts the devices in a DRA ResourceClaim, in the same way as core ResourceQuota in Kubernetes 1.34.
 
-The behaviour is that of kubernetes `pkg/quota/v1/evaluator/core/resource_claims.go`.
+It follows kubernetes `pkg/quota/v1/evaluator/core/resource_claims.go`.
 """
 
 from collections import Counter
@@ -14,33 +14,36 @@ from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 
 _MOST_DEVICES: Final = 32
-"""The most devices that one allocation can have, and so the worst case of `allocationMode: All`."""
+"""The maximum number of devices in one allocation, which is the worst case for `allocationMode: All`."""
 
 
 def requested_devices(claim: Object) -> Usage:
-    """Returns the most devices of each class that a claim can be allocated."""
+    """Returns the maximum number of devices of each class that can be allocated to a ResourceClaim."""
     total = Counter[str]()
     for request in list_at(claim, "spec", "devices", "requests"):
         most = Counter[str]()
-        for each in _alternatives(request).values():
-            count = _MOST_DEVICES if each.get("allocationMode") == "All" else each.get("count", 1)
-            most |= Counter({_metric(each): count * NANOS})
+        for option in _alternatives(request).values():
+            count = (
+                _MOST_DEVICES if option.get("allocationMode") == "All" else option.get("count", 1)
+            )
+            most |= Counter({_metric(option): count * NANOS})
         total += most
     return dict(total)
 
 
 def allocated_devices(claim: Object) -> Usage | None:
-    """Returns the devices of each class that a claim has, or None if it is not allocated.
+    """Returns the number of devices of each class that are allocated to a ResourceClaim, or None if it is not
+    allocated.
 
-    Devices with admin access are left out, because other pods can still use them. A claim that has no other devices
-    counts as not allocated.
+    Devices with admin access are left out, because other pods can still use them. A claim that has no other
+    devices counts as not allocated.
     """
     if dict_at(claim, "status").get("allocation") is None:
         return None
     metrics = {
-        name: _metric(each)
+        name: _metric(option)
         for request in list_at(claim, "spec", "devices", "requests")
-        for name, each in _alternatives(request).items()
+        for name, option in _alternatives(request).items()
     }
     results = list_at(claim, "status", "allocation", "devices", "results")
     occupied = [result for result in results if not result.get("adminAccess")]
@@ -51,11 +54,16 @@ def allocated_devices(claim: Object) -> Usage | None:
 
 
 def _alternatives(request: Object) -> Mapping[str, Object]:
-    """Returns the ways to satisfy a request, by the names that results have: `request` or `request/subrequest`."""
+    """Returns the alternative ways to satisfy a device request.
+
+    They are keyed by the name that appears in allocation results, which is `request` or `request/subrequest`.
+    """
     name = text_at(request, "name")
     if subrequests := list_at(request, "firstAvailable"):
-        return {f"{name}/{text_at(each, 'name')}": each for each in subrequests}
-    return {name: request.get("exactly") or request}  # v1beta1 has these fields in the request.
+        return {f"{name}/{text_at(option, 'name')}": option for option in subrequests}
+    return {
+        name: request.get("exactly") or request
+    }  # In v1beta1, the request itself has these fields.
 
 
 def _metric(request: Object) -> str:

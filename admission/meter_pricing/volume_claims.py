@@ -1,4 +1,4 @@
-"""Counts a PersistentVolumeClaim as core ResourceQuota of Kubernetes 1.34 does."""
+"""Computes the usage of a PersistentVolumeClaim, in the same way as core ResourceQuota in Kubernetes 1.34."""
 
 from typing import Final
 

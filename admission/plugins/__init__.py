@@ -1,1 +1,3 @@
-"""The admission plugins, one rule each. `lookups.py` declares what they read."""
+"""The admission plugins, which each implement one rule. `lookups.py` declares the interfaces that they read
+data through.
+"""

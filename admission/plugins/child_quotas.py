@@ -1,10 +1,11 @@
-"""Bounds the number and the size of a quota's children, and warns if their parent is missing or overcommitted.
+"""Limits the number and size of a quota's children, and warns if their parent is missing or overcommitted.
 
-The refusal and the warnings reveal something about the parent and its other children. So a child is only checked if
-its writer may `divide` the parent; anybody else can change only its amounts. Likewise, whoever approves a grant is only
-warned if they may divide the parent or read its usage.
+The refusal and the warnings reveal information about the parent and its other children. So a child is only
+checked if the user has the verb `divide` on the parent. Anyone else can only change its amounts. Similarly,
+the approver of a grant is only warned if they may divide the parent or read its usage.
 
-Creates that race may all pass the bound. The youngest children then select nothing (`admission.quota.division`).
+Concurrent creates may all pass the check on the number of children. The newest children then select no
+namespaces (`admission.quota.division`).
 """
 
 from collections.abc import Iterable
@@ -34,7 +35,7 @@ _MAX_WARNINGS: Final = 10
 
 
 class ChildQuotas:
-    """Checks a quota whose spec is written, as a parent and as a child, and checks new grants on a child."""
+    """Checks a new or changed quota against its parent and its children, and checks new grants on a child quota."""
 
     def __init__(self, tree: QuotaTree, clusters: MeteredClusters, rights: Rights) -> None:
         self._tree = tree
@@ -89,7 +90,7 @@ class ChildQuotas:
             )
 
     async def _check_grant(self, attributes: Attributes, request: Object) -> None:
-        """Warns about each overcommitted limit or budget of the parent to which a grant adds."""
+        """Warns if a grant on a child quota overcommits a limit or budget of the parent, or overcommits it further."""
         grant = grant_of(request)
         if grant is None or grant == grant_of(attributes.old):
             return
@@ -110,10 +111,11 @@ class ChildQuotas:
         attributes.warnings.extend(f"with this grant, {warning}" for warning in warnings)
 
     async def _share(self, quota: QuotaView, unsettled: Object | None = None) -> Share:
-        """Returns a quota's share. If this request sets the quota's selector, pass the new Quota as `unsettled`.
+        """Returns a quota together with its grants and namespaces, for adding up the limits of child quotas.
 
-        A new selector takes a moment to reach the ledgers of its namespaces, and tools apply several children at once.
-        Until then, the namespaces are found by their labels.
+        If this request sets the quota's selector, pass the new Quota as `unsettled`. A new selector takes a
+        moment to reach the ledgers of its namespaces, and tools apply several children at once. Until then,
+        the namespaces are found by their labels.
         """
         share = self._tree.share(quota)
         if quota.scope.has_total:

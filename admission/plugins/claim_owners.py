@@ -1,7 +1,8 @@
 """Refuses a new claim whose Meter or Shoot does not exist.
 
-`quotaapi.controllers.claim_release` would delete it, and a meter that runs on would create it again,
-forever. No transaction guards this check: that controller also releases the claims that slip through.
+Otherwise, `quotaapi.controllers.claim_release` would delete the claim, and a meter that is still running
+would create it again, forever. The check is not transactional, but that controller also releases any claims
+that slip through.
 """
 
 from admission.attributes import Attributes, CreateAttributes

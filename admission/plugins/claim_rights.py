@@ -1,4 +1,6 @@
-"""Ties what only observers may do with claims to the right to write their status (`admission.claims`)."""
+"""Restricts certain operations on claims to observers, which are clients that may update claim status
+(`admission.claims`).
+"""
 
 from admission.attributes import Attributes
 from admission.claims import FOR_OBSERVATION
@@ -13,13 +15,16 @@ _STATUS = f"{QUOTA_CLAIM.plural}/status"
 
 
 class ClaimRights:
-    """Protects claims that have `spec.objectRef.cluster` or a meter's name, and marks empty ones that observers create.
+    """Lets only observers change the claims that belong to a meter, and marks the empty claims that observers
+    create.
 
-    A meter's names can be predicted. A claim that a claimant had created under one would bring along her finalizers,
-    owners, expiration or Shoot, and each of them could end the charge of an object that still exists.
+    A claim belongs to a meter if it has `spec.objectRef.cluster`, or its name has the meter's prefix. Those
+    names are predictable. If another user created a claim under one of them, it would have that user's
+    finalizers, owners, expiration or Shoot, and each of these could end the charge for an object that still
+    exists.
 
-    In a terminating namespace, the right to delete suffices: the namespace controller has no other.
-    A claim that must outlast that needs a finalizer, which only an observer can remove. A delete with
+    In a terminating namespace, permission to delete is enough, because the namespace controller has no other.
+    A claim that must survive this needs a finalizer, which only an observer can remove. A delete with
     `releaseFinalizer=true` removes the meter's finalizer, so only observers may use that option.
     """
 
@@ -36,7 +41,7 @@ class ClaimRights:
         obj = attributes.obj
         old = attributes.old
         is_protected = attributes.name.startswith(METERED_PREFIX) or any(
-            text_at(each, "spec", "objectRef", "cluster") for each in (obj, old)
+            text_at(claim, "spec", "objectRef", "cluster") for claim in (obj, old)
         )
         is_new_and_empty = obj is not None and old is None and not charged_of(obj)
         if not (is_protected or is_new_and_empty):
@@ -52,7 +57,7 @@ class ClaimRights:
             )
 
     async def _is_observer(self, attributes: Attributes) -> bool:
-        # Without a name, one cached answer serves the whole namespace.
+        # The check omits the object's name, so that one cached answer serves the whole namespace.
         return await self._rights.may(
             attributes.user, "update", QUOTA_CLAIM.group, _STATUS, attributes.namespace, ""
         )

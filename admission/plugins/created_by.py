@@ -1,4 +1,4 @@
-"""Annotates a Shoot or a claim with the user who created it. The claims of a meter have no creator."""
+"""Annotates a Shoot or a claim with the user who created it. Claims that a meter creates don't get the annotation."""
 
 from admission.attributes import UpdateAttributes, WriteAttributes
 from admission.plugins.lookups import SHOOTS
@@ -10,7 +10,7 @@ CREATED_BY = f"{GROUP}/createdBy"
 
 
 class CreatedBy:
-    """Keeps the annotation at the user of the create. Clients can neither set nor change it."""
+    """Sets the `createdBy` annotation to the user who created the object. Clients can neither set nor change it."""
 
     async def admit(self, attributes: WriteAttributes) -> None:
         if attributes.resource.plural not in (SHOOTS, QUOTA_CLAIM.plural) or attributes.subresource:
@@ -24,7 +24,7 @@ class CreatedBy:
         annotations = metadata.get("annotations") or {}
         if annotations.get(CREATED_BY) == author:
             return
-        # A new dict: an update may share its annotations with the old object.
+        # Build a new dict, because in an update the annotations may be shared with the old object.
         others = {key: value for key, value in annotations.items() if key != CREATED_BY}
         if author is not None:
             others[CREATED_BY] = author

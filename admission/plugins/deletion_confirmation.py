@@ -1,7 +1,8 @@
-"""Refuses to delete a Shoot without an annotation, if its namespace or the server requires one.
+"""Refuses to delete a Shoot that lacks a confirmation annotation, if its namespace or the server requires
+one.
 
-It is off by default, because it breaks `kubectl delete -f`, pruning and GitOps tools. Deletions that follow from
-something else, such as a deleted owner or namespace, need no confirmation.
+This is off by default, because it breaks `kubectl delete -f`, pruning and GitOps tools. Cascading deletions,
+for example after the owner or the namespace was deleted, need no confirmation.
 """
 
 from typing import Final
@@ -26,7 +27,7 @@ EXEMPT = frozenset(
     {
         "system:serviceaccount:kube-system:generic-garbage-collector",
         "system:serviceaccount:kube-system:namespace-controller",
-        # Both of them, if kube-controller-manager runs without service accounts.
+        # The user of both controllers when kube-controller-manager runs without service accounts.
         "system:kube-controller-manager",
     }
 )
@@ -34,10 +35,14 @@ EXEMPT = frozenset(
 
 
 class DeletionConfirmation:
-    """Checks each object of a collection. Objects that are terminating have been checked already."""
+    """Refuses to delete a Shoot without the confirmation annotation.
+
+    When a collection is deleted, each Shoot is checked separately. Terminating Shoots are skipped, because
+    they have already been checked.
+    """
 
     def __init__(self, namespaces: NamespaceLookup, *, required: bool) -> None:
-        """Takes `required` as the default for namespaces that do not say."""
+        """Creates the plugin. `required` is the default for namespaces that don't have the annotation."""
         self._namespaces = namespaces
         self._required = required
 
@@ -52,7 +57,8 @@ class DeletionConfirmation:
         if is_terminating(attributes.old) or _is_confirmed(attributes.old):
             return
         asked = await self._namespaces.annotation(attributes.namespace, CONFIRMS_DELETION)
-        # A value that is neither true nor false protects: the annotation was set for a reason.
+        # A value that is neither true nor false also requires confirmation, because someone set the
+        # annotation for a reason.
         if self._required if asked is None else not is_false(asked):
             why = f'must have a {go_quote(CONFIRMATION)} annotation to delete (value "true")'
             raise attributes.forbidden(why)

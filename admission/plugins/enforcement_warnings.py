@@ -1,7 +1,8 @@
-"""Warns of a quota or a Meter that would not enforce what its author expects.
+"""Warns about a quota or a Meter that would not enforce what its author expects.
 
-A quota is told what its condition `Enforced` will say (`admission.enforcement`). It is also told of names that are
-probably mistakes, although programs may claim them: the habits of ResourceQuota, and near misses of what Meters charge.
+The author of a quota is told what its `Enforced` condition will say (`admission.enforcement`). They are also
+warned about metric names that are probably mistakes, even though programs may claim any name. These are
+spellings carried over from ResourceQuota, and names that closely resemble one that a Meter charges.
 """
 
 from collections.abc import Iterator, Sequence
@@ -33,7 +34,7 @@ _NO_SELECTOR: Final = (
 
 
 class EnforcementWarnings:
-    """A validating plugin that refuses nothing. It is silent about a write that only changes amounts."""
+    """Warns about quotas and Meters that won't be enforced. It never refuses, and is silent if only amounts change."""
 
     def __init__(self, clusters: MeteredClusters) -> None:
         self._clusters = clusters
@@ -76,20 +77,20 @@ class EnforcementWarnings:
                 if verdict.status == "False" and verdict.reason not in (NO_LIMITS, QUOTA_ONLY_WARNS)
                 else ()
             ),
-            *(f"spec.metrics: {each}" for each in advice),
+            *(f"spec.metrics: {text}" for text in advice),
         ]
 
 
 def _needs_selector(metrics: Sequence[str], metering: Metering) -> bool:
-    """Tells whether the metrics seem to be those of a ResourceQuota, where no binding leads to pods."""
-    # Only the objects inside Shoots reach a quota through a binding.
+    """Returns whether a quota's metrics seem to be meant for a namespace's own objects, which requires a selector."""
+    # Only objects inside Shoots are charged to a quota through a binding.
     pods = metering.meters.get(PODS)
     if pods is None or pods.has_shoots:
         return False
     return any(
-        meter_for(each) not in ("", NODES)
-        or (each in ("cpu", "memory") and not metering.has_profiles)
-        for each in metrics
+        meter_for(metric) not in ("", NODES)
+        or (metric in ("cpu", "memory") and not metering.has_profiles)
+        for metric in metrics
     )
 
 
@@ -99,9 +100,11 @@ def _reach(quota: Object) -> object:
 
 
 def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
-    """Yields advice on the metrics that no Meter charges, beyond what the verdict says."""
+    """Yields advice about metrics that no Meter charges, unless the `Enforced` condition already gives some."""
     meters = metering.meters
-    named = set(map(count_metric, meters)).union(*(it.metrics.named for it in meters.values()))
+    named = set(map(count_metric, meters)).union(
+        *(state.metrics.named for state in meters.values())
+    )
     may_be_for_pods = PODS in meters or not metering.has_profiles
     for metric in metrics:
         if metering.charging(metric) or correction_of(metric, metering):
@@ -113,7 +116,9 @@ def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
 
 
 def _for_pods(metric: str, metrics: Sequence[str]) -> str:
-    """Returns what to do about a metric that Shoots or claims can use but that may be meant for pods, or an empty string."""
+    """Returns advice for a metric that is valid for Shoots or claims but may have been meant for pods, or an
+    empty string.
+    """
     if meter_for(metric) or f"requests.{metric}" in metrics:
         return ""
     if metric == COST:

@@ -1,13 +1,15 @@
-"""Requires the verb `evict` for every write of a quota that could get a pod evicted.
+"""Requires the verb `evict` for every change to a quota that could get a pod evicted.
 
-Setting `whenSpent: Evict` is only the obvious way. Once an administrator has set it, someone who may edit the quota
-could lower its budget, add a metric, widen its selector, lengthen its period, shorten its grace period or change its
-action to `Deny`. A list of harmless edits would have to be revisited for every new field, so the rule is simpler: any
-change to a spec that has `Evict` afterwards needs the verb. Removing `Evict` or deleting the quota doesn't.
+Setting `whenSpent: Evict` is only the most obvious way to do that. Once an administrator has set it, someone
+who may edit the quota could lower its budget, add a metric, widen its selector, lengthen its period, shorten
+its grace period or change its action to `Deny`. A list of harmless edits would have to be revisited for every
+new field, so the rule is simpler: any change to the spec needs the verb if the new spec has `Evict`. Removing
+`Evict` or deleting the quota doesn't.
 
-A quota also decides what its descendants select. Creating a missing parent or widening its selector brings new
-namespaces under a descendant's `Evict`, so those writes need the verb on that descendant. That includes a descendant
-with `action: Warn`, because the administrator who later switches it to `Deny` wouldn't see the change in its spec.
+A quota also determines which namespaces its descendants select. Creating a missing parent or widening its
+selector brings new namespaces under a descendant's `Evict`, so those changes need the verb on that
+descendant. That includes a descendant with `action: Warn`, because the administrator who later switches it to
+`Deny` wouldn't see the change in its spec.
 """
 
 from collections.abc import AsyncIterator
@@ -24,7 +26,9 @@ from apis.meta.unstructured import at
 
 
 class EvictionRights:
-    """Checks writes of a quota with `whenSpent: Evict`, and of the selectors of its ancestors."""
+    """Requires the verb `evict` to change a quota that has `whenSpent: Evict`, or the selector of one of its
+    ancestors.
+    """
 
     def __init__(self, tree: QuotaTree, rights: Rights) -> None:
         self._tree = tree

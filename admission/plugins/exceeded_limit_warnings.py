@@ -1,11 +1,12 @@
-"""Warns the author of a quota about limits that are already exceeded, and about budgets that are already spent.
+"""Warns the author of a quota about limits that are already exceeded, and about budgets that are already
+spent.
 
-Only a change for the worse gets a warning: a new or lower amount, a budget with another period, a selector that reaches
-further namespaces, the switch from `Warn` to `Deny`, or the switch to `whenSpent: Evict`. Applying the same quota again
-is silent, and so is raising a limit.
+Only a change that makes the quota stricter gets a warning: a new or lower amount, a different budget period,
+a selector that reaches more namespaces, a switch from `Warn` to `Deny`, or a switch to `whenSpent: Evict`.
+There is no warning for applying the same quota again, or for raising a limit.
 
-A quota's total is no secret from its author, who can read it in the status. But the namespaces of a quota with scope
-`project` are only named to someone who may read its usage.
+A quota's total is no secret from its author, who can read it in the status. But for a quota with `scope:
+project`, the namespaces are only named if the user may read its usage.
 """
 
 from collections.abc import Iterator, Sequence
@@ -34,7 +35,11 @@ _MAX_NAMED_NAMESPACES: Final = 5
 
 
 class _Overrun(NamedTuple):
-    """Usage or spending beyond what a quota allows. `text` is such as `40 of 16`, and `namespace` is empty for a total."""
+    """Usage or spending that is beyond what a quota allows.
+
+    `text` describes it, for example `40 of 16`. `namespace` is empty if it refers to the total across
+    namespaces.
+    """
 
     nanos: int
     namespace: str
@@ -42,7 +47,7 @@ class _Overrun(NamedTuple):
 
 
 class _Finding(NamedTuple):
-    """A warning without its amounts, which follow `problem`."""
+    """The pieces of one warning, which is formatted as the `problem`, then the amounts, then the `consequence`."""
 
     problem: str
     overruns: Sequence[_Overrun]
@@ -50,7 +55,12 @@ class _Finding(NamedTuple):
 
 
 class ExceededLimitWarnings:
-    """A validating plugin that refuses nothing. It must follow `NamespaceSelectors`, since refusals carry warnings too."""
+    """Warns about limits that are already exceeded and budgets that are already spent. It never refuses a
+    request.
+
+    It must run after `NamespaceSelectors`, because warnings are also sent to clients whose request is
+    refused.
+    """
 
     def __init__(self, usage: CurrentUsage, rights: Rights, currency: str = "") -> None:
         self._usage = usage

@@ -25,10 +25,11 @@ from apis.meta.values import Object
 
 
 class ExpirationAnnotation:
-    """Applies the rules of `admission.shoots.lifetimes`.
+    """Sets and checks a shoot's expiration annotation, according to the rules in
+    `admission.shoots.lifetimes`.
 
-    Users who may `update` a quota may let its clusters live longer. Their permission is checked only
-    if an expiration exceeds what members may set. If the check fails, the request is refused.
+    Users who may `update` a quota may let its clusters live longer. That permission is only checked if an
+    expiration is later than project members may set. If the check fails, the request is refused.
     """
 
     def __init__(self, lifetimes: Lifetimes, rights: Rights, clock: Callable[[], datetime]) -> None:
@@ -51,13 +52,15 @@ class ExpirationAnnotation:
         if faults:
             raise attributes.invalid(*faults)
         if verdict.annotations:
-            # A new dict: an update may share its annotations with the old object.
+            # Build a new dict, because in an update the annotations may be shared with the old object.
             obj = attributes.obj
             obj["metadata"]["annotations"] = {**annotations_of(obj), **verdict.annotations}
         await self._keep_deadlines(attributes)
 
     async def _keep_deadlines(self, attributes: WriteAttributes) -> None:
-        """Keeps the deadlines that spent budgets have set. Only their sponsors may postpone them."""
+        """Preserves the deadlines that spent budgets have set on a shoot. Only the quota's sponsors may
+        postpone them.
+        """
         given = annotations_of(attributes.obj)
         metadata = attributes.obj["metadata"]
         stored = annotations_of(attributes.old) if isinstance(attributes, UpdateAttributes) else {}
@@ -73,7 +76,7 @@ class ExpirationAnnotation:
     async def _on_create(self, attributes: CreateAttributes) -> ExpirationDecision:
         obj = attributes.obj
         lifetimes = await self._lifetimes_of(obj, attributes.namespace)
-        # Quota admission checks that these still hold when the shoot is stored.
+        # Quota admission checks that these lifetimes are unchanged when the shoot is stored.
         attributes.relied_on[LIFETIMES] = tuple(lifetimes)
         return on_create(annotations_of(obj), created=self._created(obj), lifetimes=lifetimes)
 
@@ -83,7 +86,7 @@ class ExpirationAnnotation:
         before = annotations_of(old)
         if all(after.get(name) == before.get(name) for name in (EXPIRATION, CREATION_TIME)):
             return ExpirationDecision()
-        # The binding is immutable, so the stored shoot names the one that counts.
+        # The binding reference is immutable, so it is taken from the stored shoot.
         lifetimes = await self._lifetimes_of(old, attributes.namespace)
         attributes.relied_on[LIFETIMES] = tuple(lifetimes)
         return on_update(after, before, created=self._created(old), lifetimes=lifetimes)
@@ -99,7 +102,10 @@ class ExpirationAnnotation:
         return ()
 
     async def _lifetimes_of(self, shoot: Object, namespace: str) -> Sequence[QuotaLifetime]:
-        """Returns nothing for a shoot that names no binding; validation refuses it later."""
+        """Returns the lifetimes that a shoot's quotas allow.
+
+        The result is empty if the shoot refers to no binding. Validation refuses such a shoot later.
+        """
         kind, name = binding_of(shoot)
         if not name:
             return ()

@@ -20,15 +20,15 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 MAX_WARNINGS = 10
-"""The most contradictions that one write is warned of."""
+"""The maximum number of warnings about contradictory ranges for one request."""
 
 
 class LimitRanger:
-    """A mutating plugin (defaults) and a validating one (limits) with the same lookups.
+    """Applies ShootLimitRanges, both as a mutating plugin for defaults and as a validating plugin for limits.
 
-    A write that leaves the demand as it is passes. A shoot that is being deleted is checked like any
-    other, but gets no defaults. A range is always accepted; its author is warned if it contradicts
-    another one.
+    An update that doesn't change the shoot's machines and volumes is always allowed. A shoot that is being
+    deleted is checked like any other, but gets no defaults. A ShootLimitRange itself is always accepted, but
+    its author is warned if it contradicts another one.
     """
 
     def __init__(self, ranges: LimitRanges, profiles: Profiles, shoots: Shoots) -> None:
@@ -77,7 +77,7 @@ class LimitRanger:
             raise _refusal(attributes, found, obj)
 
     async def bounds(self, attributes: Attributes, shoot: Object) -> ShootBounds | None:
-        """Returns the bounds of a shoot, or None if its namespace has no ranges."""
+        """Returns the limits that the namespace's ShootLimitRanges place on a shoot, or None if there are no ranges."""
         ranges = await self._of_namespace(attributes.namespace)
         if not ranges:
             return None
@@ -110,7 +110,9 @@ class LimitRanger:
 def _refusal(
     attributes: Attributes, found: Mapping[str, LimitViolation], obj: Object
 ) -> StatusError:
-    """Returns a 403 in Kubernetes' words, which also names the ranges and the values that were defaults."""
+    """Builds a 403 error with the wording of Kubernetes' LimitRanger, which also names the ranges and any
+    defaulted values.
+    """
     texts = [f"{message} ({_ranges(item.ranges)})" for message, item in found.items()]
     left_out = len(texts) - MAX_CAUSES
     if left_out > 0:
@@ -127,7 +129,9 @@ def _ranges(names: list[str]) -> str:
 def _defaults(
     attributes: Attributes, found: Mapping[str, LimitViolation], obj: Object
 ) -> Mapping[str, str]:
-    """Returns the defaults of the refused workers, or of all if the whole shoot is refused."""
+    """Returns the defaulted fields of the worker pools that were refused, or of all pools if the whole shoot
+    was refused.
+    """
     refused = {item.worker for item in found.values()}
     paths = {
         pool.path
@@ -139,5 +143,5 @@ def _defaults(
 
 
 def _concerns(attributes: Attributes) -> bool:
-    """Returns whether the write can change the spec of a shoot."""
+    """Returns whether the request can change the spec of a shoot."""
     return attributes.resource.plural == SHOOTS and not attributes.subresource

@@ -1,7 +1,8 @@
-"""Refuses a Meter whose expressions do not compile. It would otherwise refuse every object in every cluster.
+"""Refuses a Meter whose expressions do not compile, because such a Meter would refuse every object in every
+cluster.
 
-It also warns of the mistakes in a bill that only compiled expressions show: a price for a metric that the Meter does not
-charge, and requests that two Meters charge.
+It also warns about two billing mistakes that can only be detected from the compiled expressions: a price for
+a metric that the Meter does not charge, and resource requests that two Meters both charge.
 """
 
 from collections.abc import Iterable, Iterator
@@ -18,7 +19,9 @@ from apis.meta.values import Object
 
 
 class MeterExpressions:
-    """Compiles the expressions of a new or changed spec. This is validation, so it cannot be disabled."""
+    """Checks that the expressions in a new or changed Meter compile. This is part of validation, so it cannot
+    be disabled.
+    """
 
     def __init__(self, clusters: MeteredClusters) -> None:
         self._clusters = clusters
@@ -29,13 +32,14 @@ class MeterExpressions:
     async def validate(self, attributes: Attributes) -> None:
         if attributes.obj is None or attributes.obj["spec"] == at(attributes.old, "spec"):
             return
-        # A server without expressions does not load the parser, RE2 and the library.
+        # Imported here so that a server without expressions doesn't load the CEL parser, the CEL library or
+        # RE2.
         from admission.meter_pricing.program import Program
 
         if found := Program(attributes.obj["spec"]).errors:
             raise errors.invalid(METER.kind, METER.group, attributes.name, found)
         attributes.warnings.extend(unused_prices(attributes.obj))
-        others = [each.metrics for each in (await self._clusters.metering()).meters.values()]
+        others = [state.metrics for state in (await self._clusters.metering()).meters.values()]
         attributes.warnings.extend(counted_twice(attributes.obj, others))
 
 
@@ -53,7 +57,9 @@ def unused_prices(meter: Object) -> Iterator[str]:
 
 
 def _advice(metric: str, charged: ChargedMetrics) -> str:
-    """Returns how to mend the price of a metric that is not `charged`, after a colon, or an empty string."""
+    """Returns advice on fixing a price for a metric that the Meter doesn't charge. It starts with a colon, or
+    is empty.
+    """
     if other := meter_for(metric):
         return f": move it to the Meter {other}"
     if metric == "gpu" and charged.meter == PODS:
@@ -65,12 +71,13 @@ def _advice(metric: str, charged: ChargedMetrics) -> str:
 
 
 def counted_twice(meter: Object, others: Iterable[ChargedMetrics]) -> Iterator[str]:
-    """Yields a warning for each Meter that charges the requests of pods or volume claims which have a Meter too.
+    """Yields a warning for each Meter that charges resource requests which the Meter for pods or volume
+    claims also charges.
 
-    Only pairs that include `meter` count.
+    It only considers pairs of Meters that include `meter`.
     """
     own = meter["metadata"]["name"]
-    meters = {each.meter: each for each in (*others, charged_metrics(meter))}
+    meters = {metrics.meter: metrics for metrics in (*others, charged_metrics(meter))}
     for name, charged in sorted(meters.items()):
         for metric in filter(charged.__contains__, ("requests.cpu", *sorted(charged.named))):
             child = meter_for(metric)

@@ -1,4 +1,4 @@
-"""Refuses writes in a namespace that does not exist, and creates in one that is terminating."""
+"""Refuses creates and updates in a namespace that does not exist, and creates in a namespace that is terminating."""
 
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.claims import FOR_OBSERVATION
@@ -9,11 +9,12 @@ from apis.meta.errors import StatusError
 
 
 class NamespaceLifecycle:
-    """Allows all deletes, since a terminating namespace has to be emptied.
+    """Checks that an object's namespace exists and, for a create, that it is not terminating.
 
-    It also allows the empty claims of observers, since what still exists there has to be counted.
-    Such a claim can outlive its namespace, so updates of claims need none: its finalizer could not be
-    removed otherwise.
+    Deletes are always allowed, because a terminating namespace has to be emptied. Observers may also create
+    empty claims there, because objects that still exist have to be counted. Such a claim can outlive its
+    namespace, so updating a claim doesn't require the namespace to exist. Otherwise its finalizer could not
+    be removed.
     """
 
     def __init__(self, namespaces: NamespaceLookup) -> None:

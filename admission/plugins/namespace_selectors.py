@@ -1,8 +1,8 @@
-"""Checks who may set the selector of a quota.
+"""Checks who may set the namespace selector of a quota.
 
-A selector reaches into namespaces that never asked for the quota. If rights in the quota's own namespace
-were enough, any sponsor could block any project, and learn what it uses. A child reaches only the
-namespaces of its parent, so a right on the parent is enough for it.
+A selector applies a quota to namespaces that never asked for it. If permissions in the quota's own namespace
+were enough, any quota owner could block any namespace and see its usage. A child quota only applies to its
+parent's namespaces, so for a child, a permission on the parent is enough.
 """
 
 from admission.attributes import Attributes
@@ -13,10 +13,10 @@ from apis.meta.resource import Resource
 
 
 class NamespaceSelectors:
-    """Requires a right to set or change `spec.namespaceSelector`.
+    """Requires an extra permission to set or change a quota's `spec.namespaceSelector`.
 
-    For a child it is the verb `divide` on its parent, and otherwise `update` on quotas in all namespaces. The parent
-    is not looked up, so a refusal does not tell whether it exists.
+    A child quota needs the verb `divide` on its parent, and any other quota needs `update` on quotas in all
+    namespaces. The parent is not looked up, so a refusal does not reveal whether it exists.
     """
 
     def __init__(self, rights: Rights) -> None:

@@ -1,7 +1,8 @@
-"""Finds bindings that use an account without being charged on its quota of scope `secret`.
+"""Finds bindings that use a cloud account without being charged to that account's quota with `scope: secret`.
 
-Such a quota counts the bindings that name it, not the secret. Leaving it out is allowed, but mostly a
-mistake: the account then holds more than the quota shows. So it gets a warning, and a metric.
+Such a quota counts the bindings that refer to it, not all users of the secret. Leaving it out of a binding is
+allowed, but is usually a mistake, because the account then has more usage than the quota shows. So it is
+reported with a warning and a metric.
 """
 
 from collections import Counter
@@ -17,17 +18,18 @@ from apis.meta.resource import Resource
 
 
 def is_total(quota: QuotaView) -> bool:
-    """Returns whether a quota has the scope `secret` and takes new bindings."""
+    """Returns whether a quota has `scope: secret` and accepts new bindings, meaning that it is not being deleted."""
     return quota.scope is Scope.SECRET and not quota.terminating
 
 
 def omissions(
     bindings: Sequence[BindingView], totals: Container[str]
 ) -> tuple[str, list[BindingView]]:
-    """Returns the key of the quota that most bindings of one secret name, and those that omit it.
+    """Returns the key of the quota that most of a secret's bindings refer to, and the bindings that omit that
+    quota.
 
-    Only the quotas in `totals` count (`is_total`). An account may be split between several of them: a
-    binding that names another one is reported only if it is the only exception.
+    Only the quotas in `totals` are considered (see `is_total`). An account may be split between several of
+    them, so a binding that refers to a different one is only reported if it is the sole exception.
     """
     named = Counter(key for binding in bindings for key in binding.quota_keys if key in totals)
     if not named:
@@ -35,12 +37,14 @@ def omissions(
     ((quota, _),) = named.most_common(1)
     others = [binding for binding in bindings if quota not in binding.quota_keys]
     if len(others) > 1:
-        others = [each for each in others if not any(key in totals for key in each.quota_keys)]
+        others = [other for other in others if not any(key in totals for key in other.quota_keys)]
     return quota, others
 
 
 class OmittedQuotaWarnings:
-    """A validating plugin that refuses nothing. It checks new bindings, and changes of their quotas."""
+    """Warns when a new or changed binding omits the quota that its secret's other bindings use. It never
+    refuses a request.
+    """
 
     def __init__(self, accounts: Accounts) -> None:
         self._accounts = accounts
@@ -57,8 +61,10 @@ class OmittedQuotaWarnings:
         own = binding_view_of(key, obj)
         stored = await self._accounts.bindings_of_secret(*own.secret)
         bindings = [*(binding for binding in stored if binding.key != key), own]
-        quotas = await self._accounts.quotas({key for each in bindings for key in each.quota_keys})
-        quota, omitting = omissions(bindings, {each.key for each in quotas if is_total(each)})
+        quotas = await self._accounts.quotas(
+            {key for binding in bindings for key in binding.quota_keys}
+        )
+        quota, omitting = omissions(bindings, {view.key for view in quotas if is_total(view)})
         if own in omitting:
             attributes.warnings.append(
                 f"quotas: other bindings of the secret {'/'.join(own.secret)} refer to the quota "

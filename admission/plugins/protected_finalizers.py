@@ -1,7 +1,7 @@
-"""Keeps users from removing the finalizers of provisioners.
+"""Prevents users from removing the finalizers that provisioners have set.
 
-Without its finalizer, a deleted Shoot is gone and its charge returned before a provisioner has seen the deletion. The
-machines would run on.
+Without its finalizer, a deleted Shoot would disappear and release its charge before a provisioner had seen
+the deletion, and its machines would keep running.
 """
 
 from collections.abc import Collection
@@ -13,7 +13,7 @@ from apis.meta.resource import Resource
 
 
 class ProtectedFinalizers:
-    """Requires the verb `update` on the subresource `finalizers` to remove one of the protected ones."""
+    """Requires the verb `update` on the `finalizers` subresource to remove a protected finalizer."""
 
     def __init__(self, protected: Collection[str], rights: Rights) -> None:
         self._protected = protected

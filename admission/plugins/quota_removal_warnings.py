@@ -1,6 +1,8 @@
-"""Warns when a request lifts restrictions that the requester may not have in mind: those of child quotas, or a budget.
+"""Warns when a request also lifts the restrictions of child quotas or of a budget, which the user may not
+have intended.
 
-Deployment tools delete objects in any order, so none of these requests is refused. A dry run gets the same warnings.
+Deployment tools delete objects in any order, so none of these requests is refused. A dry run gets the same
+warnings.
 """
 
 from collections.abc import Sequence
@@ -18,7 +20,9 @@ _MAX_NAMED_METRICS: Final = 10
 
 
 class QuotaRemovalWarnings:
-    """Says what happens when a quota with children or a budget is deleted, or when a budget is removed from a quota."""
+    """Warns about the consequences of deleting a quota that has children or a budget, or of removing a
+    quota's budget.
+    """
 
     def __init__(self, tree: QuotaTree) -> None:
         self._tree = tree

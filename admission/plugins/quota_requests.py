@@ -1,7 +1,8 @@
-"""Checks who may request more of a quota, and who may decide.
+"""Checks who may request a quota increase, and who may approve or deny one.
 
-A project may request more of the quotas that select it or that its own bindings name. A decision needs the verb
-`approve` on the quota, which the right to write requests does not include.
+A namespace may request an increase of the quotas that select it or that its own bindings refer to. Approving
+or denying requires the verb `approve` on the quota, which is not implied by permission to write
+QuotaRequests.
 """
 
 from admission.attributes import Attributes, CreateAttributes
@@ -33,7 +34,11 @@ class QuotaRequests:
             await self._check_right(attributes)
 
     async def _check_reference(self, attributes: CreateAttributes) -> None:
-        """Refuses in the same words whether the quota exists or not, which the project must not learn."""
+        """Refuses a QuotaRequest unless its quota applies to the namespace and limits everything that it asks
+        for.
+
+        The message is the same whether or not the quota exists, because the requester must not learn that.
+        """
         wanted = quota_of(attributes.obj)
         known = await self._quotas.requestable_quotas(attributes.namespace)
         if wanted in known:

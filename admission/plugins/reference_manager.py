@@ -1,13 +1,13 @@
-"""Checks that references lead to objects that exist and that the author may read.
+"""Checks that the objects that a request refers to exist, and that the user may read them.
 
-Only references that an update changes are checked: a binding can be labelled after its secret was
-deleted. The transaction of the write guards the existence of quotas and bindings, so no race leaves a
-dangling reference.
+An update is only checked for the references that it changes, so a binding can still be labelled after its
+secret has been deleted. The request's transaction is conditional on the existence of quotas and bindings, so
+no race can leave a dangling reference.
 
-Secrets are stored elsewhere and cannot be guarded. A binding with the annotation `ALLOW_MISSING` may be
-older than its secret, so each shoot or claim that is created or grows on it needs the secret to exist. The
-secret of any other binding has existed once. If it is gone, there is only a warning, for which a cached
-answer will do.
+Secrets are stored elsewhere, so the transaction cannot depend on them. A binding with the annotation
+`ALLOW_MISSING` may be created before its secret, so the secret must exist whenever a shoot or claim on that
+binding is created or increases its usage. For any other binding, the secret has existed at some point. If it
+is gone, the client only gets a warning, for which a cached answer is good enough.
 """
 
 from admission.attributes import Attributes
@@ -82,7 +82,9 @@ class ReferenceManager:
         return await self._checker.may(attributes.user, "get", group, resource, *target)
 
     async def _shoot(self, attributes: Attributes, shoot: Object) -> None:
-        """Checks the profile. A stored shoot may outlive it, since its prices are stored with it."""
+        """Checks that a shoot's CloudProfile exists and supports its provider. A stored shoot keeps its
+        prices, so it may outlive the profile.
+        """
         cloud = shoot["spec"]["cloud"]
         old = attributes.old
         provider = provider_of(cloud)
@@ -96,7 +98,7 @@ class ReferenceManager:
             raise attributes.invalid(invalid(PROFILE, cloud["profile"], detail))
 
     async def _secret(self, attributes: Attributes, key: str) -> None:
-        """Checks the secret of the binding with that storage key."""
+        """Checks that the secret of the binding with this storage key exists."""
         binding = await self._bindings.binding(key)
         attributes.relied_on[CHECKED_BINDINGS] = set() if binding is None else {binding.uid}
         if binding is None:

@@ -1,7 +1,8 @@
-"""Enforces the object counts of the cluster's ResourceQuotas.
+"""Enforces the object count limits in the cluster's ResourceQuotas.
 
-kube-apiserver's plugin reserves a place in `status.used`. This one counts the stored objects, and quota admission
-repeats the check in the transaction that stores the new one (`admission.quota.write_rules.object_counts`).
+kube-apiserver's plugin makes a reservation in `status.used`. This plugin counts the stored objects instead,
+and quota admission repeats the check in the transaction that stores the new object
+(`admission.quota.write_rules.object_counts`).
 """
 
 from collections.abc import Sequence
@@ -16,7 +17,11 @@ from apis.meta.resource import Resource
 
 class ResourceQuotas(Protocol):
     def limits(self, namespace: str, resource: Resource) -> Sequence[tuple[str, str]]:
-        """Returns `hard_counts` of the namespace. Raises StatusError if they may be outdated."""
+        """Returns the name and object count limit of each ResourceQuota in the namespace that counts this
+        resource.
+
+        Raises StatusError if the information may be outdated.
+        """
 
 
 class ResourceQuota:
@@ -30,7 +35,7 @@ class ResourceQuota:
         if not isinstance(attributes, CreateAttributes) or not namespace:
             return
         if FOR_OBSERVATION in attributes.relied_on:
-            return  # What exists must be countable.
+            return  # It must always be possible to record an object that already exists.
         if hard := self._quotas.limits(namespace, resource):
             limits = CountLimits(hard, resource_prefix(resource.plural, namespace), self._count)
             limits.check(attributes, await self._count(limits.prefix))

@@ -1,6 +1,7 @@
-"""Keeps a project from deleting a grant that other namespaces rely on.
+"""Prevents the users of one namespace from deleting a grant that other namespaces rely on.
 
-It also applies to controllers. Otherwise a member could have the garbage collector delete the request.
+The rule also applies to controllers. Otherwise, a user could get the garbage collector to delete the
+QuotaRequest.
 """
 
 from admission.attributes import Attributes, DeleteAttributes
@@ -15,7 +16,9 @@ from apis.meta.resource import Resource
 
 
 class SharedGrants:
-    """Requires `approve` to delete a granted request for a `shared` quota, unless its namespace is being deleted."""
+    """Requires the verb `approve` to delete a granted QuotaRequest for a `shared` quota, unless its namespace
+    is being deleted.
+    """
 
     def __init__(self, quotas: Accounts, rights: Rights, namespaces: NamespaceLookup) -> None:
         self._quotas = quotas

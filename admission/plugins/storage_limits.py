@@ -1,13 +1,15 @@
-"""Bounds what a project can store: a size for each kind, times a number of objects per namespace.
+"""Limits how much a namespace can store, with a maximum size for each kind and a maximum number of objects.
 
-Every replica keeps all objects in memory, so one project could otherwise exhaust it for all.
+Every replica keeps all objects in memory, so a single namespace could otherwise exhaust it for everyone.
 
-A *member* is a user who writes a kind that projects own, but may not update its status. Members get only a part of
-the kind's size. The rest is room for what sponsors, provisioners and the server add later, which no member can
-therefore block. Whoever may update a quota of a Shoot counts as its sponsor. Status is not counted, and writes of
-subresources are not checked.
+An *ordinary user* is someone who writes a kind that teams own, but may not update its status. Ordinary users
+may only use a fraction of the kind's maximum size. The rest is headroom for the data that quota owners,
+provisioners and the server add later, so an ordinary user can't block those additions. Anyone who may update
+one of a Shoot's quotas counts as a quota owner. The status is not counted, and requests to subresources are
+not checked.
 
-Department admins write quotas, and are trusted no more than members. So the same rule applies to quotas.
+Department admins write quotas, but are trusted no more than ordinary users. So the same rule applies to
+quotas.
 """
 
 from dataclasses import replace
@@ -27,18 +29,30 @@ from apis.meta.resource import Resource
 from apis.meta.values import Object
 
 _USER_SHARE: Final = 1 / 8
-"""Of a kind's `max_bytes`. For a Shoot it is less than the limit on annotations, so these keep room too."""
+"""The fraction of a kind's `max_bytes` that ordinary users may use.
+
+For a Shoot, this is less than the size limit on annotations, so it also leaves headroom for more annotations.
+"""
 
 _USER_MARGIN: Final = 1.25
-"""Up to this multiple of their share, members may change an object that others have enlarged. Without a bound they
-could replace those additions by padding, again and again, until no room is left."""
+"""Ordinary users may edit an object that others have enlarged, up to this multiple of their own maximum size.
+
+Without such a limit, they could repeatedly replace those additions with padding until no headroom remained.
+"""
 
 _MAX_USER_LABELS: Final = 100
-"""The watch cache keeps labels decoded, and short ones then take ten times their size as JSON."""
+"""The maximum number of labels that ordinary users may put on an object.
+
+The watch cache keeps labels decoded, and short labels then take ten times as much memory as their JSON.
+"""
 
 
 class StorageLimits:
-    """Limits sizes, and lets members have `max_objects` of each kind in a namespace; 0 allows any number."""
+    """Limits the size of objects, and the number of objects of each kind that ordinary users may create in a
+    namespace.
+
+    That number is `max_objects`, where 0 means unlimited.
+    """
 
     def __init__(
         self, rights: Rights, bindings: Bindings, count: Count, *, max_objects: int
@@ -61,7 +75,7 @@ class StorageLimits:
             await self._limit_count(attributes)
 
     async def _check_size(self, attributes: Attributes, obj: Object) -> None:
-        """Raises 413 for an object that is too large. One that already was may keep its size or shrink."""
+        """Raises 413 if an object is too large. An object that was already too large may keep its size or shrink."""
         resource = attributes.resource
         old = attributes.old
         size = _size(obj)
@@ -85,7 +99,7 @@ class StorageLimits:
         )
 
     async def _check_labels(self, attributes: Attributes, obj: Object) -> None:
-        """Raises 413 if a member adds labels beyond the limit."""
+        """Raises 413 if an ordinary user adds more labels than are allowed."""
         count = _label_count(obj)
         old = attributes.old
         allowed = max(_MAX_USER_LABELS, 0 if old is None else _label_count(old))
@@ -96,7 +110,7 @@ class StorageLimits:
             )
 
     async def _limit_count(self, attributes: Attributes) -> None:
-        """Has quota admission check the number in the transaction that stores the object."""
+        """Arranges for quota admission to check the number of objects in the transaction that stores the new one."""
         limits = attributes.relied_on.get(COUNT_LIMITS)
         if not isinstance(limits, CountLimits):
             prefix = resource_prefix(attributes.resource.plural, attributes.namespace)
@@ -110,7 +124,7 @@ class StorageLimits:
         resource = attributes.resource
         if resource.writers == "operator" and resource is not QUOTA:
             return False
-        # Without a name, one cached answer serves the whole namespace.
+        # The check omits the object's name, so that one cached answer serves the whole namespace.
         status = f"{resource.plural}/status"
         return not await self._rights.may(
             attributes.user, "update", resource.group, status, attributes.namespace, ""
@@ -132,5 +146,5 @@ def _label_count(obj: Object) -> int:
 
 
 def _size(obj: Object) -> int:
-    """Returns the bytes of an object as JSON, without its status."""
+    """Returns the size of an object in bytes as JSON, excluding its status."""
     return len(codec.encode({key: value for key, value in obj.items() if key != "status"}))

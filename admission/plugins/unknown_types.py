@@ -1,6 +1,7 @@
-"""Warns of machine types, volume types and prices that no CloudProfile has, and says what follows from that.
+"""Warns about machine types, volume types and prices that no CloudProfile defines, and explains the
+consequences.
 
-These are not errors: a quota may be created before the profile, and a profile may be deleted.
+These are not errors, because a quota may be created before the profile, and a profile may be deleted.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -22,7 +23,7 @@ from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 
 MAX_WARNINGS: Final = 10
-"""The most warnings of one write, and the most known names that a warning lists."""
+"""The maximum number of warnings for one request, and of known names that a warning lists."""
 
 _STORAGE: Final = "storage."
 _CLASS: Final = "volume class"
@@ -37,9 +38,9 @@ _NOT_FOR_PODS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class NamedType:
-    """The `name` of a type or class in the field `path`. `what` says which of these it is.
+    """A machine type, volume type, volume class or price that an object refers to in the field `path`.
 
-    `effect` says what happens until a profile has it.
+    `what` says which of these it is. `effect` describes what happens until a CloudProfile defines it.
     """
 
     path: str
@@ -49,7 +50,7 @@ class NamedType:
 
 
 class UnknownTypeWarnings:
-    """A validating plugin that refuses nothing. It only checks names that a write adds."""
+    """Warns about newly added type names that no CloudProfile defines. It never refuses a request."""
 
     def __init__(self, profiles: AllProfiles) -> None:
         self._profiles = profiles
@@ -74,7 +75,7 @@ class UnknownTypeWarnings:
 
 
 def _unknown(names: Iterable[NamedType], profiles: Sequence[Record]) -> list[str]:
-    """Returns a warning for each name that no profile has."""
+    """Returns a warning for each name that none of the CloudProfiles defines."""
     known: dict[str, set[str]] = {_CLASS: set(), _MACHINE_TYPE: set(), _VOLUME_TYPE: set()}
     priced = False
     for profile in profiles:
@@ -84,7 +85,7 @@ def _unknown(names: Iterable[NamedType], profiles: Sequence[Record]) -> list[str
             known[_MACHINE_TYPE].update(listed.machines)
             known[_VOLUME_TYPE].update(listed.volumes, listed.classes)
             priced |= any(price.per_hour is not None for price in listed.machines.values())
-    # Without any profile, `cost` is about Meters or claims.
+    # If there is no profile at all, `cost` must be meant for Meters or claims.
     priced |= not profiles
     unknown = (n for n in names if not (priced if n.what == _PRICE else n.name in known[n.what]))
     return [
@@ -133,7 +134,9 @@ def _in_range(limit_range: Object) -> Iterator[NamedType]:
 
 
 def _classes(path: str, metrics: Iterable[str]) -> Iterator[NamedType]:
-    """Yields the volume classes in metrics, but not in `pvc.<class>`, which is about a StorageClass."""
+    """Yields the volume classes that `storage.<class>` metrics refer to. It ignores `pvc.<class>`, which
+    refers to a StorageClass.
+    """
     for metric in metrics:
         canonical = canonical_metric(metric) or ""
         if canonical.startswith(_STORAGE):

@@ -22,7 +22,9 @@ _MAX_WARNINGS: Final = 10
 
 
 class WhenSpentWarnings:
-    """A validating plugin that refuses nothing. It is silent about a write that only changes amounts."""
+    """Warns about a `whenSpent` with no effect or a surprising one. It never refuses, and is silent if only
+    amounts change.
+    """
 
     def __init__(self, clusters: MeteredClusters) -> None:
         self._clusters = clusters
