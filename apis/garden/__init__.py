@@ -1,1 +1,1 @@
-"""The API group that this project serves. Its name is in `apis.group`."""
+"""The API group that this server serves. Its name is defined in `apis.group`."""

@@ -1,16 +1,17 @@
-"""The storage keys of this group's objects and hidden records. `apis.meta.storage.keys` has their general form.
+"""The storage keys of this API group's objects and internal records. `apis.meta.storage.keys` defines their
+general form.
 
 .ledger/bindings/{resource}/{namespace}/{name}    a binding's ledger
 .ledger/quotas/{namespace}/{name}                 the number of bindings and grants that refer to a quota
-.ledger/namespaces/{namespace}/all                a namespace's ledger, with its books and the quotas that select it
-.spending/idle/{namespace}/{usage}                the spending of a QuotaUsage that does not exist now
+.ledger/namespaces/{namespace}/all                a namespace's ledger, daily spending and selecting quotas
+.spending/idle/{namespace}/{usage}                the spending of a QuotaUsage that currently doesn't exist
 ~spending/{namespace}/{usage}                     the same, once the quota no longer selects the namespace
 ~days/{date}/{account}                            the spending of one day (`admission.quota.history`)
 ~members/{month}/{namespace}/{name}/{account}     an index of the accounts that have spent under a quota
-~corrected/{date}/{namespace}                     the sum of the Corrections of one day
-~refusals/{date}/{namespace}                      the refusals of one day (`admission.quota.refusal_records`)
-.internal/selectors                               written by each change of a quota's selector
-.internal/lifetimes/{namespace}/{name}            work: a quota's lifetime has to reach its clusters
+~corrected/{date}/{namespace}                     the sum of the Corrections for one day
+~refusals/{date}/{namespace}                      the refusals on one day (`admission.quota.refusal_records`)
+.internal/selectors                               written whenever a quota's selector changes
+.internal/lifetimes/{namespace}/{name}            a work item: apply a quota's lifetime to its clusters
 .internal/lifetimes/{namespace}/{name}/{resource}/{namespace}/{name}    the same for one binding's clusters
 .internal/counts/{resource}/{number}              written by each create that a core ResourceQuota counts
 """
@@ -35,12 +36,14 @@ REFUSALS = f"{UNCACHED}refusals/"
 
 
 def object_key(resource: str, namespace: str, name: str) -> str:
-    """Return an object's key; `namespace` is empty for cluster-scoped objects."""
+    """Returns an object's storage key. `namespace` is empty for cluster-scoped objects."""
     return keys.object_key(GROUP, resource, namespace, name)
 
 
 def resource_prefix(resource: str, namespace: str = "") -> str:
-    """Return the common prefix of a resource's keys, in one namespace if given. It ends in a slash."""
+    """Returns the key prefix, ending in a slash, for all objects of a resource, or for the ones in
+    `namespace` if given.
+    """
     return keys.resource_prefix(GROUP, resource, namespace)
 
 
@@ -53,7 +56,10 @@ def quota_references_key(namespace: str, name: str) -> str:
 
 
 def namespace_ledgers_prefix(namespace: str = "") -> str:
-    """Return the prefix of the ledgers of all namespaces, or of one. It sorts like `resource_prefix`."""
+    """Returns the key prefix for the ledgers of all namespaces, or for the ledger of `namespace` if given.
+
+    Namespaces sort in the same order as with `resource_prefix`.
+    """
     return f"{NAMESPACE_LEDGERS}{namespace}/" if namespace else NAMESPACE_LEDGERS
 
 
@@ -71,7 +77,10 @@ def idle_spending_key(usage_key: str) -> str:
 
 
 def idle_spending_prefix(namespace: str = "") -> str:
-    """Return the prefix of the idle spending of all namespaces, or of one. It sorts like `resource_prefix`."""
+    """Returns the key prefix for the idle spending records of all namespaces, or of `namespace` if given.
+
+    Namespaces sort in the same order as with `resource_prefix`.
+    """
     return f"{IDLE_SPENDING}{namespace}/" if namespace else IDLE_SPENDING
 
 
@@ -85,7 +94,7 @@ def retired_spending_key(usage_key: str) -> str:
 
 
 def days_prefix(day: date) -> str:
-    """Return the prefix of the history of all accounts on one day."""
+    """Returns the key prefix for all spending history records of one day."""
     return f"{DAYS}{day.isoformat()}/"
 
 
@@ -94,37 +103,47 @@ def day_key(day: date, account: str) -> str:
 
 
 def parse_day_key(key: str) -> tuple[date, str]:
-    """Return the date and the account of a day's record."""
+    """Parses the key of a spending history record into its date and account name."""
     day, _, account = key.removeprefix(DAYS).partition("/")
     return date.fromisoformat(day), account
 
 
 def members_prefix(day: date, quota: str = "") -> str:
-    """Return the prefix of the index for the month of `day`: of all quotas, or of the one called `namespace/name`.
+    """Returns a key prefix in the index that lists the accounts that spent under each quota in the month of
+    `day`.
 
-    The key of an entry is the prefix of its quota, followed by the account.
+    The prefix covers all quotas, or only `quota` if it is given as `namespace/name`. The key of an index
+    entry is its quota's prefix followed by the account name.
     """
     month = f"{MEMBERS}{day:%Y-%m}/"
     return f"{month}{quota}/" if quota else month
 
 
 def corrected_key(day: date, namespace: str = "") -> str:
-    """Return the key of the sum of a day's Corrections in a namespace, or the prefix for all namespaces."""
+    """Returns the key for the sum of a namespace's Corrections on one day. Without a namespace, it is that
+    day's key prefix.
+    """
     return f"{CORRECTED}{day.isoformat()}/{namespace}"
 
 
 def refusals_key(day: date, namespace: str = "") -> str:
-    """Return the key of a day's refusals in a namespace, or the prefix for all namespaces."""
+    """Returns the key for a namespace's refusals on one day. Without a namespace, it is that day's key prefix."""
     return f"{REFUSALS}{day.isoformat()}/{namespace}"
 
 
 def count_marker_key(resource: str, namespace: str) -> str:
-    """Return a namespace's marker. There are 1024 shared ones, so none ever has to be removed."""
+    """Returns the key of the marker record that is written by each create that is subject to an object count
+    limit.
+
+    All namespaces share a fixed set of 1024 markers per resource, so none ever has to be removed.
+    """
     return f"{INTERNAL}counts/{resource}/{crc32(namespace.encode()) % 1024}"
 
 
 def pending_lifetime_key(quota_key: str, binding_key: str = "") -> str:
-    """Return the key of the work item of a quota, or of one of its bindings."""
+    """Returns the key of the work item for applying a quota's lifetime to all its clusters, or to one
+    binding's clusters.
+    """
     paths = [quota_key.removeprefix(resource_prefix("quotas"))]
     if binding_key:
         paths.append(binding_key.removeprefix(f"{GROUP}/"))
@@ -132,13 +151,15 @@ def pending_lifetime_key(quota_key: str, binding_key: str = "") -> str:
 
 
 def parse_pending_lifetime_key(key: str) -> tuple[str, str]:
-    """Return the keys of the quota and of the binding, which is empty for all bindings."""
+    """Parses the key of a lifetime work item into the quota's key and the binding's key, which is empty for
+    all bindings.
+    """
     namespace, name, *binding = key.removeprefix(PENDING_LIFETIMES).split("/")
     return object_key("quotas", namespace, name), object_key(*binding) if binding else ""
 
 
 def parse_object_key(key: str) -> tuple[str, str, str] | None:
-    """Return (resource, namespace, name), or None if `key` is not an object's."""
+    """Parses an object's storage key into (resource, namespace, name). Returns None for any other key."""
     group, _, rest = key.partition("/")
     parts = rest.split("/")
     if group != GROUP or len(parts) not in (2, 3):
@@ -147,7 +168,7 @@ def parse_object_key(key: str) -> tuple[str, str, str] | None:
 
 
 def split_object_key(key: str) -> tuple[str, str, str]:
-    """Return (resource, namespace, name). Raise ValueError if `key` is not an object's."""
+    """Parses an object's storage key into (resource, namespace, name). Raises ValueError for any other key."""
     parsed = parse_object_key(key)
     if parsed is None:
         raise ValueError(f"not an object's key: {key}")
@@ -155,7 +176,9 @@ def split_object_key(key: str) -> tuple[str, str, str]:
 
 
 def parse_ledger_key(key: str) -> tuple[str, str, str] | None:
-    """Return (resource, namespace, name) of the binding or quota that a ledger belongs to."""
+    """Parses a ledger's key into the (resource, namespace, name) of its binding or quota. Returns None for
+    any other key.
+    """
     match key.removeprefix(LEDGERS).split("/"):
         case ["bindings", resource, namespace, name]:
             return resource, namespace, name

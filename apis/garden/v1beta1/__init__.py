@@ -1,5 +1,6 @@
-"""The kinds of v1beta1.
+"""The kinds in API version v1beta1.
 
-Each kind is one module with a `Resource`: schema, defaults, validation, columns, indexes. `register.py` lists
-them. Discovery, OpenAPI, RBAC roles, storage, tables, patches and managedFields all follow from the `Resource`.
+Each kind has a module with a `Resource`, which declares its schema, defaults, validation, columns and
+indexes. `register.py` lists them all. Discovery, OpenAPI, RBAC roles, storage, tables, patches and
+managedFields are all derived from the `Resource`.
 """

@@ -10,15 +10,15 @@ from apis.meta.field_errors import FieldError
 from apis.meta.types.quantity import NANOS
 
 FEWEST_BYTES: Final = 2**20
-"""Smaller sizes cause a warning: no machine or volume is that small, so a suffix is probably missing."""
+"""Sizes below this cause a warning. No machine or volume is that small, so a suffix is probably missing."""
 
 
 def amount_errors(
     path: str, metrics: Mapping[str, Any], before: Mapping[str, Any]
 ) -> Iterator[FieldError]:
-    """Rejects impossible amounts: a fraction of a countable unit, or of a byte.
+    """Yields an error for each impossible amount, such as a fraction of a countable unit or of a byte.
 
-    Amounts that are already stored (`before`) remain valid.
+    Amounts that are unchanged from the stored ones in `before` remain valid.
     """
     for name, value in metrics.items():
         nanos = parsed_nanos(value)
@@ -39,7 +39,10 @@ def amount_warnings(
 
 
 def size_errors(path: str, value: Any) -> Iterator[FieldError]:
-    """Rejects a size below one byte, such as 200m. Larger sizes may have a fraction: 12.1Gi is 12992276070.4 bytes."""
+    """Yields an error for a size that is less than one byte, such as 200m.
+
+    Larger sizes may include a fraction of a byte. For example, 12.1Gi is 12992276070.4 bytes.
+    """
     nanos = parsed_nanos(value)
     if nanos is not None and 0 < nanos < NANOS:
         detail = (

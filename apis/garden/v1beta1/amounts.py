@@ -1,13 +1,15 @@
-"""Formats amounts. Server, page and plugin show every amount through this module.
+"""Formats amounts for display. The server, the web UI and the kubectl plugin all use this module.
 
-Stored objects and API responses have canonical quantities, such as 1500m. People get one of these forms:
+Stored objects and API responses contain canonical quantities, such as 1500m. People see one of these forms
+instead:
 
-    an amount by itself       `readable`, `shown_amount`    3000, 12.1Gi, 1.50
+    a single amount           `readable`, `shown_amount`    3000, 12.1Gi, 1.50
     amounts on one line       `in_one_unit`                 80Gi of 1024Gi
     money                     `money_text`                  1,234.50 EUR
     columns, charts, bills    `PlainUnit`                   1,200.5 under the heading "GiB hours"
 
-Amounts are nanos, unless they are text. `metric_title` and `metric_noun` have people's words for the usual metrics.
+Amounts are passed either as strings or as integer nanos (units of 10^-9). `metric_title` and `metric_noun`
+return friendly names for the common metrics.
 """
 
 from bisect import bisect_right
@@ -68,33 +70,34 @@ _NOUNS_OF_CLASSES = {
 
 
 def metric_noun(metric: str, among: Iterable[str] = (), before: str = "") -> str:
-    """Returns people's word for a metric inside a sentence: `GPUs`, `memory`. Other metrics keep their names.
+    """Returns a friendly name for a metric to use inside a sentence, such as `GPUs` or `memory`.
 
-    The name follows in brackets if another of the metrics `among` has the same word: `CPUs (requests.cpu)`.
-    `before` is a noun to append, as in `GPU budget`.
+    A metric without a friendly name keeps its own. If another metric in `among` has the same friendly name,
+    the real name is added in parentheses: `CPUs (requests.cpu)`. `before` is a noun to append, as in `GPU
+    budget`.
     """
     name = canonical_metric(metric) or metric
     noun, detail = _noun_and_class(name)
     if not noun:
         return f"{metric} {before}".rstrip()
-    others = {canonical_metric(each) or each for each in among} - {name}
-    if any(_noun_and_class(each) == (noun, detail) for each in others):
+    others = {canonical_metric(other) or other for other in among} - {name}
+    if any(_noun_and_class(other) == (noun, detail) for other in others):
         detail = name
     noun = f"{noun.removesuffix('s')} {before}" if before else noun
     return f"{noun} ({detail})" if detail else noun
 
 
 def metric_title(metric: str, among: Iterable[str] = (), before: str = "") -> str:
-    """Returns `metric_noun` as a heading or a label: `Memory`. A metric's own name keeps its case."""
+    """Returns `metric_noun` capitalized for a heading or label, such as `Memory`. A raw metric name keeps its case."""
     noun = metric_noun(metric, among, before)
     is_known = _noun_and_class(canonical_metric(metric) or metric)[0]
     return noun[0].upper() + noun[1:] if is_known else noun
 
 
 def amount_phrase(metric: str, amount: str, before: str = "") -> str:
-    """Returns a formatted amount followed by a short noun: `8 GPUs`, `1 pod`, `400 GPU hours`.
+    """Appends a short name for the metric to a formatted amount, as in `8 GPUs`, `1 pod` or `400 GPU hours`.
 
-    A metric without a noun loses its domain, so example.com/licenses gives `5 licenses`.
+    A metric without a friendly name is shown without its domain, so example.com/licenses gives `5 licenses`.
     """
     noun = metric_noun(metric, before=before)
     if amount == "1" and (noun != metric or metric in _NOUNS):
@@ -103,7 +106,9 @@ def amount_phrase(metric: str, amount: str, before: str = "") -> str:
 
 
 def _noun_and_class(metric: str) -> tuple[str, str]:
-    """Returns the word for a canonical name, or "", and the class of devices or volumes to which it is restricted."""
+    """Returns the friendly name of a canonical metric, and the device or storage class that it applies to.
+    Either may be empty.
+    """
     for suffix, noun in _NOUNS_OF_CLASSES.items():
         if metric.endswith(suffix):
             return noun, metric.removesuffix(suffix)
@@ -112,7 +117,7 @@ def _noun_and_class(metric: str) -> tuple[str, str]:
     return "GPUs" if counts_as(metric, "gpu") else _NOUNS.get(metric, ""), ""
 
 
-@lru_cache(maxsize=1024)  # the rows of a table repeat a few amounts
+@lru_cache(maxsize=1024)  # the rows of a table often repeat the same few amounts
 def readable(metric: str, text: str) -> str:
     """Formats an amount for people: `3000` for 3k, `12.1Gi` for 12992276070400m, `1.50` for a cost of 1500m.
 
@@ -131,9 +136,10 @@ def readable(metric: str, text: str) -> str:
 
 
 def shown_amount(metric: str, nanos: int, form: Format | None = None) -> str:
-    """Formats an amount for a quota's refusal: sizes and money as in `readable`, counts in canonical form.
+    """Formats an amount for a refusal message. Sizes and money are formatted as in `readable`, and counts in
+    canonical form.
 
-    `form` replaces the metric's own format.
+    If `form` is given, it overrides the metric's own quantity format.
     """
     if metric == COST:
         return _money(nanos)
@@ -163,10 +169,12 @@ def decimal_text(nanos: int, *, is_money: bool = False) -> str:
 
 
 def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
-    """Formats a limit, and then amounts in nanos, in one unit: `1024Gi` and `80Gi`, or `10` and `0.5`.
+    """Formats a limit and some amounts (in nanos) in a common unit, such as `1024Gi` and `80Gi`, or `10` and
+    `0.5`.
 
-    The unit has the limit's kind of suffix. It is that of the smallest amount, but at most one step below that of
-    the largest. A tilde marks an amount that is rounded. Money has no unit, and at least two decimals.
+    The unit is binary or decimal, like the limit's suffix. It is the unit that suits the smallest amount, but
+    at most one step below the unit for the largest. A tilde marks a rounded amount. Money has no unit, and at
+    least two decimals.
     """
     if metric == COST:
         return [shown_amount(COST, nanos) for nanos in (limit.nanos, *amounts)]
@@ -183,8 +191,8 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
 def rounded_parts(amounts: Sequence[int], step: int, total: int | None = None) -> list[int]:
     """Rounds signed amounts to multiples of `step`, so that they add up to their exact sum rounded half up.
 
-    All amounts are rounded down first. The missing steps then go to those that lost the most.
-    If the sum has already been rounded up or down together with other sums, pass the result as `total`.
+    All amounts are rounded down first. The missing steps are then added to the amounts that lost the most. If
+    the sum has already been rounded up or down together with other sums, pass the result as `total`.
     """
     rounded = [amount - amount % step for amount in amounts]
     wanted = sum(amounts) if total is None else total
@@ -196,16 +204,17 @@ def rounded_parts(amounts: Sequence[int], step: int, total: int | None = None) -
 
 
 def exact_text(amount: Quantity) -> str:
-    """Formats an amount of at least 0 as a quantity for a form: `512Mi`, or `0.25` rather than 250m."""
+    """Formats a non-negative quantity exactly for an input field, such as `512Mi`, or `0.25` rather than 250m."""
     return str(amount) if amount.format == "BinarySI" else decimal_text(amount.nanos)
 
 
 @valueclass
 class PlainUnit:
-    """The unit in which a metric is a plain number: money, GiB for a size, or else the metric's own.
+    """The unit for showing a metric as a plain number: money for `cost`, GiB for a size, and otherwise the
+    metric's own unit.
 
-    It also serves amounts that were spent over time, which are the metric times hours. `currency` is that of the
-    installation, or empty if it has none or the caller does not know it.
+    It can also be used for spending, which is the metric multiplied by hours. `currency` is the
+    installation's currency, and is empty if there is none or the caller does not know it.
     """
 
     is_money: bool
@@ -214,28 +223,30 @@ class PlainUnit:
 
     @classmethod
     def of(cls, metric: str, *, in_bytes: bool = False, currency: str = "") -> "PlainUnit":
-        """Returns a metric's unit. `in_bytes` marks a size whose name does not tell, such as example.com/disk."""
+        """Returns the unit for a metric. Set `in_bytes` for a size that isn't recognizable by name, such as
+        example.com/disk.
+        """
         return cls(metric == COST, in_bytes or is_size(metric), currency)
 
     @property
     def name(self) -> str:
-        """The unit of a charge: `GiB`, `EUR per hour`, or nothing for a count."""
+        """The name of the unit for current usage, such as `GiB` or `EUR per hour`. It is empty for a count."""
         if self.is_money:
             return f"{self.currency} per hour".strip()
         return "GiB" if self.is_size else ""
 
     @property
     def name_over_time(self) -> str:
-        """The unit of spending: `hours`, `GiB hours`, or the currency."""
+        """The name of the unit for spending over time, which is `hours`, `GiB hours` or the currency."""
         return self.currency if self.is_money else f"{self.name} hours".strip()
 
     @property
     def nanos(self) -> int:
-        """The nanos in one unit."""
+        """The size of one unit in nanos (10^-9) of the metric."""
         return NANOS * (GIBI if self.is_size else 1)
 
     def number(self, nanos: int) -> Decimal:
-        """Returns an amount with up to nine decimals, for files and for sorting."""
+        """Converts nanos to a number in this unit with up to nine decimals, for exported files and for sorting."""
         return Decimal(decimal_text(nanos * NANOS // self.nanos))
 
     def rounded(self, nanos: int) -> int:
@@ -264,7 +275,7 @@ def is_size(metric: str) -> bool:
 
 
 def parsed_nanos(value: object) -> int | None:
-    """Returns the nanos of a quantity, or None for any other value."""
+    """Parses a quantity string into nanos (10^-9). Returns None for any other value."""
     if type(value) is not str:
         return None
     try:
@@ -274,7 +285,9 @@ def parsed_nanos(value: object) -> int | None:
 
 
 def _money(nanos: int) -> str:
-    """Formats money with two to six decimals. A finer amount is rounded to cents, unless it is less than a cent."""
+    """Formats money with two to six decimals. An amount that needs more is rounded to cents, unless it is
+    below one cent.
+    """
     sign = "-" if nanos < 0 else ""
     nanos = abs(nanos)
     tilde = ""

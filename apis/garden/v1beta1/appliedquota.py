@@ -1,4 +1,6 @@
-"""AppliedQuota: a quota as the members of a namespace see it. It is computed, not stored."""
+"""The AppliedQuota kind, which shows a quota to the users of one namespace. It is computed on demand and
+never stored.
+"""
 
 from dataclasses import replace
 
@@ -28,7 +30,10 @@ from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
 MAX_PERCENT = 2**31 - 1
-"""Usage can be any multiple of a limit that was set later, but clients have integers of a fixed size."""
+"""The maximum value of `status.percent`.
+
+Usage can be any multiple of a limit that was set later, but clients use fixed-size integers.
+"""
 
 _SPEC = Struct(
     doc="A copy of the quota's settings.",
@@ -125,13 +130,13 @@ _STATUS = Struct(
 
 
 def with_currency(obj: Object, currency: str) -> Object:
-    """Returns an AppliedQuota or a UsageReport with `spec.currency`, unless `currency` is empty."""
+    """Returns an AppliedQuota or a UsageReport with `spec.currency` set, or unchanged if `currency` is empty."""
     return obj | {"spec": {**dict_at(obj, "spec"), "currency": currency}} if currency else obj
 
 
 def currency_of(*objects: ReadOnlyObject) -> str:
-    """Returns the currency that any of the AppliedQuotas or UsageReports has, or an empty string."""
-    return next(filter(None, (text_at(each, "spec", "currency") for each in objects)), "")
+    """Returns the first currency that is set in any of the AppliedQuotas or UsageReports, or an empty string."""
+    return next(filter(None, (text_at(obj, "spec", "currency") for obj in objects)), "")
 
 
 def _used(obj: Object, _header: Header) -> object:

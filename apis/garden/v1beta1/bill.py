@@ -1,10 +1,12 @@
-"""Bill: the spending of namespaces over a range of days. It is computed for each request, and never stored.
+"""The Bill kind, which reports the spending of namespaces over a range of days. It is computed on demand and
+never stored.
 
-There are three ways to ask for one, and they differ only in the right that they need and in what they may show:
+There are three ways to request a bill. They differ only in the permission that they require and in what they
+may show:
 
     bills                                         all namespaces
     namespaces/NS/bills                           one namespace, since it was created
-    namespaces/NS/quotas/NAME/usage?include=bill  the days that belong to one quota
+    namespaces/NS/quotas/NAME/usage?include=bill  the spending under one quota
 """
 
 from enum import StrEnum
@@ -28,13 +30,13 @@ BY_NAMESPACE: Final = "namespace"
 BY_QUOTA: Final = "quota"
 BY_TEAM: Final = "team"
 LABEL_PREFIX: Final = "label:"
-"""The values of the parameter `groupBy`. The key of a label follows the prefix."""
+"""The values of the `groupBy` parameter. To group by a label, the label's key is appended to `LABEL_PREFIX`."""
 
 DAY: Final = "day"
-"""The only value of the parameter `interval`."""
+"""The only valid value of the `interval` parameter."""
 
 PAGE_ROWS: Final = 20_000
-"""With `interval=day`, a page ends after the day that takes it past this number of rows."""
+"""With `interval=day`, a page of results ends after the day that takes it past this number of rows."""
 
 GROUPS: Final = "groups"
 GROUPS_TOTAL: Final = "groupsTotal"
@@ -53,21 +55,21 @@ class Unit(StrEnum):
 
 
 def unit_of(metric: str) -> Unit:
-    """Returns the unit of a metric, as far as its name tells."""
+    """Returns the unit of a metric, as far as it can be determined from the metric's name."""
     if metric == COST:
         return Unit.MONEY
     return Unit.BYTES if is_size(metric) else Unit.PLAIN
 
 
 def is_bill_grouping(text: str) -> bool:
-    """Reports whether a text is a valid value of a bill's parameter `groupBy`."""
+    """Returns whether a string is a valid value for a bill's `groupBy` parameter."""
     if text.startswith(LABEL_PREFIX):
         return not label_key(text.removeprefix(LABEL_PREFIX))
     return text in (BY_NAMESPACE, BY_QUOTA, BY_TEAM)
 
 
 def is_label_filter(text: str) -> bool:
-    """Reports whether a text is a valid value of a bill's parameter `label`."""
+    """Returns whether a string is a valid value for a bill's `label` parameter."""
     key, equals, value = text.partition("=")
     return bool(equals) and not label_key(key) and not label_value(value)
 
@@ -135,7 +137,7 @@ PARAMETERS: Final = {
         "hourly cost. Nothing is stored, and the rest of the bill is not affected.",
     ),
 }
-"""The query parameters of a list, each with its type and description."""
+"""The query parameters for listing bills, each with its type and description."""
 
 
 def _amounts(doc: str) -> MapOf:
@@ -227,7 +229,7 @@ GROUP_SUMMARY: Final = {
         fields=_SUM_OF_GROUPS,
     ),
 }
-"""The fields that accompany a list of groups."""
+"""The schema of the summary fields that are returned next to a list of object groups."""
 _PRICE_CHANGE = Struct(
     doc="The hourly cost of the Meter's running objects in the bill's namespaces. Present only with `prices`.",
     fields={
@@ -325,7 +327,7 @@ BILL_FIELDS: Final = {
     "teams": TEAMS,
     "outlook": OUTLOOK,
 }
-"""The fields of a Bill, which a UsageReport has under `bill`."""
+"""The fields of a Bill. A UsageReport contains the same fields under `bill`."""
 
 
 def _cost(obj: Object, _header: Header) -> object:

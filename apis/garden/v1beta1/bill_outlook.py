@@ -1,4 +1,4 @@
-"""The parts of a Bill that an overview needs: the teams with their limits, and where the month is heading."""
+"""The schema of the Bill fields that the overview uses: the teams with their limits, and the forecast for the month."""
 
 from typing import Final
 
@@ -7,7 +7,7 @@ from apis.garden.v1beta1.period import Period
 from apis.meta.schema.structural import Format, ListOf, MapOf, String, Struct
 
 MEASURES: Final = ("gpu", "cpu", "memory")
-"""The keys of a team's `limits`."""
+"""The keys of the `limits` map that a Bill reports for each team."""
 
 _QUOTA = String(doc="The quota that sets it, as `NAMESPACE/NAME`.")
 _METRIC = String(doc="The metric that the quota restricts.")

@@ -1,7 +1,8 @@
-"""Budgets: limits on a metric multiplied by time. Declares `spec.budget`, and the status that several kinds share.
+"""The schema and validation of budgets, which limit a metric multiplied by time.
 
-All amounts are in units of the metric times hours: `gpu: 500` is 500 GPU hours, `memory: 100Gi` is 100 GiB hours.
-The metric `cost` is a price per hour, so its budget is money.
+This module declares `spec.budget`, and the budget status that several kinds share. All amounts are the metric
+multiplied by hours: `gpu: 500` is 500 GPU hours, and `memory: 100Gi` is 100 GiB hours. The `cost` metric is a
+price per hour, so its budget is an amount of money.
 """
 
 from collections.abc import Iterator, Mapping
@@ -39,7 +40,7 @@ class WhenSpent(StrEnum):
 
 
 EVICT: Final = "evict"
-"""The verb that a user needs on a quota to write it with `whenSpent: Evict`."""
+"""The RBAC verb that a user needs on a quota to create or update it with `whenSpent: Evict`."""
 
 DEFAULT_GRACE_PERIOD: Final = "1h"
 MIN_GRACE_SECONDS: Final = 300
@@ -52,9 +53,9 @@ UNITS_DOC: Final = (
 
 
 def budget_amounts(doc: str) -> MapOf:
-    """Returns the schema of a map from metrics to amounts of a budget.
+    """Returns the schema for a map from metrics to budget amounts.
 
-    They are stored as written, since the canonical form of 99.50 euros is 99500m.
+    The amounts are stored as written rather than in canonical form, which would turn 99.50 euros into 99500m.
     """
     amount = QuantityText(
         doc="The amount of the metric, multiplied by hours.",
@@ -99,7 +100,7 @@ BUDGET: Final = Struct(
 
 
 def additional_budget(doc: str) -> Struct:
-    """Returns the schema of the budget that is requested or granted."""
+    """Returns the schema for a budget increase that is requested or granted."""
     amounts = budget_amounts("The amounts to add to the quota's budget, by metric.")
     return Struct(doc=doc, fields={"metrics": amounts}, required=("metrics",))
 
@@ -130,7 +131,7 @@ _METRIC_STATUS = Struct(
 
 
 def budget_status(doc: str) -> Struct:
-    """Returns the schema of the state of a budget at one time."""
+    """Returns the schema for `status.budget`, which describes the state of a budget at one point in time."""
     return Struct(
         doc=doc,
         fields={
@@ -156,17 +157,20 @@ def budget_status(doc: str) -> Struct:
 
 
 def budget_metrics(obj: object, *path: str) -> Mapping[str, Any]:
-    """Returns the amounts of the budget in the struct at `path`; empty if it has none."""
+    """Returns `budget.metrics` from the struct at `path` in an object, or an empty mapping if there is no budget."""
     return dict_at(obj, *path, "budget", "metrics")
 
 
 def period_of(obj: object, *path: str) -> Period:
-    """Returns the period of the budget in the struct at `path`, which is a spec or a status."""
+    """Returns `budget.period` from the spec or status at `path` in an object. It defaults to `Month`."""
     return Period(at(obj, *path, "budget", "period") or Period.MONTH)
 
 
 def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
-    """Returns what happens once the budget of a Quota or an AppliedQuota is spent. `action: Warn` switches that off."""
+    """Returns the `whenSpent` behaviour that is in effect for a Quota or an AppliedQuota.
+
+    It is always `Refuse` if the quota has `action: Warn`.
+    """
     if action_of(quota) is Action.WARN or has_stopped_evicting(quota):
         return WhenSpent.REFUSE
     return declared_when_spent(quota)
@@ -192,13 +196,13 @@ def grace_seconds_of(quota: ReadOnlyObject) -> float:
 
 
 def unlimited_budgets(quota: Object | None) -> set[str]:
-    """Returns the metrics that have a budget but no limit, as the quota spells them."""
+    """Returns the metrics that have a budget but no limit, under the names that the quota uses."""
     limited = set(map(canonical_metric, dict_at(quota, "spec", "metrics")))
     return {name for name in budget_metrics(quota, "spec") if canonical_metric(name) not in limited}
 
 
 def eviction_errors(quota: Object) -> Iterator[FieldError]:
-    """Checks a Quota's grace period, and that a budget which evicts has a limit on each of its metrics."""
+    """Yields errors if a Quota's grace period is invalid, or if a budget with `Evict` has a metric without a limit."""
     budget = dict_at(quota, "spec", "budget")
     if type(grace := budget.get("gracePeriod")) is str and (why := _grace_problem(grace, budget)):
         yield field_errors.invalid("spec.budget.gracePeriod", grace, why)
@@ -218,7 +222,7 @@ def _grace_problem(text: str, budget: Mapping[str, Any]) -> str:
         return "must be a duration in hours, minutes or seconds, such as 30m or 2h"
     if seconds < MIN_GRACE_SECONDS:
         return "must be at least 5m"
-    # An unknown period has an error of its own.
+    # An unknown period is reported by a separate error.
     period = next((known for known in Period if known == budget.get("period")), Period.MONTH)
     if (days := period.fewest_days) is not None and seconds >= days * 24 * 3600:
         return f"must be shorter than the period ({days * 24}h), or the budget would always renew first"
@@ -232,14 +236,14 @@ def limited_metrics(spec: object) -> list[str]:
 
 
 def spending_text(metric: str, amount: str, currency: str = "") -> str:
-    """Formats a quantity that is spent or budgeted: `500.00 EUR`, or `100 hours`."""
+    """Formats an amount of spending or budget with its unit, such as `500.00 EUR` or `100 hours`."""
     if metric == COST and (nanos := parsed_nanos(amount)) is not None:
         return money_text(nanos, currency)
     return f"{amount}{unit_of(metric)}"
 
 
 def unit_of(metric: str, currency: str = "") -> str:
-    """Returns the unit that follows an amount of a budget in text for people, with a space before it."""
+    """Returns the unit to display after a budget amount, with a leading space."""
     return f" {PlainUnit(metric == COST, False, currency).name_over_time}".rstrip()
 
 
@@ -250,9 +254,10 @@ def quote_numbers(obj: object, *path: str) -> None:
 
 
 def budget_errors(path: str, amounts: Mapping[str, Any], *, instead: str) -> Iterator[FieldError]:
-    """Rejects unknown metrics, and amounts that are not positive; `instead` says what to do about those.
+    """Yields errors for unknown metrics in a budget, and for amounts that are not positive.
 
-    Fractions are valid for all metrics: half a GPU hour exists.
+    `instead` is the advice to give for an amount that is not positive. Fractions are valid for all metrics,
+    because half a GPU hour is a meaningful amount.
     """
     yield from metric_name_errors(path, amounts)
     for name, value in amounts.items():

@@ -1,7 +1,7 @@
-"""Shows how much of a budget is spent: in `status.budget`, in columns and in messages.
+"""Formats how much of a budget has been spent, for `status.budget`, table columns and messages.
 
-Amounts are decimal quantities rather than canonical ones, since people compare them: 99.50 and not 99500m.
-Sizes are in GiB. What is spent is rounded down, so a budget never looks spent before it is.
+Amounts are decimal quantities rather than canonical ones (99.50 rather than 99500m), because people need to
+compare them. Sizes are in GiB. Spending is rounded down, so a budget never looks spent before it really is.
 """
 
 from collections.abc import Mapping, Sequence
@@ -20,22 +20,23 @@ from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, valueclass
 
 BUDGET_INDEX: Final = "budget"
-"""The index of the Quotas and QuotaUsages that show a budget. Its values are ANY_BUDGET and EXHAUSTED."""
+"""The watch cache index of the Quotas and QuotaUsages that show a budget. Its values are ANY_BUDGET and EXHAUSTED."""
 
 ANY_BUDGET: Final = "any"
 
 _CENT: Final = NANOS // 100
 
 _SHOWN_STEPS: Final = 1000
-"""Spending is shown with two decimals, or with more if its budget would otherwise have fewer steps than this."""
+"""Spending is shown with two decimals, or with more if needed to resolve the budget into at least this many steps."""
 
 
 @valueclass
 class BudgetUse:
-    """The budget of one metric at one time, under the `name` that the quota uses.
+    """The state of one metric's budget at one point in time. `name` is the metric's name as written in the
+    quota.
 
-    `hard` and `spent` are nanos of the metric times hours, and `rate` is nanos. `runs_out` is None if the
-    budget lasts until it renews.
+    `hard` and `spent` are in nanos (10^-9) of the metric times hours, and `rate` is in nanos of the metric.
+    `runs_out` is None if the budget will last until it renews.
     """
 
     name: str
@@ -64,7 +65,7 @@ class BudgetUse:
         return NEAR_LIMIT if self.percent >= warn_at else BELOW_THRESHOLD
 
     def status(self, warn_at: int) -> Object:
-        """Returns the entry of `status.budget.metrics`."""
+        """Returns this metric's entry for `status.budget.metrics`."""
         over = self._rounded() - self.hard
         return {
             "state": self.state(warn_at),
@@ -76,7 +77,7 @@ class BudgetUse:
         }
 
     def amounts(self, separator: str) -> str:
-        """Returns text such as `410.5/500 hours` or `99.50/1000.00 EUR`."""
+        """Formats the spending and the budget, for example `410.5/500 hours` or `99.50/1000.00 EUR`."""
         nanos = self._rounded()
         if self.unit.is_money and self.hard % _CENT == 0:
             nanos -= nanos % _CENT
@@ -91,7 +92,9 @@ class BudgetUse:
         return f"{self.name} budget {self.amounts(' of ')} ({self.percent}%{outlook})"
 
     def _rounded(self) -> int:
-        """Returns `spent` rounded down, but not below a budget that is spent."""
+        """Returns `spent` rounded down for display. If the budget is exhausted, the result is never less than
+        the budget.
+        """
         step = self.unit.nanos // 100
         while step % 10 == 0 and step * _SHOWN_STEPS > self.hard:
             step //= 10
@@ -99,9 +102,9 @@ class BudgetUse:
 
 
 def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Sequence[BudgetUse]:
-    """Carries a stored `status.budget` forward to `now`, also into a later period.
+    """Extrapolates a stored `status.budget` to the time `now`, even if that is in a later period.
 
-    It starts from rounded amounts, so the result is for display only.
+    The calculation starts from rounded amounts, so the result is only suitable for display.
     """
     if not budget:
         return ()
@@ -126,7 +129,7 @@ def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Seq
 
 
 def _runs_out(start: datetime, renewal: datetime, hard: int, rate: int) -> datetime | None:
-    """Returns when a budget that is full at `start` is spent, if that happens before its `renewal`."""
+    """Returns when a budget that is unspent at `start` will run out, or None if it renews first."""
     if rate and (seconds := -(-hard * 3600 // rate)) < (renewal - start).total_seconds():
         return start + timedelta(seconds=seconds)
     return None
@@ -141,7 +144,10 @@ def budget_index(obj: Object) -> tuple[str, ...]:
 
 
 def _cell(obj: Object, now: datetime) -> str | None:
-    """Shows a budget as of `now`. A quota of scope `project` spends nothing itself, which is shown as a dash."""
+    """Formats the Budget column of a table as of `now`.
+
+    A quota with `scope: project` has no spending of its own, so a dash is shown instead.
+    """
     found = []
     for use in uses_at(dict_at(obj, "status", "budget"), now, text_at(obj, "spec", "currency")):
         note = f" (runs out {use.runs_out:%Y-%m-%d})" if use.runs_out else ""

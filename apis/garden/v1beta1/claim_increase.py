@@ -1,12 +1,14 @@
-"""How a meter tells the server that a write is new usage, even though the charge of its claim doesn't grow.
+"""The annotation with which a meter declares that a claim has new usage, even though its charge doesn't
+increase.
 
 A claim is named after its object. When a StatefulSet replaces `web-0`, the claim may still be charged for the
-previous pod, so nothing increases. That is right for limits, because the two pods never exist together. But a spent budget
-has to refuse the new pod. So the meter names the metrics in an annotation, together with an ID that is new for each write:
+previous pod, so nothing increases. That is correct for limits, because the two pods never exist at the same
+time. But a spent budget has to refuse the new pod. So the meter lists the metrics in an annotation, together
+with an ID that is new for each request:
 
     quota.garden.sapcloud.io/increase: 5f0c9a41d2e7:cost,pods,requests.cpu
 
-A write that changes the annotation is refused if a budget for one of these metrics is spent.
+An update that changes the annotation is refused if the budget for one of these metrics is spent.
 """
 
 from collections.abc import Iterable
@@ -20,7 +22,7 @@ INCREASE: Final = f"quota.{GROUP}/increase"
 
 
 def increase_annotation(write_id: str, metrics: Iterable[str]) -> str:
-    """Returns the value of the annotation `INCREASE` for canonical metrics."""
+    """Returns the value of the `INCREASE` annotation that declares new usage of these canonical metrics."""
     return f"{write_id}:{','.join(sorted(metrics))}"
 
 

@@ -1,4 +1,4 @@
-"""The Meter and the Shoot that a claim goes with. The server releases a claim if one of them is gone."""
+"""Finds the Meter and the Shoot that a claim belongs to. The server releases the claim if either of them is deleted."""
 
 from typing import Final, NamedTuple
 
@@ -8,17 +8,21 @@ from apis.meta.unstructured import at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 
 METER_FINALIZER: Final = f"quota.{GROUP}/metered"
-"""The finalizer of the claims that a meter keeps. It ties a claim to the Meter of its `spec.objectRef`."""
+"""The finalizer on the claims that a meter maintains. It ties a claim to the Meter for its `spec.objectRef`."""
 
 METERED_PREFIX: Final = "metered."
-"""The beginning of the names of the claims that a meter keeps. Only observers may use such names."""
+"""The name prefix of the claims that a meter maintains. Only clients that may update claim status can use
+such names.
+"""
 
 OWNER_INDEX: Final = "owner"
-"""The name of the index that finds objects by `str(owner)`."""
+"""The name of the watch cache index that finds objects by their owner, formatted as `str(owner)`."""
 
 
 class Owner(NamedTuple):
-    """A stored object. If `uid` is empty, any object with that key will do."""
+    """Identifies the Meter or Shoot that owns a claim, by storage key. An empty `uid` matches any object with
+    that key.
+    """
 
     key: str
     uid: str = ""
@@ -37,7 +41,7 @@ def meter_name(group: str, resource: str) -> str:
 
 
 def resource_of(claim: Object) -> str:
-    """Returns the resource of the object that a claim stands for, which is also the name of its Meter."""
+    """Returns the resource of the object that a claim represents, which is also the name of its Meter."""
     ref = at(claim, "spec", "objectRef")
     return meter_name(text_at(ref, "group"), text_at(ref, "resource"))
 
@@ -56,12 +60,15 @@ def shoot_of(claim: Object) -> Owner | None:
 
 
 def shoot_owner(namespace: str, ref: object) -> Owner:
-    """Returns the Shoot that a reference with `name` and `uid` stands for."""
+    """Converts a Shoot reference with a `name` and a `uid` to an `Owner`."""
     return Owner(object_key("shoots", namespace, text_at(ref, "name")), text_at(ref, "uid"))
 
 
 def owner_index(claim: Object) -> tuple[str, ...]:
-    """Returns the owners of a claim, unless only the finalizers of others still keep it."""
+    """Returns a claim's values for `OWNER_INDEX`, which are its Meter and its Shoot.
+
+    There are none if the claim is terminating and is only kept by other controllers' finalizers.
+    """
     if "deletionTimestamp" in claim["metadata"] and not is_metered(claim):
         return ()
     return tuple(str(owner) for owner in (meter_of(claim), shoot_of(claim)) if owner)

@@ -1,4 +1,6 @@
-"""CloudProfile: the machine and volume types of a provider, from which the charge of a cluster is computed."""
+"""The CloudProfile kind, which lists a provider's machine and volume types. A cluster's charge is computed
+from them.
+"""
 
 from collections.abc import Iterator
 from itertools import islice
@@ -109,7 +111,9 @@ _VOLUME_TYPES = ListOf(
 
 
 def _provider(name: str) -> Struct:
-    """Returns the schema of a provider. On OpenStack, the machine type also determines the volume."""
+    """Returns the schema for one provider's section of a CloudProfile. On OpenStack, a machine type also
+    defines a volume.
+    """
     own, own_aliases = (_OWN_VOLUME, _OWN_VOLUME_ALIASES) if name == "openstack" else ({}, {})
     machine_types = ListOf(
         doc="The machine types that the provider offers.",
@@ -138,7 +142,9 @@ def _provider(name: str) -> Struct:
 
 
 def _sizes(profile: object) -> dict[tuple[str, str, str], tuple[str, Any]]:
-    """Maps (provider, machine type, field) to (path, size), for every machine type."""
+    """Returns the memory and volume sizes in a profile, as a map from (provider, machine type, field) to
+    (path, size).
+    """
     return {
         (provider, text_at(item, "name"), field): (f"{path}[{index}].{field}", item[field])
         for provider in providers_in(dict_at(profile, "spec"))
@@ -162,7 +168,7 @@ def _new_sizes(new: Object, old: Object | None) -> Iterator[tuple[str, Any]]:
 
 
 def _prices(profile: Object) -> dict[tuple[str, str, str], tuple[str, str]]:
-    """Maps (provider, list of types, name of the type) to the path and the text of each price."""
+    """Returns the prices in a profile, as a map from (provider, list name, type name) to (path, price)."""
     found = {}
     for provider in providers_in(dict_at(profile, "spec")):
         for types, field in (("machineTypes", MACHINE_PRICE), ("volumeTypes", VOLUME_PRICE)):

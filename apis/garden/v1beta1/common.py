@@ -1,4 +1,6 @@
-"""What several kinds of this group share: references, metrics, conditions, columns and the finalizer."""
+"""Definitions that several kinds in this API group share: references, metrics, conditions, columns and the
+finalizer.
+"""
 
 from collections.abc import Collection, Iterator, Mapping
 from difflib import get_close_matches
@@ -22,7 +24,10 @@ from apis.meta.unstructured import at, find_condition, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
 MAX_METRICS = 256
-"""The most metrics that one quota or limit may name: enough for all volume classes, and few enough to sum quickly."""
+"""The maximum number of metrics in one quota or limit.
+
+It is enough for all volume classes, but small enough to add up quickly.
+"""
 
 
 # References
@@ -42,13 +47,13 @@ def quota_reference(doc: str) -> Struct:
 
 
 def quota_of(obj: ReadOnlyObject) -> tuple[str, str]:
-    """Returns (namespace, name) of the quota in `spec.quotaRef`."""
+    """Returns the (namespace, name) of the quota that an object's `spec.quotaRef` refers to."""
     ref = ("spec", "quotaRef")
     return text_at(obj, *ref, "namespace"), text_at(obj, *ref, "name")
 
 
 def reference_namespace(reference: object, namespace: str) -> None:
-    """Defaults a reference's empty namespace to `namespace`, in place."""
+    """Sets a reference's namespace to `namespace` if it is empty. The reference is modified in place."""
     if type(reference) is dict and namespace and reference.get("namespace") in (None, ""):
         reference["namespace"] = namespace
 
@@ -69,9 +74,10 @@ def metric_quantities(doc: str, *, minimum: str = "0", most: int = MAX_METRICS) 
 def metric_name_errors(
     path: str, metrics: Mapping[str, Any], known: tuple[str, ...] | None = None
 ) -> Iterator[FieldError]:
-    """Rejects unknown metrics, and a metric that is given under both of its names.
+    """Yields errors for unknown metrics, and for a metric that is listed under both its name and its alias.
 
-    If only some metrics are accepted, `known` lists their names, with `<class>` for volume classes.
+    If only some metrics are accepted, `known` lists their names, with `<class>` standing for any volume
+    class.
     """
     first: dict[str, str] = {}
     for name, value in metrics.items():
@@ -89,7 +95,11 @@ def metric_name_errors(
 
 
 def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> FieldError:
-    """Returns the error for an unknown metric. Where any metric is accepted, it has a hint, since SUPPORTED is long."""
+    """Returns the validation error for an unknown metric.
+
+    If `known` is None, all metrics are accepted. The error then gives a hint, because the full list would be
+    too long.
+    """
     if known is None:
         hint = (
             "use a ResourceQuota name such as requests.cpu, or a domain-qualified name; see "
@@ -112,7 +122,8 @@ def is_known(name: str, known: tuple[str, ...]) -> bool:
 NEAR_LIMIT = "NearLimit"
 """The condition of a Quota or QuotaUsage that has reached `warnAtPercent`. Only the server sets it.
 
-It is also one of the three reasons of that condition, which are the states of a budget, too.
+`NearLimit` is also one of that condition's three reasons. The same three values are used for the state of a
+budget.
 """
 
 BELOW_THRESHOLD = "BelowThreshold"
@@ -129,13 +140,13 @@ QUOTA_COLUMN = Column(
 )
 
 ENFORCED = "Enforced"
-"""The condition that says whether what exceeds a quota with a selector is refused. Only the server sets it."""
+"""The condition that reports whether a quota with a selector really refuses excess usage. Only the server sets it."""
 
 QUOTA_ONLY_WARNS = "QuotaOnlyWarns"
-"""The reason of `Enforced` for a quota with `action: Warn`."""
+"""The reason in the `Enforced` condition of a quota with `action: Warn`."""
 
 NO_LIMITS = "NoLimits"
-"""The reason of `Enforced: False` for a quota that only counts. That is intended, so nobody is warned about it."""
+"""The reason for `Enforced: False` on a quota that only tracks usage. This is intentional, so it causes no warning."""
 
 
 def enforced_condition(obj: Object | None) -> Object | None:
@@ -164,7 +175,7 @@ STATUS = Column(
 
 
 def some_names(names: Collection[str], most: int = 10) -> str:
-    """Sorts names and joins them with commas. It only counts those beyond the first `most`."""
+    """Joins the sorted names with commas. After the first `most`, it only says how many more there are."""
     more = len(names) - most
     return ", ".join(sorted(names)[:most]) + (f" and {more} more" if more > 0 else "")
 
@@ -179,7 +190,7 @@ def amounts_text(amounts: Mapping[str, Any], currency: str = "") -> str:
 def usage_text(used: Mapping[str, Any] | None, hard: Mapping[str, Any], currency: str = "") -> str:
     """Formats usage and limits, sorted by name: `cost: 1.50/4.00 EUR/h, cpu: 18/20`.
 
-    `used` is None if usage is not a single number. It is then shown as a dash.
+    Pass None for `used` if there is no single number for the usage. A dash is then shown instead.
     """
 
     def usage(name: str) -> str:
@@ -191,27 +202,27 @@ def usage_text(used: Mapping[str, Any] | None, hard: Mapping[str, Any], currency
 
 
 def amount_text(metric: str, amount: str, currency: str = "") -> str:
-    """Formats a quantity that is in use. A cost is per hour."""
+    """Formats an amount of current usage for display. The `cost` metric is shown as money per hour."""
     if metric == COST and (nanos := parsed_nanos(amount)) is not None:
         return money_text(nanos, currency, per_hour=True)
     return readable(metric, amount)
 
 
 IN_USE = f"quota.{GROUP}/in-use"
-"""The finalizer of a quota or binding that was deleted while it had users."""
+"""The finalizer on a quota or binding that was deleted while it was still in use."""
 
 PROTECTED = "protected"
 """The name of the index that finds the objects for which `is_protected` is true."""
 
 
 def is_protected(obj: Object) -> bool:
-    """Returns whether the object is terminating and waits for its last user."""
+    """Returns whether a quota or binding is terminating, but is being kept because it is still in use."""
     metadata = obj["metadata"]
     return "deletionTimestamp" in metadata and IN_USE in metadata.get("finalizers", ())
 
 
 EXPIRING = "expiring"
-"""The name of the index of the Shoots and claims that have an expiration time, and its only value."""
+"""The name of the index of Shoots and claims that have an expiration time. It is also that index's only value."""
 
 
 def protection_index(obj: Object) -> tuple[str, ...]:

@@ -1,6 +1,7 @@
-"""Correction: an amount that is added to or subtracted from what a namespace has spent on one day.
+"""The Correction kind, which adds an amount to or subtracts it from a namespace's spending on one day.
 
-`admission.quota.write_rules.correction_change` checks it against the bill and applies it to budgets.
+`admission.quota.write_rules.correction_change` checks a Correction against the bill and applies it to
+budgets.
 """
 
 from collections.abc import Iterator
@@ -30,7 +31,7 @@ DATE_INDEX: Final = "date"
 """The index of the watch cache that finds Corrections by `spec.date`."""
 
 DAY_INDEX: Final = "day"
-"""The index that finds the Corrections of one namespace on one day, as `date/namespace`."""
+"""The watch cache index that finds the Corrections for one namespace on one day, by `date/namespace`."""
 
 MAX_REASON_LENGTH: Final = 1024
 
@@ -72,7 +73,9 @@ def date_of(correction: Object) -> date:
 
 
 def amounts_of(correction: Object) -> dict[str, int]:
-    """Returns the signed amounts of a valid Correction by canonical metric, in nanos of the metric times hours."""
+    """Returns the signed amounts in a valid Correction by canonical metric, in nanos (10^-9) of the metric
+    times hours.
+    """
     metrics = correction["spec"]["metrics"]
     return {canonical_metric(name) or name: nanos_of(amount) for name, amount in metrics.items()}
 

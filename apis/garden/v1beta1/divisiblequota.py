@@ -1,7 +1,8 @@
-"""DivisibleQuota: a quota that the caller may divide. It is computed for each request, and never stored.
+"""The DivisibleQuota kind, which lists the quotas that the caller may create children of. It is never stored.
 
-A department admin's right to `divide` names one quota in a namespace where they may list nothing, and Kubernetes has no
-way to ask for one's rights in all namespaces. Without this kind, they would have to be told the quota's name.
+A department admin's `divide` permission is for one named quota, in a namespace where they may not list
+anything. Kubernetes offers no way to ask for your permissions across all namespaces. Without this kind, they
+would have to be told the quota's name.
 """
 
 from typing import Final
@@ -14,7 +15,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Struct
 
 MAX_CHECKED: Final = 500
-"""The maximum number of quotas for which one request checks the caller's right."""
+"""The maximum number of quotas for which one request checks the caller's permission."""
 
 DIVISIBLE_QUOTA: Final = Resource(
     GARDEN_V1BETA1,

@@ -1,4 +1,4 @@
-"""The schema of the field `sums` in a UsageReport, which says how a quota is divided among its children."""
+"""The schema of the `sums` field in a UsageReport, which shows how a quota is divided among its children."""
 
 from typing import Final
 

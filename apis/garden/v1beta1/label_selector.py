@@ -37,16 +37,20 @@ def label_selector(doc: str) -> Struct:
             ),
             "matchExpressions": ListOf(doc="Requirements that must all be met.", items=requirement),
         },
-        # Such fields are refused. If they were dropped, `{team: blue}` would select everything.
+        # Unknown fields are refused rather than dropped, because `{team: blue}` would otherwise select
+        # everything.
         preserve_unknown=True,
         closed=True,
-        # As in Kubernetes. The labels of two managers together would select fewer namespaces than either wants.
+        # As in Kubernetes. Merging the labels of two field managers would select fewer namespaces than either
+        # wants.
         atomic=True,
     )
 
 
 def selector_errors(path: str, selector: object) -> Iterator[FieldError]:
-    """Yields the errors that the schema does not find, as apimachinery's ValidateLabelSelector does."""
+    """Yields the errors in a label selector that the schema cannot detect, like apimachinery's
+    ValidateLabelSelector.
+    """
     if len(codec.encode(selector)) > MAX_SELECTOR_BYTES:
         why = (
             f"may not be more than {MAX_SELECTOR_BYTES} bytes; consider giving the namespaces a "
@@ -66,7 +70,7 @@ def selector_errors(path: str, selector: object) -> Iterator[FieldError]:
 
 
 def label_errors(path: str, labels: Mapping[str, object]) -> Iterator[FieldError]:
-    """Yields an error for each key and value that no label can have."""
+    """Yields an error for each invalid label key and each invalid label value."""
     for key, value in labels.items():
         yield from _invalid(path, key, names.label_key(key))
         if type(value) is str:

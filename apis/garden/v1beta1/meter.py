@@ -1,4 +1,6 @@
-"""Meter: a resource of other clusters whose objects are charged on quotas, and what each of them costs."""
+"""The Meter kind, which specifies a resource whose objects are charged against quotas, and how much each
+object costs.
+"""
 
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -31,7 +33,7 @@ from apis.meta.types.names import label_key
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 
-# These Meters know what their objects cost, and need no `charges`.
+# These Meters have built-in rules for computing the usage of their objects, so they need no `charges`.
 PODS: Final = "pods"
 VOLUME_CLAIMS: Final = "persistentvolumeclaims"
 SERVICES: Final = "services"
@@ -52,7 +54,9 @@ _VERSION: Final = re.compile("[a-z0-9]([-a-z0-9]*[a-z0-9])?")
 
 
 def group_and_resource(name: str) -> tuple[str, str]:
-    """Returns what a Meter's name stands for: `deployments.apps` is ("apps", "deployments")."""
+    """Splits a Meter's name into its API group and resource. For example, `deployments.apps` gives ("apps",
+    "deployments").
+    """
     resource, _, group = name.partition(".")
     return group, resource
 
@@ -63,7 +67,7 @@ def count_metric(name: str) -> str:
 
 
 def fails_closed(spec: object) -> bool:
-    """Reports whether a Meter with this spec refuses writes while their quotas cannot be checked."""
+    """Returns whether a Meter with this spec refuses API requests when their quotas cannot be checked."""
     return text_at(spec, "action") == DENY and text_at(spec, "failurePolicy") != IGNORE
 
 
@@ -186,20 +190,22 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def _ready(meter: Object, _header: Header) -> object:
-    """Shows in how many clusters the present spec is in force: `2/3`, or `3/3 (1 skipped)`."""
+    """Formats the Ready column, which counts the clusters that have applied the current spec: `2/3` or `3/3
+    (1 skipped)`.
+    """
     clusters = clusters_of(meter)
     generation = meter["metadata"].get("generation")
     ready = sum(
-        ready_condition(each).get("status") == "True"
-        and each.get("observedGeneration") == generation
-        for each in clusters
+        ready_condition(cluster).get("status") == "True"
+        and cluster.get("observedGeneration") == generation
+        for cluster in clusters
     )
     skipped = sum(map(is_skipped, clusters))
     return f"{ready}/{len(clusters)}" + (f" ({skipped} skipped)" if skipped else "")
 
 
 def _uncontrolled(meter: Object, _header: Header) -> object:
-    """Shows the first few uncontrolled metrics of all clusters."""
+    """Formats the Uncontrolled column, which lists the first few metrics that are in use without a limit or a price."""
     entries = (
         entry for cluster in clusters_of(meter) for entry in list_at(cluster, "uncontrolled")
     )
@@ -209,7 +215,7 @@ def _uncontrolled(meter: Object, _header: Header) -> object:
 
 
 def _sum_of(field: str) -> Callable[[Object, Header], object]:
-    return lambda meter, _header: sum(each.get(field, 0) for each in clusters_of(meter))
+    return lambda meter, _header: sum(cluster.get(field, 0) for cluster in clusters_of(meter))
 
 
 METER = Resource(
@@ -276,7 +282,8 @@ METER = Resource(
     warnings=_warnings,
     indexes={
         OWNER_INDEX: shoot_index,
-        # Lets a watcher tell a change of the spec or of `Ready` from the far more frequent ones of the counts.
+        # This lets a watcher distinguish a change of the spec or of `Ready` from the much more frequent count
+        # updates.
         "state": lambda meter: (
             f"{meter['metadata'].get('generation')}/{ready_condition(meter.get('status')).get('reason')}",
         ),

@@ -1,4 +1,4 @@
-"""The parts of a Meter that say what an object costs. `admission.meter_pricing` compiles their expressions."""
+"""The schema of the Meter fields that define an object's cost. `admission.meter_pricing` compiles their expressions."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -112,7 +112,7 @@ CHARGES: Final = ListOf(
 
 
 def charge_errors(meter: Object) -> Iterator[FieldError]:
-    """Yields the errors in references and variables that neither the schema nor the compiler finds."""
+    """Yields the errors in a Meter's references and variables that neither the schema nor the CEL compiler detects."""
     for key in ("references", "variables"):
         entries = list_at(meter, "spec", key)
         if entries and not list_at(meter, "spec", "charges"):

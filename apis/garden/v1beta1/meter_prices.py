@@ -1,4 +1,6 @@
-"""The schema and validation of a Meter's `spec.prices`. `admission.meter_pricing.price_list` computes with them."""
+"""The schema and validation of a Meter's `spec.prices`. `admission.meter_pricing.price_list` uses them to
+compute costs.
+"""
 
 from collections.abc import Iterator, Mapping
 from fractions import Fraction
@@ -17,7 +19,9 @@ from apis.meta.values import Object
 
 MAX_PRICES: Final = 128
 MAX_LABEL_KEYS: Final = 16
-"""The most different keys in all `nodeLabels`. The claim of each running pod records a value for each."""
+"""The maximum number of distinct keys across all `nodeLabels`. Each running pod's claim records a value for
+every key.
+"""
 
 _MEGABYTE: Final = 10**6 * NANOS
 
@@ -54,7 +58,10 @@ PRICES: Final = ListOf(
 
 
 def nanos_in(price: Object, field: str) -> int | None:
-    """Returns `perHour` or `per` in nanos, or None if it is absent or invalid. Both may be strings or numbers."""
+    """Returns the `perHour` or `per` field of a price in nanos (10^-9), or None if it is missing or invalid.
+
+    The field may be a string or a number.
+    """
     return parsed_nanos(coerce(at(price, field)))
 
 
@@ -64,13 +71,13 @@ def rate_of_price(price: Object) -> Fraction:
 
 
 def price_text(price: Object) -> str:
-    """Returns the amount of an entry as it was written: `0.04`, or `0.005/1Gi` if it has `per`."""
+    """Formats a price as it was written, for example `0.04`, or `0.005/1Gi` if it has `per`."""
     return "/".join(filter(None, (coerce(price.get("perHour")), coerce(price.get("per")))))
 
 
 def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]:
-    """Yields the errors in `spec.prices` that its schema does not find."""
-    last = {canonical_metric(text_at(each, "metric")): i for i, each in enumerate(prices)}
+    """Yields the errors in `spec.prices` that the schema cannot detect."""
+    last = {canonical_metric(text_at(price, "metric")): i for i, price in enumerate(prices)}
     for index, price in enumerate(prices):
         path = f"spec.prices[{index}]"
         name = text_at(price, "metric")
@@ -95,7 +102,7 @@ def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]
             )
             yield field_errors.forbidden(f"{path}.nodeLabels", why)
         yield from label_errors(f"{path}.nodeLabels", labels)
-    if len({key for each in prices for key in dict_at(each, "nodeLabels")}) > MAX_LABEL_KEYS:
+    if len({key for price in prices for key in dict_at(price, "nodeLabels")}) > MAX_LABEL_KEYS:
         why = f"all prices together may use at most {MAX_LABEL_KEYS} different keys in nodeLabels"
         yield field_errors.forbidden("spec.prices", why)
 
@@ -110,11 +117,12 @@ class _Entry(NamedTuple):
 
 
 def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
-    """Yields an error for each price that an update of a Meter raises more than tenfold without a confirmation.
+    """Yields an error for each price that an update of a Meter raises more than tenfold without a
+    confirmation.
 
-    It compares the rates that apply on each possible node, and not the entries themselves. So it also finds increases
-    that come from another `per`, or from entries that were added, removed or reordered. The first price of a metric
-    has nothing to be compared with.
+    It compares the rates that apply on each possible node, rather than the entries themselves. So it also
+    finds increases that come from a different `per`, or from entries that were added, removed or reordered.
+    The first price for a metric is not checked, because there is nothing to compare it with.
     """
     if at(new, "spec", "prices") == at(old, "spec", "prices"):
         return
@@ -139,10 +147,13 @@ def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:
 
 
 def _steeply_replaced(entry: _Entry, new: list[_Entry], old: list[_Entry]) -> _Entry | None:
-    """Returns an old entry that is far cheaper than `entry`, and that applied on a node on which `entry` applies now."""
+    """Returns an old price that `entry` replaces on some node and exceeds more than tenfold, or None if there
+    is none.
+    """
     for candidate in old:
         if is_steep(candidate.rate, entry.rate):
-            # If both apply on any node, they apply on the node that has only their labels.
+            # If there is any node on which both apply, they also both apply on a node that has only their
+            # labels.
             node = {**candidate.labels, **entry.labels}
             if _first_match(old, node) is candidate and _first_match(new, node) is entry:
                 return candidate
@@ -154,9 +165,9 @@ def _first_match(entries: list[_Entry], node: Mapping[str, str]) -> _Entry | Non
 
 
 def price_warnings(spec: Object) -> Iterator[str]:
-    """Yields the likely mistakes in the prices of a valid spec."""
+    """Yields warnings about likely mistakes in the prices of a valid Meter spec."""
     prices = list_at(spec, "prices")
-    metrics = [canonical_metric(each["metric"]) for each in prices]
+    metrics = [canonical_metric(price["metric"]) for price in prices]
     for index, price in enumerate(prices):
         path = f"spec.prices[{index}]"
         labels = dict_at(price, "nodeLabels").items()

@@ -1,6 +1,7 @@
-"""The status of a Meter: one entry for each cluster, and the condition that the server derives from them.
+"""The status of a Meter, which has one entry for each cluster and a `Ready` condition that the server derives
+from them.
 
-Each cluster's meter writes only its own entry, by server-side apply on /status with a field manager of its own.
+Each cluster's meter writes only its own entry, using server-side apply on /status with its own field manager.
 """
 
 from collections.abc import Mapping, Sequence
@@ -17,19 +18,19 @@ from apis.meta.values import Object, ReadOnlyObject
 READY: Final = "Ready"
 
 SKIPPED: Final = "Skipped"
-"""The reason of a cluster that is ready because there is nothing that it could meter."""
+"""The `Ready` reason for a cluster that is ready because it has nothing that could be metered."""
 
 OBSERVING: Final = "Observing"
-"""The reason of a cluster that is ready, but whose meter runs with `--observe` although the Meter has another action."""
+"""The `Ready` reason for a cluster that is ready, but whose meter runs with `--observe` despite the Meter's action."""
 
 EMERGENCY_SWITCH: Final = "EmergencySwitch"
-"""The reason of a cluster that is not ready because an administrator has turned on its emergency switch."""
+"""The `Ready` reason for a cluster that is not ready because an administrator has turned on its emergency switch."""
 
 EMERGENCY_ANNOTATION: Final = "quota.garden.sapcloud.io/emergency"
 """The emergency switch. It is on while the meter's webhook configuration has this annotation, with any value."""
 
 MAX_UNPRICED: Final = 10
-"""The most objects that a cluster's entry names."""
+"""The maximum number of unpriced objects that are listed in a cluster's status entry."""
 
 MAX_UNPRICED_MESSAGE: Final = 512
 
@@ -138,11 +139,15 @@ def shoot_of_cluster(cluster: object) -> Owner | None:
 
 
 def shoot_index(meter: Object) -> tuple[str, ...]:
-    return tuple(str(shoot) for each in clusters_of(meter) if (shoot := shoot_of_cluster(each)))
+    return tuple(
+        str(shoot) for cluster in clusters_of(meter) if (shoot := shoot_of_cluster(cluster))
+    )
 
 
 def ready_condition(status: object) -> Mapping[str, Any]:
-    """Returns the condition Ready of a status or of a cluster's entry; it is empty if there is none."""
+    """Returns the `Ready` condition from a Meter's status or from one cluster's entry, or an empty mapping if
+    there is none.
+    """
     return find_condition(status, READY) or {}
 
 
@@ -151,13 +156,15 @@ def is_skipped(cluster: object) -> bool:
 
 
 def derive_ready(meter: Object) -> None:
-    """Sets `status.conditions` and `status.observedGeneration` from the entries of the clusters, in place."""
+    """Derives a Meter's `status.conditions` and `status.observedGeneration` from its cluster entries, and
+    sets them in place.
+    """
     status = dict_at(meter, "status")
     clusters = clusters_of(meter)
     verdict, reason, message = _verdict(clusters)
     before = ready_condition(status)
-    # There is no clock here. The status changes with the latest transition that a cluster reports.
-    times = [text_at(ready_condition(each), "lastTransitionTime") for each in clusters]
+    # No clock is available here, so the transition time is the latest one that any cluster reports.
+    times = [text_at(ready_condition(cluster), "lastTransitionTime") for cluster in clusters]
     created = text_at(meter, "metadata", "creationTimestamp") or _EPOCH
     since = text_at(before, "lastTransitionTime") or created
     condition: Object = {
@@ -174,17 +181,17 @@ def derive_ready(meter: Object) -> None:
 
 
 def _verdict(clusters: Sequence[object]) -> tuple[str, str, str]:
-    """Returns the status, reason and message of the condition."""
+    """Returns the status, reason and message for a Meter's overall `Ready` condition."""
     if not clusters:
         return "False", "NoCluster", "no meter has reported yet: run `quotaapi meter` for a cluster"
-    behind = [each for each in clusters if ready_condition(each).get("status") != "True"]
+    behind = [cluster for cluster in clusters if ready_condition(cluster).get("status") != "True"]
     if not behind and all(map(is_skipped, clusters)):
         return "True", SKIPPED, f"nothing is metered: {_complaint(clusters[0])}"
     if not behind:
         return "True", "AllClustersReady", "all reporting clusters are ready"
     named = "; ".join(
-        f"cluster {text_at(each, 'name')[:CLUSTER_LENGTH]}: {_complaint(each)}"
-        for each in behind[:_NAMED_CLUSTERS]
+        f"cluster {text_at(cluster, 'name')[:CLUSTER_LENGTH]}: {_complaint(cluster)}"
+        for cluster in behind[:_NAMED_CLUSTERS]
     )
     more = len(behind[_NAMED_CLUSTERS:])
     return "False", "ClusterNotReady", f"{named}; and {more} more" if more else named

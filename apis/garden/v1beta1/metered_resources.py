@@ -1,4 +1,4 @@
-"""The rules for the name of a Meter: which resources can be metered."""
+"""Validates the name of a Meter, which determines the resource that it meters."""
 
 import re
 from collections.abc import Iterator
@@ -18,7 +18,9 @@ _CORE: Final = (
     "persistentvolumes", "pods", "podtemplates", "replicationcontrollers", "resourcequotas", "secrets",
     "serviceaccounts", "services",
 )  # fmt: skip
-"""The resources of the core group that can be metered. Nobody can add to that group."""
+"""The resources in the core API group that can be metered. A fixed list is enough, because that group can't
+be extended.
+"""
 
 _NEEDED: Final = "the meter and the quota server need this resource in order to start"
 _REFUSED_GROUPS: Final = {
@@ -49,7 +51,7 @@ def name_errors(group: str, resource: str) -> Iterator[FieldError]:
 
 
 def name_warnings(group: str) -> Iterator[str]:
-    # Only a warning, since a group may begin like a version: v2.edp.epam.com.
+    # This is only a warning, because a real group name can start like a version, for example v2.edp.epam.com.
     if _NO_GROUP.fullmatch(group):
         yield (
             f'{_NAME}: "{group}" is interpreted as an API group. A Meter\'s name contains no '

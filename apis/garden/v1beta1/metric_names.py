@@ -1,13 +1,14 @@
-"""The names of metrics. There are three groups:
+"""Defines the valid metric names, which fall into three groups:
 
-* `METRICS` are what Shoots are charged. Add one here, and its evaluator in `admission.shoots.prices`.
-  `<class>` in a name stands for the class of a volume type in a CloudProfile: `storage.premium`.
-* The plain names of core ResourceQuota, such as `requests.cpu` and `pods`, the `nodes.*` of the meter, and
-  the number of QuotaClaims.
+* The metrics that Shoots are charged, listed in `METRICS`. To add one, list it here and add its evaluator in
+  `admission.shoots.prices`. `<class>` in a name stands for the class of a volume type in a CloudProfile, as
+  in `storage.premium`.
+* The unqualified names used by core ResourceQuota, such as `requests.cpu` and `pods`, plus the meter's
+  `nodes.*` metrics and the number of QuotaClaims.
 * Any qualified name, such as `example.com/licenses`, `count/deployments.apps` or `requests.nvidia.com/gpu`.
 
-Any other plain name is refused, since it is most likely misspelt, and a quota with it would limit nothing.
-A metric has one canonical name, and some have an alias.
+Any other unqualified name is refused, because it is most likely a typo, and a quota that used it would limit
+nothing. Each metric has one canonical name, and some also have an alias.
 """
 
 import re
@@ -22,17 +23,17 @@ CLASS_PATTERN = r"^[A-Za-z0-9]([-_.A-Za-z0-9]{0,61}[A-Za-z0-9])?$"
 """The valid names of volume classes. Any other name could not be part of a metric's name."""
 
 MAX_NAME_LENGTH: Final = 317
-"""The length of the longest qualified name in Kubernetes. It has room for `count/` and any resource."""
+"""The length of the longest qualified name in Kubernetes. It is long enough for `count/` followed by any resource."""
 
 _CHARACTERS_PER_NAME: Final = 128
 
 CLAIM_COUNT: Final = "quotaclaims"
 
 COST: Final = "cost"
-"""Money per hour, in the one currency in which all prices of an installation are given: `--currency`."""
+"""The metric for money per hour. All prices in an installation use the same currency, which is set by `--currency`."""
 
 DEVICES_OF_CLASS: Final = ".deviceclass.resource.k8s.io/devices"
-"""Follows the name of a DeviceClass in the metric that counts its devices."""
+"""The suffix that turns the name of a DeviceClass into the metric that counts its devices."""
 
 _PLACEHOLDER = "<class>"
 _CLASS = re.compile(CLASS_PATTERN)
@@ -58,7 +59,7 @@ class QuotaMetric:
 
     @property
     def classed(self) -> bool:
-        """Reports whether there is one such metric per volume class."""
+        """Whether the name is a template, with one metric for each volume class."""
         return self.name.endswith(_PLACEHOLDER)
 
 
@@ -83,7 +84,7 @@ METRICS: tuple[QuotaMetric, ...] = (
 
 CANONICAL: tuple[str, ...] = tuple(metric.name for metric in METRICS)
 KNOWN: tuple[str, ...] = CANONICAL + tuple(metric.alias for metric in METRICS if metric.alias)
-"""The names and aliases of `METRICS`, with `<class>` unreplaced."""
+"""The names and aliases of all `METRICS`, still containing the `<class>` placeholder."""
 
 _CORE_COUNTS = (
     "configmaps", "persistentvolumeclaims", "pods", "replicationcontrollers", "resourcequotas",
@@ -115,7 +116,9 @@ _BUILT_IN_QUALIFIED = frozenset(
         *(f"gpu.{vendor}.com{DEVICES_OF_CLASS}" for vendor in ("amd", "intel", "nvidia")),
     }
 )
-"""The built-in metrics that have qualified names. GPUs are listed by vendor, because tenants can invent any `*/gpu`."""
+"""The built-in metrics that have qualified names. GPUs are listed by vendor, because tenants could invent any
+`*/gpu`.
+"""
 _SIZE = QuotaMetric("<size>", format="BinarySI")
 _COUNT = QuotaMetric("<count>", integer=True)
 _AMOUNT = QuotaMetric("<amount>")
@@ -139,7 +142,7 @@ for _metric in (*METRICS, *_OF_CLAIMS):
 
 
 def describe_metrics() -> str:
-    """Lists the metrics for `kubectl explain`, those of pods first."""
+    """Returns the description of the available metrics for `kubectl explain`, starting with the metrics for pods."""
     of_shoots = ", ".join(f"{metric.name} ({metric.doc})" for metric in METRICS)
     return (
         "the names used by ResourceQuota (such as requests.cpu, pods and count/deployments.apps), "
@@ -167,7 +170,9 @@ def _resolve(name: str) -> tuple[QuotaMetric, str] | None:
 
 
 def _qualified(name: str) -> QuotaMetric:
-    """Returns the unit of a qualified name, as far as Kubernetes defines it or the name tells."""
+    """Returns the unit of a qualified metric name, as far as Kubernetes defines it or it can be inferred from
+    the name.
+    """
     counts = (f"{_OF_STORAGE_CLASS}persistentvolumeclaims", DEVICES_OF_CLASS)
     if name.startswith("count/") or name.endswith(counts):
         return _COUNT
@@ -176,12 +181,16 @@ def _qualified(name: str) -> QuotaMetric:
 
 
 def count_names(names: Iterable[str]) -> int:
-    """Counts canonical names for the bounds on a ledger's size: once for every 128 characters, unless they are fixed."""
+    """Counts canonical metric names, for the limits on a ledger's size.
+
+    A name counts once for every 128 characters, and built-in names don't count at all.
+    """
     return sum(ceil(len(name) / _CHARACTERS_PER_NAME) for name in names if not is_fixed_name(name))
 
 
 def is_fixed_name(metric: str) -> bool:
-    """Reports whether a metric is built in: it is on a short list, and has no part that a client can choose.
+    """Returns whether a metric is built in, meaning that it is on a short fixed list and clients can't choose
+    any part of it.
 
     These metrics are always charged and billed, even if no quota or price names them.
     """
@@ -206,9 +215,11 @@ def format_of(metric: str) -> Format:
 
 
 def format_of_limit(metric: str, limit: str) -> Format:
-    """Returns the format for amounts that are shown with `limit`, which is a valid quantity.
+    """Returns the quantity format for amounts that are displayed next to `limit`, which must be a valid
+    quantity.
 
-    It is that of the limit. The metrics of Shoots keep their own, which is that of CloudProfiles.
+    This is normally the limit's own format. Shoot metrics always keep their default format, which matches
+    CloudProfiles.
     """
     found = _resolve(metric)
     quantity = Quantity.parse(limit)
@@ -224,10 +235,11 @@ def is_integer_metric(metric: str) -> bool:
 
 
 def counts_as(metric: str, measure: str) -> bool:
-    """Reports whether a metric counts when Shoots and pods are compared by the metric `measure`.
+    """Returns whether a metric is included in `measure`, a general metric that is used to compare Shoots and
+    pods.
 
-    `requests.cpu` counts as `cpu`. The GPUs of any vendor count as `gpu`: extended resources such as
-    `requests.nvidia.com/gpu`, and the devices of classes such as `gpu.nvidia.com`.
+    For example, `requests.cpu` counts as `cpu`. The GPUs of any vendor count as `gpu`, including extended
+    resources such as `requests.nvidia.com/gpu` and the devices of classes such as `gpu.nvidia.com`.
     """
     name = metric.removeprefix("requests.")
     if measure == "gpu" and metric.endswith(DEVICES_OF_CLASS):
@@ -241,5 +253,5 @@ def is_gpu(resource: str) -> bool:
 
 
 def measured(amounts: Mapping[str, int], measure: str) -> int:
-    """Returns the sum of the amounts whose metrics count as `measure`."""
+    """Adds up the amounts of all metrics that count as `measure`, such as `cpu` or `gpu`. See `counts_as`."""
     return sum(nanos for metric, nanos in amounts.items() if counts_as(metric, measure))

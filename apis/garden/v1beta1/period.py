@@ -21,7 +21,9 @@ class Period(StrEnum):
     ONCE = "Once"
 
     def around(self, day: date) -> tuple[date, date] | None:
-        """Returns the first day of the period that contains `day`, and that of the next. Returns None for `Once`."""
+        """Returns the first day of the period that contains `day` and the first day of the next period, or
+        None for `Once`.
+        """
         match self:
             case Period.DAY:
                 return day, day + timedelta(1)
@@ -51,7 +53,7 @@ class Period(StrEnum):
 
     @property
     def average_hours(self) -> int | None:
-        """The usual length of one period, for spreading a budget evenly. It is None for `Once`."""
+        """The average length of one period in hours, for spreading a budget evenly. It is None for `Once`."""
         match self:
             case Period.DAY:
                 return 24
@@ -68,7 +70,7 @@ class Period(StrEnum):
 
     @property
     def fewest_days(self) -> int | None:
-        """The length of the shortest such period in the calendar. It is None for `Once`."""
+        """The minimum number of days that this period can have. It is None for `Once`."""
         match self:
             case Period.DAY:
                 return 1
@@ -90,5 +92,5 @@ class Period(StrEnum):
 
     @property
     def phrase(self) -> str:
-        """The words that follow the amount of a budget: "a week", or "in all"."""
+        """The words to display after a budget's amount, such as "a week", or "in all" for `Once`."""
         return f"a {self.noun}" if self.noun else "in all"

@@ -1,13 +1,13 @@
-"""The confirmation that a Meter or a CloudProfile needs when one of its prices rises more than tenfold.
+"""Requires a confirmation when a price in a Meter or a CloudProfile is raised more than tenfold.
 
-A price applies to everything that is running as soon as it is stored, so a misplaced decimal point can spend a month's
-budget in seconds. The confirmation is an annotation, like that for deleting a Shoot, because every tool can write one.
-It lists the new prices, separated by commas:
+A price applies to everything that is running as soon as it is stored, so a misplaced decimal point can spend
+a month's budget in seconds. As for deleting a Shoot, the confirmation is an annotation, because every tool
+can write one. It lists the new prices, separated by commas:
 
     confirmation.garden.sapcloud.io/prices: requests.cpu=0.5,requests.memory=0.06/1Gi
 
-An entry only counts in the request that adds it. So the annotation can stay in a manifest, but it never confirms a
-later increase, not even one to the same price.
+An entry only counts in the request that adds it. So the annotation can stay in a manifest, but it never
+confirms a later increase, not even one to the same price.
 """
 
 from fractions import Fraction
@@ -29,21 +29,23 @@ _MAX_FACTOR: Final = 10
 
 
 def is_steep(old_rate: Fraction | int, new_rate: Fraction | int) -> bool:
-    """Reports whether a change of a price needs a confirmation. Any increase from zero does."""
+    """Returns whether a price rises more than tenfold, and so needs a confirmation. Any increase from zero does."""
     return new_rate > _MAX_FACTOR * old_rate
 
 
 def confirmation_entry(name: str, price: str) -> str:
-    """Returns the entry of the annotation that confirms a price of a metric, machine type or volume type."""
+    """Returns the annotation entry that confirms a new price for a metric, machine type or volume type."""
     return f"{name}={price}".replace(",", "")
 
 
 def confirmation_errors(
     path: str, name: str, *, old_price: str, new_price: str, new: Object, old: Object
 ) -> list[FieldError]:
-    """Returns the error for a steep increase of the price at `path`, unless the update from `old` to `new` confirms it.
+    """Returns an error for a more than tenfold increase of the price at `path`, unless the update confirms
+    it.
 
-    The error has the type `FieldValueForbidden`, which no other error about a price's amount has.
+    The error has the type `FieldValueForbidden`, which is not used for any other error about a price's
+    amount.
     """
     entry = confirmation_entry(name, new_price)
     if entry in confirmed_entries(old):
@@ -66,6 +68,6 @@ def confirmation_errors(
 
 
 def confirmed_entries(obj: Object) -> set[str]:
-    """Returns the entries in the annotation of a Meter or CloudProfile."""
+    """Returns the entries in the price confirmation annotation of a Meter or CloudProfile."""
     annotation = text_at(obj, "metadata", "annotations", PRICE_CONFIRMATION)
     return {entry.strip() for entry in annotation.split(",")}

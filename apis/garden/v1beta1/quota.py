@@ -1,4 +1,6 @@
-"""Quota: limits for the shoots and claims whose bindings refer to it, or for the namespaces that it selects."""
+"""The Quota kind, which sets limits for the namespaces that it selects, or for the shoots and claims that
+bind to it.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
@@ -64,36 +66,38 @@ class Scope(StrEnum):
 
     @property
     def has_total(self) -> bool:
-        """Reports whether the limits apply to the sum over all namespaces, and not to each namespace."""
+        """Whether the limits apply to the total across all namespaces, rather than to each namespace separately."""
         return self is not Scope.PROJECT
 
     @property
     def is_requestable(self) -> bool:
-        """Reports whether a QuotaRequest can raise the limits and the budget."""
+        """Whether a QuotaRequest can raise the limits and budget of a quota with this scope."""
         return self is not Scope.SECRET
 
 
 SCOPES = tuple(scope.value for scope in Scope)
 
 READY = "Ready"
-"""The condition of a Quota with a selector that all namespaces follow. Only the server sets it."""
+"""The condition that reports whether a Quota's selector has been applied to all namespaces. Only the server sets it."""
 
 NOT_READY = "NotReady"
 SELECTOR_INDEX = "selector"
-"""The index of the quotas with a selector. Its values are READY and NOT_READY."""
+"""The watch cache index of the quotas that have a selector. Its values are READY and NOT_READY."""
 
 PARENT_INDEX = "parent"
-"""The index of the quotas with a parent. Its value is the parent's `namespace/name`."""
+"""The watch cache index of child quotas. Its value is the parent's `namespace/name`."""
 
 DIVIDE = "divide"
-"""The verb that one needs on a quota to create its children, and to change their selectors."""
+"""The RBAC verb that a user needs on a quota to create its children and to change their selectors."""
 
 MAX_CHILDREN = 100
 MAX_DEPTH = 3
-"""The levels of a divided quota, including the root."""
+"""The maximum number of levels in a tree of quotas, including the top-level quota."""
 
 MAX_LIFETIME_DAYS = 36_500
-"""A hundred years, which keeps the expiration within the dates that every client can parse."""
+"""The maximum cluster lifetime, a hundred years. It keeps expiration dates within the range that every client
+can parse.
+"""
 
 DEFAULT_WARN_AT_PERCENT = 80
 
@@ -208,7 +212,7 @@ def selector_of(quota: Object | None) -> Object | None:
 
 
 def parent_of(quota: ReadOnlyObject | None) -> tuple[str, str] | None:
-    """Returns (namespace, name) of the quota in `spec.parentRef`, or None if there is none."""
+    """Returns the (namespace, name) of a quota's parent from `spec.parentRef`, or None if it has no parent."""
     if (reference := at(quota, "spec", "parentRef")) is None:
         return None
     return text_at(reference, "namespace"), text_at(reference, "name")
@@ -238,7 +242,7 @@ def _parent_rules(quota: Object) -> Iterator[FieldError]:
             "could then raise the parent"
         )
         yield field_errors.invalid("spec.parentRef.namespace", parent[0], why)
-    # Scope shared has an error of its own for this.
+    # For scope shared, a missing selector is reported by a separate error.
     if selector_of(quota) is None and text_at(quota, "spec", "scope") != Scope.SHARED:
         why = "a child quota needs a selector; use {} to select all of the parent's namespaces"
         yield field_errors.required(_SELECTOR, why)
@@ -294,7 +298,7 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
-    budgets = (budget_metrics(each, "spec") for each in (new, old))
+    budgets = (budget_metrics(quota, "spec") for quota in (new, old))
     found = chain(
         _limit_warnings(new, old), _changed_amounts(_BUDGET, *budgets), _unlimited_budgets(new, old)
     )
@@ -302,7 +306,9 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:
-    """Yields a warning for each metric that gets a budget without a limit, or keeps its budget and loses its limit."""
+    """Yields a warning for each metric that this change leaves with a budget but no limit, unless that was
+    already the case.
+    """
     for name in sorted(unlimited_budgets(new) - unlimited_budgets(old)):
         yield (
             f"{_BUDGET}[{name}]: has no limit in {_METRICS}, so a single workload could spend the "
@@ -336,7 +342,7 @@ def _changed_amounts(
 def _without_usage(quota: Object) -> Object:
     status = dict_at(quota, "status")
     own = (NEAR_LIMIT,) if selector_of(quota) is None else (NEAR_LIMIT, READY, ENFORCED)
-    conditions = [each for each in status.get("conditions") or () if each.get("type") not in own]
+    conditions = [other for other in status.get("conditions") or () if other.get("type") not in own]
     return {**quota, "status": {**status, "used": None, "budget": None, "conditions": conditions}}
 
 
@@ -346,7 +352,11 @@ def _lifetime(obj: Object, _header: Header) -> object:
 
 
 def _used(obj: Object, _header: Header) -> object:
-    """Shows usage, and limits with grants. With scope `project`, only the QuotaUsages have usage and grants."""
+    """Formats the Used column, which shows the usage and the limits including grants.
+
+    With `scope: project`, only the declared limits are shown, because usage and grants are in the
+    QuotaUsages.
+    """
     limits = dict_at(obj, "spec", "metrics")
     currency = text_at(obj, "spec", "currency")
     if text_at(obj, "spec", "scope") == Scope.PROJECT:
@@ -421,7 +431,8 @@ QUOTA = Resource(
     warnings=_warnings,
     indexes={
         BUDGET_INDEX: budget_index,
-        # Lets a watcher tell a change of the spec from the far more frequent ones of `used`, without decoding.
+        # This lets a watcher distinguish a spec change from the much more frequent changes of `used`, without
+        # decoding.
         "generation": lambda quota: (str(quota["metadata"].get("generation")),),
         PARENT_INDEX: _parent_index,
         PROTECTED: protection_index,

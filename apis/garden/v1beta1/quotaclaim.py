@@ -1,4 +1,4 @@
-"""QuotaClaim: amounts that a program holds on quotas. `admission.claims` explains the design."""
+"""The QuotaClaim kind, with which a program reserves quota. `admission.claims` explains the design."""
 
 from collections.abc import Callable, Iterator, Mapping
 from itertools import islice
@@ -56,20 +56,28 @@ STATE_DOC: Final = (
 
 
 def charged_of(claim: Object) -> dict[str, str]:
-    """Returns the larger of the asked and the observed amount by canonical metric, without zeros.
+    """Returns the amounts that a claim is charged, which for each metric is the larger of requested and
+    observed.
 
-    Invalid entries are left out; validation reports them.
+    The result is keyed by canonical metric. It omits zeros, and also invalid entries, which validation
+    reports.
     """
     return _largest(claim, _ASKED, _OBSERVED)
 
 
 def running_of(claim: Object) -> dict[str, str] | None:
-    """Returns what a claim spends, in the form of `charged_of`, or None if it is a claim that spends its charge."""
+    """Returns the amounts that a claim is spending, in the same format as `charged_of`.
+
+    Returns None for a claim that doesn't represent an object in a cluster. Such a claim always spends its
+    whole charge.
+    """
     return _largest(claim, _RUNNING) if _is_of_a_cluster(claim) else None
 
 
 def state_of(claim: Object) -> str:
-    """Returns the state that `STATE_DOC` describes, or an empty string for a claim that spends its charge."""
+    """Returns whether a metered object's claim is Running, Pending or Inactive, or an empty string for any
+    other claim.
+    """
     if not _is_of_a_cluster(claim):
         return ""
     if running_of(claim):
@@ -93,7 +101,7 @@ def _largest(claim: Object, *paths: tuple[str, str]) -> dict[str, str]:
 
 
 def binding_of(claim: Object) -> tuple[str, str] | None:
-    """Returns (kind, name) of the claim's binding, or None if it has none."""
+    """Returns the (kind, name) of the claim's binding, or None if it has none."""
     ref = at(claim, "spec", "secretBindingRef")
     if ref is None:
         return None
@@ -101,8 +109,11 @@ def binding_of(claim: Object) -> tuple[str, str] | None:
 
 
 def _complete_status(claim: Object) -> None:
-    """Sets `status.charged`. An inactive pod does not run, so the write that lowers its charge also ends its spending."""
-    # Validation refuses larger maps, and its message must not be about `charged`.
+    """Sets `status.charged`, and removes status fields that no longer apply.
+
+    An inactive pod is not running, so the update that lowers its charge also ends its spending.
+    """
+    # Validation refuses larger maps, and its error message should not point at `charged`.
     if all(len(dict_at(claim, *path)) <= MAX_CLAIMED_METRICS for path in (_ASKED, _OBSERVED)):
         status = claim["status"] = {**dict_at(claim, "status"), "charged": charged_of(claim)}
         if _is_of_a_cluster(claim) and _is_inactive(claim, status["charged"]):
@@ -129,7 +140,8 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
             yield field_errors.invalid("spec.objectRef.labels", key, message)
     if is_metered(new):
         yield from _metered_errors(dict_at(new, "spec", "objectRef"))
-    # The format allows `t` and `z`, but a Go client could not decode any list with such a claim.
+    # RFC 3339 allows a lowercase `t` and `z`, but a Go client could not decode any list containing such a
+    # claim.
     expires = text_at(new, "spec", "expirationTime")
     if expires != expires.upper():
         detail = "must have the format 2030-01-01T12:00:00Z, with an uppercase T and Z"
@@ -137,7 +149,11 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def _metered_errors(ref: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Checks that `spec.objectRef` names a cluster, which protects the claim, and a possible Meter."""
+    """Yields errors unless a metered claim's `spec.objectRef` names a cluster and a resource that could have
+    a Meter.
+
+    Naming a cluster is what protects the claim from being changed by other users.
+    """
     for field in ("cluster", "resource"):
         if not ref.get(field):
             why = f"required for a claim that has the finalizer {METER_FINALIZER}"
@@ -164,7 +180,11 @@ def _metric_errors(
 
 
 def _is_of_a_cluster(claim: Object) -> bool:
-    """Reports whether a meter has computed the amounts. Odd ones must count too: a pod may ask for 200m of memory."""
+    """Returns whether a claim represents an object in a cluster, so that its amounts were computed by a
+    meter.
+
+    Such amounts must be accepted even if they look wrong. For example, a pod may request 200m of memory.
+    """
     return bool(text_at(claim, "spec", "objectRef", "cluster"))
 
 
@@ -190,7 +210,7 @@ def _amounts(*path: str) -> Callable[[Object, Header], object]:
 
 
 def _object(claim: Object, _header: Header) -> object:
-    """Shows the object as kubectl names it, with `-n` if it is in another namespace: `services/web -n shop`."""
+    """Formats the Object column as kubectl arguments, adding `-n` for another namespace: `services/web -n shop`."""
     ref = dict_at(claim, "spec", "objectRef")
     name = "/".join(filter(None, (resource_of(claim), ref.get("name"))))
     namespace = ref.get("namespace") or own_namespace(claim)

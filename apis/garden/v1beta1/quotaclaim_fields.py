@@ -1,4 +1,4 @@
-"""The schema of a QuotaClaim's spec and status, with the bounds on their size."""
+"""The schema of a QuotaClaim's spec and status, including their size limits."""
 
 from typing import Final
 
@@ -13,10 +13,10 @@ from apis.meta.schema.structural import Format, ListOf, MapOf, String, Struct
 MAX_CLAIMED_METRICS: Final = 32
 
 CLUSTER_LENGTH: Final = 317
-"""The longest name of a cluster. It has room for the namespace and name of a Shoot."""
+"""The maximum length of a cluster name. It is long enough for the namespace and name of a Shoot."""
 
 MAX_LABELS: Final = 8
-"""The most labels of its object that a claim keeps."""
+"""The maximum number of labels that a claim copies from its object."""
 
 _OBJECT_REF = Struct(
     doc="The object that the claim represents. The server does not check that it exists.",

@@ -1,4 +1,6 @@
-"""QuotaDecision: the body of a PUT or PATCH of `quotarequests/NAME/approval`, and its effect."""
+"""The QuotaDecision kind, which is sent to `quotarequests/NAME/approval` with PUT or PATCH to approve or deny
+a request.
+"""
 
 from collections.abc import Iterator, Mapping
 from datetime import datetime
@@ -59,14 +61,14 @@ DECISION: Final = Schema(
 
 
 def check(decision: Object, request: Object, now: datetime) -> list[FieldError]:
-    """Returns the errors in a decision about `request`. The decision must already be valid by its schema."""
+    """Validates a decision against the QuotaRequest that it is for. The decision must already match its schema."""
     if decision["decision"] == GRANT and "deletionTimestamp" in request["metadata"]:
         return [field_errors.forbidden("decision", "the request is being deleted")]
     return list(_decision_errors(decision, request["spec"], now))
 
 
 def status_of(decision: Object, request: Object, *, by: str, now: datetime) -> Object:
-    """Returns the status of `request` after a decision that `check` has accepted."""
+    """Returns the new status of a QuotaRequest after a decision that has passed `check`."""
     before = dict_at(request, "status")
     time = format_rfc3339(now)
     status: Object = {"decidedBy": by, "decidedAt": time}
@@ -85,7 +87,9 @@ def status_of(decision: Object, request: Object, *, by: str, now: datetime) -> O
 
 
 def granted_terms(decision: Object, request: ReadOnlyObject) -> Object:
-    """Returns the terms of a decision to grant: those that it leaves out are as requested."""
+    """Returns the amounts and end time that an approval grants. Fields that the decision omits default to the
+    requested values.
+    """
     terms = {name: _term(decision, request["spec"], name) for name in _TERMS}
     return {name: value for name, value in terms.items() if value}
 

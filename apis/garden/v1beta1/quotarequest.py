@@ -1,4 +1,4 @@
-"""QuotaRequest: a project asks for more of a quota, and a sponsor decides."""
+"""The QuotaRequest kind, with which a team asks for a quota increase that the quota's owner approves or denies."""
 
 from collections.abc import Iterator, Mapping
 from datetime import datetime
@@ -46,7 +46,7 @@ from apis.meta.values import Object, ReadOnlyObject
 
 
 def _amounts(verb: str) -> dict[str, SchemaNode]:
-    """Returns the fields that describe what is requested or granted."""
+    """Returns the schema fields that describe a requested or granted increase."""
     return {
         "metrics": metric_quantities(
             f"The amounts that are {verb} in addition to the quota's own limits, by metric. Only "
@@ -118,7 +118,7 @@ def _initial_status(user: str, timestamp: str) -> Object:
 
 
 def expired_status(status: Object, now: datetime) -> Object:
-    """Returns the status of a pending or granted request that has reached its end."""
+    """Returns the new status for a pending or granted QuotaRequest that has expired."""
     message = (
         "The grant has ended"
         if "granted" in status
@@ -129,8 +129,8 @@ def expired_status(status: Object, now: datetime) -> Object:
 
 
 def raises_nothing(terms: Mapping[str, Any]) -> bool:
-    """Reports whether what is requested or granted has no budget, no days, and no amount other than 0."""
-    has_amount = any(parsed_nanos(each) != 0 for each in dict_at(terms, "metrics").values())
+    """Returns whether a requested or granted increase is empty, with no budget, no extra days and no nonzero amount."""
+    has_amount = any(parsed_nanos(amount) != 0 for amount in dict_at(terms, "metrics").values())
     return not (has_amount or budget_metrics(terms)) and "additionalLifetimeDays" not in terms
 
 
@@ -151,14 +151,15 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
-    asked, before = (dict_at(each, "spec", "metrics") for each in (new, old))
+    asked, before = (dict_at(request, "spec", "metrics") for request in (new, old))
     return list(amount_warnings("spec.metrics", asked, before))
 
 
 def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:
-    """Yields an error for everything in `terms` that the quota does not limit, and that therefore cannot be raised.
+    """Yields an error for each increase in `terms` that is impossible because the quota has no such limit or
+    budget.
 
-    `terms` is the `spec` of a valid request, or its `status.granted`.
+    `terms` is the `spec` or the `status.granted` of a valid QuotaRequest.
     """
     metadata = quota["metadata"]
     spec = quota["spec"]
@@ -178,7 +179,7 @@ def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:
 
 
 def terms_text(obj: ReadOnlyObject, *path: str, currency: str = "") -> str:
-    """Formats what is requested or granted: `gpu: 2, gpu budget: 100 hours, +14d`."""
+    """Formats a requested or granted increase, for example `gpu: 2, gpu budget: 100 hours, +14d`."""
     days = at(obj, *path, "additionalLifetimeDays")
     budget = sorted(budget_metrics(obj, *path).items())
     parts = [
@@ -198,7 +199,7 @@ def _granted(obj: Object, _header: Header) -> object:
 
 
 def is_granted(request: ReadOnlyObject) -> bool:
-    """Reports whether the request raises limits. A deleted request does not, even if finalizers keep it."""
+    """Returns whether a QuotaRequest is granted and in effect. A deleted request is not, even if finalizers keep it."""
     is_terminating = "deletionTimestamp" in request["metadata"]
     return text_at(request, "status", "phase") == GRANTED and not is_terminating
 

@@ -1,7 +1,8 @@
-"""The phases of a QuotaRequest, and the conditions that express them for tools.
+"""The phases of a QuotaRequest, and the conditions that report them to other tools.
 
-`Granted` is for `kubectl wait`. `Reconciling` and `Stalled` follow kstatus, by which Helm and Flux decide whether an
-object is in progress or has failed: each is present only while it is true.
+`Granted` is meant for `kubectl wait`. `Reconciling` and `Stalled` follow the kstatus conventions, which Helm
+and Flux use to decide whether an object is in progress or has failed. Each of these two is only present while
+it is true.
 """
 
 from collections.abc import Mapping
@@ -20,18 +21,21 @@ _STATUSES: Final = {
     DENIED: {GRANTED: "False", "Stalled": "True"},
     EXPIRED: {GRANTED: "False", "Stalled": "True"},
 }
-"""The status of each type of condition, by phase."""
+"""Maps each phase to the condition types that it has, and their statuses."""
 
 _MAX_MESSAGE_LENGTH: Final = 256
 
 
 def phase_fields(before: Mapping[str, Any], phase: str, message: str, timestamp: str) -> Object:
-    """Returns `phase` and `conditions` for a request whose status was `before`. `timestamp` is an RFC 3339 time."""
+    """Returns the `phase` and `conditions` status fields for a QuotaRequest that enters `phase`.
+
+    `before` is its previous status, and `timestamp` is the current time in RFC 3339 format.
+    """
     if len(message) > _MAX_MESSAGE_LENGTH:
         message = f"{message[: _MAX_MESSAGE_LENGTH - 1]}…"
     since = {
-        (each["type"], each["status"]): each["lastTransitionTime"]
-        for each in before.get("conditions", ())
+        (condition["type"], condition["status"]): condition["lastTransitionTime"]
+        for condition in before.get("conditions", ())
     }
     conditions = [
         {

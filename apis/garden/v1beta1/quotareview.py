@@ -1,4 +1,8 @@
-"""QuotaReview: asks whether amounts or a Shoot would be admitted, and how they would affect the quotas. Nothing is stored."""
+"""The QuotaReview kind, which checks whether some amounts or a Shoot would be admitted, without storing
+anything.
+
+The result also shows how the quotas would be affected.
+"""
 
 from collections.abc import Iterator
 
@@ -160,7 +164,9 @@ def _allowed(obj: Object, _header: Header) -> object:
 
 def _largest(obj: Object, _header: Header) -> object:
     groups = list_at(obj, "status", "workers")
-    return ", ".join(f"{each['name']}: {each.get('largestAutoScalerMax', '-')}" for each in groups)
+    return ", ".join(
+        f"{group['name']}: {group.get('largestAutoScalerMax', '-')}" for group in groups
+    )
 
 
 QUOTA_REVIEW = Resource(

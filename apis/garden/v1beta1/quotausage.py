@@ -1,4 +1,4 @@
-"""QuotaUsage: the ledger of one quota for one namespace. Only the server writes it."""
+"""The QuotaUsage kind, which records how much of one quota a namespace is using. Only the server writes it."""
 
 from dataclasses import replace
 

@@ -1,10 +1,11 @@
-"""Refusal: API requests that exceeded a limit or a budget. The server records them, and clients can only list them.
+"""The Refusal kind, which reports API requests that exceeded a limit or a budget.
 
-As with the bill, there are three ways to ask. They differ only in the right that they need and in what they may show:
+The server records refusals, and clients can only list them. As with the bill, there are three ways to do
+that. They differ only in the permission that they require and in what they may show:
 
     refusals                                          all namespaces
     namespaces/NS/refusals                            one namespace, since it was created
-    namespaces/NS/quotas/NAME/usage?include=refusals  those of one quota and its descendants
+    namespaces/NS/quotas/NAME/usage?include=refusals  one quota and its descendants
 """
 
 from typing import Final
@@ -22,7 +23,7 @@ KEPT_DAYS: Final = 30
 """The number of days for which refusals are kept, not counting today."""
 
 DEFAULT_DAYS: Final = 7
-"""The number of days that a list covers if it has no parameter `from`, including the last day."""
+"""The number of days that a list of refusals covers if `from` is not given, including the last day."""
 
 MAX_WORKLOAD_ROWS: Final = 20
 """The maximum number of rows that name a workload, in one namespace on one day."""
@@ -45,7 +46,7 @@ PARAMETERS: Final = {
         "The sum of a quota includes its descendants.",
     ),
 }
-"""The query parameters of a list, each with its type and description."""
+"""The query parameters for listing refusals, each with its type and description."""
 
 _CAUSE = {
     "quota": String(doc="The quota that was exceeded, as `NAMESPACE/NAME`."),
@@ -74,7 +75,7 @@ REFUSAL_FIELDS: Final = {
     "count": Integer(doc="The number of requests. Each is counted in only one row.", minimum=1),
     "lastTime": String(doc="The time of the latest request.", format=Format.DATE_TIME),
 }
-"""The fields of a Refusal, which the items of a UsageReport's `refusals` have too."""
+"""The fields of a Refusal. The items in a UsageReport's `refusals` list have the same fields."""
 
 REFUSAL: Final = Resource(
     GARDEN_V1BETA1,

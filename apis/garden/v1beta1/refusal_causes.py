@@ -1,15 +1,17 @@
-"""The causes of a refusal by quotas: the form that programs read, and the sentence for people.
+"""Describes why quotas refused a request, both as structured causes for programs and as a sentence for
+people.
 
-A StatusCause has only a reason, a field and a message, and kube-apiserver drops anything else from a webhook's
-Status. So the message holds the amounts, as exact canonical quantities:
+A StatusCause has only a reason, a field and a message, and kube-apiserver drops anything else from a
+webhook's Status. So the amounts are encoded in the message, as exact canonical quantities:
 
     reason          field                   message
     QuotaExceeded   namespace/name[metric]  requested=3,used=6,limited=8,requestable=true,contact=ada@example.com
     BudgetSpent     namespace/name[metric]  spent=501500m,budget=500,renewsAt=2026-06-01T00:00:00Z,requestable=true
     BudgetTooSmall  namespace/name[metric]  requested=90k,budget=1k,currency=EUR
-    Objection                               a sentence: any other reason of the same refusal
+    Objection                               a sentence giving any other reason for the same refusal
 
-docs/reference.md promises this form. The sentence may change at any time, except for the words `exceeded quota`.
+docs/reference.md promises this form. The sentence may change at any time, except for the words `exceeded
+quota`.
 """
 
 import re
@@ -40,13 +42,15 @@ _FIELD: Final = re.compile(r"([^/]+)/([^\[]+)\[(.+)\]")
 
 @valueclass
 class NextSteps:
-    """How to get more of a quota: whether a QuotaRequest can raise it, and its `spec.contact`, which is free text."""
+    """How a user can get a quota raised: whether a QuotaRequest is possible, and the quota's free-text
+    `spec.contact`.
+    """
 
     requestable: bool = False
     contact: str = ""
 
     def pairs(self) -> str:
-        """Returns the end of a cause's message."""
+        """Encodes the next steps as `,key=value` pairs, to append to the message of a StatusCause."""
         contact = self.contact and f",contact={quote(self.contact, safe='@')}"
         return f"{',requestable=true' if self.requestable else ''}{contact}"
 
@@ -56,9 +60,10 @@ NO_NEXT_STEPS: Final = NextSteps()
 
 @valueclass
 class _QuotaMetric:
-    """A metric of a quota. `quota` is its namespace and name, and `name` the metric as the quota spells it.
+    """Identifies one metric of one quota.
 
-    Amounts of the metric are shown in `format`.
+    `quota` is the quota's namespace and name, and `name` is the metric's name as written in the quota.
+    Amounts of the metric are displayed in `format`.
     """
 
     quota: tuple[str, str]
@@ -81,7 +86,11 @@ class _QuotaMetric:
 
 @valueclass
 class ExceededLimit(_QuotaMetric):
-    """A limit that has no room: what the write adds, what was used before, and the limit, in nanos."""
+    """A limit that a request would exceed.
+
+    `requested` is the increase, `used` is the usage before it, and `limited` is the limit. All are in nanos
+    (10^-9).
+    """
 
     reason: ClassVar[str] = QUOTA_EXCEEDED
     requested: int
@@ -101,16 +110,16 @@ class ExceededLimit(_QuotaMetric):
         return Cause(self.reason, self.field, pairs + self.next_steps.pairs())
 
     def row(self) -> tuple[str, ...]:
-        """Returns the limit as `exceeded_message` takes it."""
+        """Returns the metric's name and its formatted amounts, as a row for `exceeded_message`."""
         amounts = self.requested, self.used, self.limited
-        return self.name, *(shown_amount(self.metric, each, self.format) for each in amounts)
+        return self.name, *(shown_amount(self.metric, nanos, self.format) for nanos in amounts)
 
 
 @valueclass
 class ExhaustedBudget(_QuotaMetric):
-    """A budget that is spent. Amounts are nanos of the metric times hours.
+    """A budget that refuses a request because it is already spent.
 
-    `renews_at` is None if it never renews.
+    Amounts are in nanos (10^-9) of the metric times hours. `renews_at` is None if the budget never renews.
     """
 
     reason: ClassVar[str] = BUDGET_SPENT
@@ -137,7 +146,10 @@ class ExhaustedBudget(_QuotaMetric):
 
 @valueclass
 class TooFastForBudget(_QuotaMetric):
-    """A budget that one write would spend whole within a minute. `requested` is in nanos, `budget` in nanos times hours."""
+    """A budget that a single request would use up entirely within a minute.
+
+    `requested` is in nanos (10^-9) of the metric, and `budget` is in nanos times hours.
+    """
 
     reason: ClassVar[str] = BUDGET_TOO_SMALL
     requested: int
@@ -150,7 +162,7 @@ class TooFastForBudget(_QuotaMetric):
 
     def __str__(self) -> str:
         requested, budget = (
-            shown_amount(self.metric, each, self.format) for each in (self.requested, self.budget)
+            shown_amount(self.metric, nanos, self.format) for nanos in (self.requested, self.budget)
         )
         budget += unit_of(self.metric, self.currency)
         return (
@@ -163,9 +175,9 @@ Shortage = ExceededLimit | ExhaustedBudget | TooFastForBudget
 
 
 def shortages_of(causes: Iterable[Mapping[str, Any]]) -> list[Shortage]:
-    """Returns the limits and budgets among the causes of a Status or a QuotaReview.
+    """Parses the exceeded limits and budgets from the causes in a Status or a QuotaReview.
 
-    It skips causes that lack the documented form, since any webhook can send these reasons.
+    Causes that aren't in the documented format are skipped, because any webhook can send these reasons.
     """
     found = []
     for cause in causes:
@@ -175,8 +187,8 @@ def shortages_of(causes: Iterable[Mapping[str, Any]]) -> list[Shortage]:
 
 
 def objections_of(causes: Iterable[Mapping[str, Any]]) -> list[str]:
-    """Returns the reasons of a refusal by quotas that are neither limits nor budgets, as sentences."""
-    return [text_at(each, "message") for each in causes if text_at(each, "reason") == OBJECTION]
+    """Returns the messages of a quota refusal's `Objection` causes, which are reasons other than limits and budgets."""
+    return [text_at(cause, "message") for cause in causes if text_at(cause, "reason") == OBJECTION]
 
 
 def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
@@ -186,7 +198,7 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
         return
     quota = (field[1], field[2])
     name = field[3]
-    pairs = dict(each.partition("=")[::2] for each in text_at(cause, "message").split(","))
+    pairs = dict(pair.partition("=")[::2] for pair in text_at(cause, "message").split(","))
     next_steps = NextSteps(pairs.get("requestable") == "true", unquote(pairs.get("contact", "")))
     currency = pairs.get("currency", "")
     if reason == QUOTA_EXCEEDED:
@@ -207,16 +219,22 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
 def refusal_message(
     shortages: Sequence[Shortage], objections: Sequence[str] = (), *, with_advice: bool = False
 ) -> str:
-    """Returns what follows "is forbidden: " in a refusal by quotas.
+    """Builds the message for a quota refusal, which is the text after "is forbidden: ".
 
-    The quotas' namespaces, which mostly differ from the object's, follow their messages. A write that is too fast
-    for a budget gets only that reason: clients wait and retry on the words `exceeded quota`, which cannot help it.
-    If `with_advice` is set, the message ends with how to get more.
+    The quotas' full names come after their messages, because their namespaces usually differ from the
+    object's. If a request would use up a budget within a minute, other limits and budgets are not mentioned.
+    Clients wait and retry when they see the words `exceeded quota`, and that would not help here. If
+    `with_advice` is set, the message ends by explaining how to get more quota.
     """
-    if mistakes := [each for each in shortages if isinstance(each, TooFastForBudget)]:
-        return "; ".join([*(f"{it} (quota {'/'.join(it.quota)})" for it in mistakes), *objections])
-    quotas = sorted({each.quota for each in shortages})
-    parts = [_quota_message([it for it in shortages if it.quota == quota]) for quota in quotas]
+    if mistakes := [shortage for shortage in shortages if isinstance(shortage, TooFastForBudget)]:
+        return "; ".join(
+            [*(f"{mistake} (quota {'/'.join(mistake.quota)})" for mistake in mistakes), *objections]
+        )
+    quotas = sorted({shortage.quota for shortage in shortages})
+    parts = [
+        _quota_message([shortage for shortage in shortages if shortage.quota == quota])
+        for quota in quotas
+    ]
     if parts:
         named = ", ".join(map("/".join, quotas))
         parts[-1] += f" (quota{'s' if len(quotas) > 1 else ''} {named})"
@@ -230,7 +248,7 @@ def refusal_message(
 
 
 def _next_step(shortage: ExceededLimit | ExhaustedBudget) -> str:
-    """Returns how to get more of a shortage's quota."""
+    """Returns advice on how to get an increase of the quota whose limit or budget was exceeded."""
     next_steps = shortage.next_steps
     ways = ["use `kubectl quota request`"] if next_steps.requestable else []
     if next_steps.contact:
@@ -240,18 +258,21 @@ def _next_step(shortage: ExceededLimit | ExhaustedBudget) -> str:
 
 def _quota_message(shortages: Sequence[Shortage]) -> str:
     name = shortages[0].quota[1]
-    budgets = [str(each) for each in shortages if isinstance(each, ExhaustedBudget)]
-    if rows := [each.row() for each in shortages if isinstance(each, ExceededLimit)]:
-        money = [it for it in shortages if isinstance(it, ExceededLimit) and it.name == COST]
-        units = [f"{COST} is in {it.currency} per hour" for it in money if it.currency]
+    budgets = [str(shortage) for shortage in shortages if isinstance(shortage, ExhaustedBudget)]
+    if rows := [shortage.row() for shortage in shortages if isinstance(shortage, ExceededLimit)]:
+        money = [
+            limit for limit in shortages if isinstance(limit, ExceededLimit) and limit.name == COST
+        ]
+        units = [f"{COST} is in {limit.currency} per hour" for limit in money if limit.currency]
         return "; ".join([exceeded_message(name, rows), *units, *budgets])
     return f"exceeded quota: {name}, {'; '.join(budgets)}"
 
 
 def exceeded_message(quota: str, rows: Sequence[Sequence[str]]) -> str:
-    """Returns the message of kube-apiserver's ResourceQuota, which Tekton, Argo and Jenkins recognise.
+    """Builds a message in the format of kube-apiserver's ResourceQuota, which Tekton, Argo and Jenkins
+    recognise.
 
-    Each row has a metric, and the quantities that were requested, used and allowed.
+    Each row contains a metric, followed by the requested quantity, the used quantity and the limit.
     """
     requested, used, limited = (",".join(f"{r[0]}={r[n]}" for r in rows) for n in (1, 2, 3))
     return f"exceeded quota: {quota}, requested: {requested}, used: {used}, limited: {limited}"

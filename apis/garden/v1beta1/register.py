@@ -1,4 +1,4 @@
-"""The kinds of the group. To serve a new kind, add its Resource to RESOURCES."""
+"""Lists the kinds in this API group. To serve a new kind, add its Resource to RESOURCES."""
 
 from dataclasses import replace
 
@@ -65,7 +65,9 @@ API_GROUP = ApiGroup(
 
 
 def api_group(currency: str) -> ApiGroup:
-    """Returns the API group of a server whose prices are in `currency`. Its tables name that currency."""
+    """Returns the API group for a server whose prices are in `currency`, so that its table columns show that
+    currency.
+    """
 
     def naming_currency(column: Column) -> Column:
         return replace(

@@ -1,8 +1,8 @@
-"""The three binding kinds, which attach quotas to the secret of a cloud-provider account.
+"""The three binding kinds, which attach quotas to the secret of a cloud provider account.
 
-The secret of a PrivateSecretBinding is in the binding's own namespace, that of a CrossSecretBinding in
-another one; a SecretBinding allows both. The owner of a secret decides which quotas apply to it: a binding to
-a secret in another namespace may only name quotas of that namespace.
+A PrivateSecretBinding refers to a secret in its own namespace, a CrossSecretBinding refers to one in another
+namespace, and a SecretBinding can do either. The owner of a secret decides which quotas apply to it, so a
+binding to a secret in another namespace may only refer to quotas in that namespace.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -27,22 +27,24 @@ from apis.meta.unstructured import list_at, own_namespace, text_at
 from apis.meta.values import Object
 
 MAX_QUOTAS = 16
-"""Only one quota per scope is allowed; this limit bounds the work of finding that out."""
+"""The maximum length of a binding's `quotas`. Only one quota per scope is valid, but this bounds the work to
+check that.
+"""
 
 ALLOW_MISSING = f"quota.{GROUP}/allow-missing-references"
-"""The annotation with which a binding may be stored before its secret and its quotas."""
+"""The annotation that allows a binding to be created before its secret and its quotas exist."""
 
 _Rules = Callable[[Object, Object | None], Iterator[FieldError]]
 
 
 def secret_of(binding: Object) -> tuple[str, str]:
-    """Returns (namespace, name) of the binding's secret."""
+    """Returns the (namespace, name) of the secret that a binding refers to."""
     namespace = text_at(binding, "secretRef", "namespace") or own_namespace(binding)
     return namespace, text_at(binding, "secretRef", "name")
 
 
 def quotas_of(binding: Object) -> list[tuple[str, str]]:
-    """Returns (namespace, name) of each quota of the binding, in the binding's order."""
+    """Returns the (namespace, name) of each quota that a binding refers to, in the order in which they are listed."""
     own = own_namespace(binding)
     return [
         (text_at(reference, "namespace") or own, text_at(reference, "name"))
@@ -63,7 +65,9 @@ def missing_reference(path: str, kind: str, namespace: str, name: str) -> FieldE
 
 
 def missing_warning(path: str, kind: str, namespace: str, name: str) -> str:
-    """Returns the warning that replaces `missing_reference` if the binding allows it."""
+    """Returns the warning that is sent instead of the `missing_reference` error if the binding allows missing
+    references.
+    """
     return (
         f"{path}: the {kind} {namespace}/{name} does not exist; until it is created, everything "
         "that uses this binding is refused"
@@ -212,8 +216,9 @@ PRIVATE_SECRET_BINDING = _binding(
     ),
     defaults=_default_namespaces,
     rules=_private_rules,
-    # Admins of a namespace own its secrets. The other kinds can bind another namespace's secret, with
-    # the quotas under which it was shared: whoever could change such a binding could drop the quotas.
+    # A namespace's admins own its secrets, so they may write this kind. The other kinds can bind another
+    # namespace's secret, along with the quotas under which it was shared. Anyone who could change such a
+    # binding could drop those quotas.
     writers="admin",
 )
 

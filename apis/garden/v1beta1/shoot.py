@@ -1,4 +1,6 @@
-"""Shoot: a cluster. The schema declares what quotas count; all other fields are preserved unchanged."""
+"""The Shoot kind, which describes a cluster. Its schema declares only the fields that matter here, and
+preserves all others.
+"""
 
 from collections.abc import Iterator
 from typing import Final
@@ -32,19 +34,19 @@ EXPIRATION = f"shoot.{GROUP}/expirationTimestamp"
 """The annotation with the time at which a shoot is deleted."""
 
 SPENT_BUDGETS = f"quota.{GROUP}/spentBudgets"
-"""The server's annotation with the spent budgets for which a shoot expires.
+"""The annotation in which the server lists the spent budgets that will make a shoot expire.
 
-It is also the name and the only value of the index of the shoots that have it.
+It is also the name of the index of shoots with this annotation, and that index's only value.
 """
 
 REGULAR_EXPIRATION = f"quota.{GROUP}/regularExpirationTimestamp"
-"""The server's annotation with the expiration that a shoot gets back when no budget is spent any more."""
+"""The annotation in which the server saves a shoot's normal expiration, to restore it once no budget is spent."""
 
 CONFIRMATION = f"confirmation.{GROUP}/deletion"
 """The annotation that confirms a deletion, for servers that require confirmation."""
 
 CREATION_TIME = f"quota.{GROUP}/creationTime"
-"""The annotation with the original creation time of a cluster that is created again."""
+"""The annotation that gives the original creation time of a cluster that is being recreated."""
 
 DEFAULT_BINDING_KIND = "SecretBinding"
 
@@ -133,7 +135,7 @@ def _provider_errors(cloud: Object) -> list[FieldError]:
 
 
 def _provider_change_errors(new: Object, old: Object) -> list[FieldError]:
-    """Rejects a change of the provider."""
+    """Returns an error if an update changes the shoot's cloud provider."""
     before = provider_of(old)
     after = provider_of(new)
     if before is None or after is None or before == after:
@@ -144,7 +146,9 @@ def _provider_change_errors(new: Object, old: Object) -> list[FieldError]:
 
 
 def _binding_kind_errors(new: Object, old: Object) -> Iterator[FieldError]:
-    """Rejects a change of the binding's kind. The default kind may be written out or omitted."""
+    """Yields an error if an update changes the kind of the shoot's binding. Adding or omitting the default is
+    no change.
+    """
     kind = binding_of(new)[0]
     if kind != binding_of(old)[0]:
         yield field_errors.invalid("spec.cloud.secretBindingRef.kind", kind, "field is immutable")
@@ -160,7 +164,7 @@ def _worker_errors(new: Object) -> Iterator[FieldError]:
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
-    """Warns about data volumes that are new or have changed."""
+    """Returns a warning for each worker group with new or changed `dataVolumes`, because quotas ignore them."""
     with_volumes = [(path, worker) for path, worker in workers_of(new) if worker.get("dataVolumes")]
     if not with_volumes:
         return []
@@ -173,7 +177,7 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def binding_of(shoot: Object) -> tuple[str, str]:
-    """Returns (kind, name) of the shoot's binding, which is in the shoot's namespace."""
+    """Returns the (kind, name) of the shoot's binding, which is in the shoot's namespace."""
     ref = at(shoot, "spec", "cloud", "secretBindingRef")
     return text_at(ref, "kind") or DEFAULT_BINDING_KIND, text_at(ref, "name")
 
@@ -185,7 +189,7 @@ def _binding_keys(obj: Object) -> tuple[str, ...]:
 
 
 def _charge(obj: Object, header: Header) -> object:
-    """Shows the charge without `shoots`, which is always 1."""
+    """Formats the Charge column. It omits the `shoots` metric, which is always 1."""
     charge = header.charge or {}
     return amounts_text(
         {name: amount for name, amount in charge.items() if name != "shoots"},
@@ -205,10 +209,11 @@ def _progress(obj: Object, _header: Header) -> object:
 
 
 MAX_CONTENT_BYTES: Final = 512 * 1024
-"""The limit on spec and status together.
+"""The maximum combined size of a Shoot's spec and status.
 
-It is a third of etcd's limit for one request, which leaves room for annotations (256 KiB at most), managedFields and
-the ledgers. An ordinary Shoot has one or two KiB, and one with a thousand worker groups about 200.
+It is a third of etcd's limit for one request, which leaves space for annotations (at most 256 KiB),
+managedFields and the ledgers. An ordinary Shoot takes one or two KiB, and one with a thousand worker groups
+takes about 200 KiB.
 """
 
 

@@ -1,4 +1,6 @@
-"""ShootLimitRange: limits and defaults for the shoots of a namespace, like a LimitRange for pods."""
+"""The ShootLimitRange kind, which sets limits and defaults for the shoots in a namespace, as a LimitRange
+does for pods.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
@@ -32,22 +34,26 @@ _DEFAULTED: Mapping[str, tuple[str, ...]] = {
     "Worker": ("machines",),
     "Machine": ("storage.<class>",),
 }
-"""The metrics of each type that can have a default, because a worker group has a field for them."""
+"""For each limit type, the metrics that can have a default because they correspond to a field of a worker group."""
 
 _GIBI = 2**30 * NANOS
 
 _MAX_TYPE_NAME = 253
-"""The length is limited because a default is copied into each worker group."""
+"""The maximum length of a default machine or volume type. It is limited because it is copied into each worker group."""
 
 
 def whole_machines(nanos: int) -> int | None:
-    """Returns a valid value for autoScalerMin or autoScalerMax; None if the amount is not one."""
+    """Converts nanos (10^-9) to a machine count for autoScalerMin or autoScalerMax. Returns None if it isn't
+    a valid count.
+    """
     machines, rest = divmod(nanos, NANOS)
     return machines if not rest and machines <= MAX_MACHINES else None
 
 
 def whole_gibi(nanos: int) -> int | None:
-    """Returns the number of Gi for a worker group's volumeSize; None if the amount is not a valid one."""
+    """Converts nanos (10^-9) of bytes to a number of Gi for volumeSize. Returns None if it isn't a valid
+    volume size.
+    """
     size, rest = divmod(nanos, _GIBI)
     return size if not rest and 0 < size < 10**10 else None
 
@@ -108,7 +114,7 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def _default_errors(path: str, limited: str, amounts: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Rejects defaults that no field of a worker group can take. They would have no effect."""
+    """Yields errors for defaults that would have no effect, because no field of a worker group can take them."""
     for metric, text in amounts.items():
         canonical = canonical_metric(metric)
         value = parsed_nanos(text)
@@ -153,7 +159,9 @@ def _has_amounts(limits: Sequence[Object]) -> bool:
 
 
 def _order_errors(path: str, amounts: Mapping[str, Mapping[str, Any]]) -> Iterator[FieldError]:
-    """Checks min <= defaultRequest <= default <= max for every metric, and that the ratio is possible."""
+    """Yields errors unless min <= defaultRequest <= default <= max for every metric, and the maximum ratio
+    makes sense.
+    """
     for metric in sorted({metric for by_metric in amounts.values() for metric in by_metric}):
         if canonical_metric(metric) is None:
             continue
@@ -182,15 +190,18 @@ ORDER: Mapping[tuple[str, str], tuple[str, str]] = {
     ("min", "default"): ("default", "min value {low} is greater than default value {high}"),
     ("default", "max"): ("default", "default value {low} is greater than max value {high}"),
 }  # fmt: skip
-"""Maps (lower, higher) to the field to report and the message, which is that of a core LimitRange."""
+"""The pairs of amounts that must be in order, as (lower, higher).
+
+Each pair maps to the field to report and the error message, which is the same as for a core LimitRange.
+"""
 
 
 def _ratio_errors(
     path: str, metric: str, texts: Mapping[str, Any], values: Mapping[str, int]
 ) -> list[FieldError]:
-    """Rejects a ratio below 1, and one above max / min, which would have no effect.
+    """Returns an error if maxLimitRequestRatio is below 1, or is above max / min and so would have no effect.
 
-    The comparison is exact: ratio * min > max.
+    The comparison is done exactly, as ratio * min > max.
     """
     ratio = values.get("maxLimitRequestRatio")
     if ratio is None:
@@ -208,7 +219,7 @@ def _ratio_errors(
 
 
 def _limits_cell(obj: Object, _header: Header) -> object:
-    """Shows the limits: `Shoot: cpu <= 40; Worker: machines 1..5`."""
+    """Formats the Limits column, for example `Shoot: cpu <= 40; Worker: machines 1..5`."""
     return "; ".join(filter(None, map(_limit_text, list_at(obj, "spec", "limits"))))
 
 

@@ -1,7 +1,7 @@
-"""Short cells for `kubectl get`, which keep the default tables within a normal terminal.
+"""Formats short summary cells for `kubectl get`, so that the default tables fit in a normal terminal.
 
-A quota can have dozens of metrics with long names. So the default columns show only the most important one or two, and
-`-o wide` adds the columns that list them all.
+A quota can have dozens of metrics with long names. So the default columns show only the most important one or
+two, and `-o wide` adds the columns that list them all.
 """
 
 from collections.abc import Iterator, Mapping
@@ -39,7 +39,9 @@ def _phrase(metric: str, amount: str, currency: str) -> str:
 
 
 def _highest_usage(obj: Object, now: datetime) -> str | None:
-    """Returns the fullest limit or budget of a Quota, QuotaUsage or AppliedQuota: `6/8 GPUs`."""
+    """Formats the limit or budget with the highest usage in a Quota, QuotaUsage or AppliedQuota, for example
+    `6/8 GPUs`.
+    """
     currency = text_at(obj, "spec", "currency")
     if fullest := max(_usages(obj, now, currency), key=lambda usage: usage[0], default=None):
         return fullest[1]
@@ -52,7 +54,7 @@ def _highest_usage(obj: Object, now: datetime) -> str | None:
 
 
 def _usages(obj: Object, now: datetime, currency: str) -> Iterator[tuple[int, str]]:
-    """Yields the percentage and the text of each budget and limit."""
+    """Yields the percentage used and the display text for each budget and each limit."""
     for use in uses_at(dict_at(obj, "status", "budget"), now, currency):
         if use.name == COST:
             yield use.percent, use.amounts("/") + ("" if currency else " spent")

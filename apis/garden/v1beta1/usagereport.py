@@ -1,7 +1,9 @@
-"""UsageReport: who uses a quota at present. The subresource `usage` returns it.
+"""The UsageReport kind, which shows who is currently using a quota. It is returned by the `usage`
+subresource.
 
-`quotas/NAME/usage` reports on all projects, and `appliedquotas/NAME/usage` only on the namespace of the request.
-The former can also include the quota's bill or its refusals, for people who have no right to read those of its namespaces.
+`quotas/NAME/usage` reports on all namespaces, and `appliedquotas/NAME/usage` only on the namespace of the
+request. The former can also include the quota's bill or its refusals, for people who aren't allowed to read
+these in the quota's namespaces directly.
 """
 
 from typing import Final
@@ -49,21 +51,21 @@ DESCENDANTS: Final = "descendants"
 APPLIED_QUOTAS: Final = "appliedQuotas"
 
 LISTS: Final = (GROUPS, "projects", APPLIED_QUOTAS, "requests", "bindings", DESCENDANTS, "objects")
-"""The lists of a report, in the order in which pages return them."""
+"""The list fields of a UsageReport, in the order in which they are paginated."""
 
 OWN_QUOTA: Final = "quota"
-"""The value of the parameter `include` that adds the field of this name to the first page."""
+"""The value of the `include` parameter that adds the `quota` field to the first page of results."""
 
 BILL: Final = "bill"
-"""The value of the parameter `include` that adds the field of this name. Pages return it after the lists."""
+"""The value of the `include` parameter that adds the `bill` field. In paginated results, it comes after the lists."""
 
 REFUSALS: Final = "refusals"
-"""The value of the parameter `include` that returns the field of this name instead of all other parts."""
+"""The value of the `include` parameter that returns the `refusals` field instead of the rest of the report."""
 
 WORKLOAD: Final = "workload"
 CREATOR: Final = "creator"
 LABEL_PREFIX: Final = "label:"
-"""The values of the parameter `groupBy`. The key of a label follows the prefix."""
+"""The values of the `groupBy` parameter. To group by a label, the label's key is appended to `LABEL_PREFIX`."""
 
 DEFAULT_LIMIT: Final = 500
 MAX_LIMIT: Final = 5000
@@ -78,7 +80,7 @@ OBJECT_FIELDS: Final = (
     "objectRef.workload",
     "shootRef.name",
 )
-"""The fields of the items of `objects` that a field selector may name."""
+"""The fields that a field selector can use to filter a report's `objects`."""
 
 PARAMETERS: Final = {
     "project": ("string", "Report only on this namespace."),
@@ -129,10 +131,10 @@ PARAMETERS: Final = {
     ),
     "to": ("string", "The last day of the bill or of the refusals, in UTC. Defaults to today."),
 }
-"""The query parameters, each with its type and description."""
+"""The query parameters of the `usage` subresource, each with its type and description."""
 
 METADATA_FIELDS: Final = ("namespace", "name", "uid", "creationTimestamp", "deletionTimestamp")
-"""All that a report reveals of the metadata of an object. Labels and annotations are the project's own."""
+"""The only metadata fields of an object that a report reveals. Labels and annotations are private to the namespace."""
 
 _METADATA = Struct(
     doc="Part of the object's metadata.",
@@ -282,18 +284,18 @@ USAGE_REPORT: Final = Struct(
 
 
 def is_grouping(text: str) -> bool:
-    """Reports whether a text is a value of the parameter `groupBy`."""
+    """Returns whether a string is a valid value for the `groupBy` parameter when grouping objects."""
     key = text.removeprefix(LABEL_PREFIX)
     return text in (WORKLOAD, CREATOR) or (key != text and not label_key(key))
 
 
 def is_group(text: str) -> bool:
-    """Reports whether a text is a value of the parameter `within`."""
+    """Returns whether a string is a valid value for the `within` parameter."""
     group_by, equals, _ = text.partition("=")
     return bool(equals) and is_grouping(group_by)
 
 
 def revealed(obj: Object, *fields: str) -> Object:
-    """Returns an object as a report shows it: part of its metadata, and the given fields."""
+    """Returns a copy of an object for use in a report, with only the public metadata and the given top-level fields."""
     metadata = {name: obj["metadata"][name] for name in METADATA_FIELDS if name in obj["metadata"]}
     return {"metadata": metadata} | {name: obj[name] for name in fields if name in obj}

@@ -1,4 +1,4 @@
-"""The provider and the worker groups of a shoot: their schema, and access to them."""
+"""The schema of a shoot's provider section and worker groups, and functions for reading them."""
 
 from typing import Any
 
@@ -22,10 +22,12 @@ PROVIDERS: tuple[str, ...] = (
 MAX_MACHINES = 2**31 - 1
 
 MAX_WORKERS = 1_000
-"""The most worker groups that a cluster may have. Admission prices and checks them while other requests wait."""
+"""The maximum number of worker groups in a cluster. Other requests have to wait while admission prices and
+checks them.
+"""
 
 WITHOUT_MACHINES = frozenset({"local", "vagrant"})
-"""Providers that run clusters on the local machine: worker groups are optional."""
+"""The providers that run clusters on the local machine, and for which worker groups are therefore optional."""
 
 OWN_VOLUMES = frozenset({"openstack"})
 """Providers on which the machine type determines the volume."""
@@ -118,18 +120,20 @@ def provider_schema(name: str) -> Struct:
 
 
 def providers_in(spec: object) -> list[str]:
-    """Returns the providers in a Shoot's `spec.cloud` or a CloudProfile's `spec`, in its order."""
+    """Returns the names of the providers in a Shoot's `spec.cloud` or a CloudProfile's `spec`, in the order
+    they appear.
+    """
     return [name for name in dict_at(spec) if name in PROVIDERS]
 
 
 def provider_of(shoot: Object) -> str | None:
-    """Returns the provider of a shoot, or None unless there is exactly one."""
+    """Returns the name of a shoot's cloud provider, or None if it doesn't specify exactly one."""
     found = providers_in(dict_at(shoot, "spec", "cloud"))
     return found[0] if len(found) == 1 else None
 
 
 def workers_of(shoot: Object) -> list[tuple[str, dict[str, Any]]]:
-    """Returns (field path, worker group) for every worker group of every provider."""
+    """Returns the field path and the contents of each of a shoot's worker groups, across all providers."""
     cloud = dict_at(shoot, "spec", "cloud")
     return [
         (f"spec.cloud.{provider}.workers[{index}]", worker)

@@ -1,4 +1,4 @@
-"""The JSON of a Bill."""
+"""Static types for the JSON form of a Bill."""
 
 from typing import TypedDict
 
@@ -135,7 +135,7 @@ class RawOutlook(TypedDict, total=False):
     previous: RawPreviousMonth
 
 
-# A class cannot declare a field whose name is a keyword of Python.
+# The class syntax cannot declare a field whose name is a Python keyword.
 _Keywords = TypedDict("_Keywords", {"from": str}, total=False)
 
 

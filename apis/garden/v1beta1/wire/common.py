@@ -1,9 +1,9 @@
-"""The types that several kinds share."""
+"""Static types for the JSON structures that several kinds share."""
 
 from typing import Required, TypedDict
 
 RawAmounts = dict[str, str]
-"""Quantities by the name of their metric."""
+"""Maps metric names to quantities."""
 
 
 class RawMetadata(TypedDict, total=False):

@@ -1,4 +1,4 @@
-"""The JSON of a Meter."""
+"""Static types for the JSON form of a Meter."""
 
 from typing import Required, TypedDict
 

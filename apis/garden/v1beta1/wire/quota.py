@@ -1,4 +1,4 @@
-"""The JSON of a Quota and an AppliedQuota."""
+"""Static types for the JSON form of a Quota and an AppliedQuota."""
 
 from typing import Required, TypedDict
 

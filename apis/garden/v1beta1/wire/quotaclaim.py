@@ -1,4 +1,4 @@
-"""The JSON of a QuotaClaim."""
+"""Static types for the JSON form of a QuotaClaim."""
 
 from typing import Required, TypedDict
 

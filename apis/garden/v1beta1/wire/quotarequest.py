@@ -1,4 +1,4 @@
-"""The JSON of a QuotaRequest."""
+"""Static types for the JSON form of a QuotaRequest."""
 
 from typing import Required, TypedDict
 

@@ -1,4 +1,4 @@
-"""The JSON of a Refusal."""
+"""Static types for the JSON form of a Refusal."""
 
 from typing import TypedDict
 

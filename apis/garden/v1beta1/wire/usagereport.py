@@ -1,4 +1,4 @@
-"""The JSON of a UsageReport."""
+"""Static types for the JSON form of a UsageReport."""
 
 from typing import Required, TypedDict
 
@@ -70,7 +70,7 @@ class RawChargedObject(TypedDict, total=False):
     shootRef: RawShootRef
 
 
-# A class cannot declare a field whose name is a keyword of Python.
+# The class syntax cannot declare a field whose name is a Python keyword.
 _Keywords = TypedDict("_Keywords", {"continue": str}, total=False)
 
 
