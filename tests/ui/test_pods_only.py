@@ -84,13 +84,11 @@ def route_of(path: str) -> str:
     return next(it for pattern, it in patterns.items() if re.fullmatch(pattern, path.split("?")[0]))
 
 
-def test_without_money_the_start_page_ranks_by_gpus_and_counts_nothing_twice(site) -> None:
-    text = Reader(site.url, SPONSOR).text()
+def test_without_money_the_overview_has_no_costs_and_counts_no_pod_twice(site) -> None:
+    page = Reader(site.url, SPONSOR)
 
-    assert "GPUs 15 CPUs 8 Pods 4" in text
-    assert "GPUs vision 6 shop 5 speech 4" in text
-    assert "GPUs Job/train in vision 6 Job/rank in shop 5 Job/tune in speech 4" in text
-    assert not re.search("This month|Forecast|spenders", text)
+    assert [list(row) for row in page.rows()] == [["Team", "GPUs", "Pending"]] * 4
+    assert [row["Pending"].split()[0] for row in page.rows()] == ["2", "1", "1", "4"]
 
 
 @pytest.mark.parametrize(
