@@ -24,7 +24,14 @@ from typing import Final, NamedTuple
 
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
 from apis.garden.v1beta1.budget import WhenSpent, declared_when_spent, limited_metrics
-from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, Action, action_of, some_names
+from apis.garden.v1beta1.common import (
+    CANNOT_EVICT,
+    NO_LIMITS,
+    QUOTA_ONLY_WARNS,
+    Action,
+    action_of,
+    some_names,
+)
 from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
     EMERGENCY_ANNOTATION,
@@ -232,7 +239,7 @@ def _of_eviction(
             "a spent budget refuses new pods but does not evict running ones, because the meter "
             "lacks permission: set the Helm chart's value meter.evict to true"
         )
-        yield Verdict("False", "CannotEvict", message)
+        yield Verdict("False", CANNOT_EVICT, message)
 
 
 def _of_action(quota: Object) -> Iterator[Verdict]:

@@ -142,6 +142,9 @@ QUOTA_COLUMN = Column(
 ENFORCED = "Enforced"
 """The condition that reports whether a quota with a selector really refuses excess usage. Only the server sets it."""
 
+CANNOT_EVICT = "CannotEvict"
+"""The reason in the `Enforced` condition if new pods are refused as usual, but the meter may not evict running ones."""
+
 QUOTA_ONLY_WARNS = "QuotaOnlyWarns"
 """The reason in the `Enforced` condition of a quota with `action: Warn`."""
 

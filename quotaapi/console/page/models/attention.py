@@ -12,7 +12,7 @@ from typing import Final
 from urllib.parse import urlencode
 
 from apis.garden.v1beta1.amounts import metric_title
-from apis.garden.v1beta1.common import QUOTA_ONLY_WARNS, enforced_condition
+from apis.garden.v1beta1.common import CANNOT_EVICT, QUOTA_ONLY_WARNS, enforced_condition
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotarequest import is_granted
@@ -219,6 +219,8 @@ def meter_items(meters: Iterable[Object]) -> Iterator[Item]:
 def _doubt(condition: Object) -> tuple[Rank, str]:
     if condition.get("reason") == QUOTA_ONLY_WARNS:
         return Rank.ONLY_WARNS, "Only warns"
+    if condition.get("reason") == CANNOT_EVICT:
+        return Rank.NOT_ENFORCED, "Cannot evict"
     if condition["status"] == "False":
         return Rank.NOT_ENFORCED, "Not enforced"
     return Rank.IN_DOUBT, "May not be enforced"

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition
+from apis.garden.v1beta1.common import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace, text_at
@@ -54,6 +54,8 @@ def enforcement(quota: Object) -> Cell:
         return Cell("Only counts")
     if condition and condition.get("reason") == QUOTA_ONLY_WARNS:
         return Cell("Only warns")
+    if condition and condition.get("reason") == CANNOT_EVICT:
+        return Cell("Cannot evict", level="near")
     return _ENFORCEMENT[condition["status"]] if condition else Cell()
 
 
