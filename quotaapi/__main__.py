@@ -1,4 +1,4 @@
-"""The command line: `quotaapi COMMAND`."""
+"""The entry point of the command line, `quotaapi COMMAND`."""
 
 import argparse
 import gc
@@ -49,7 +49,8 @@ _MODULES = {
 def main(argv: Sequence[str] | None = None) -> int:
     """Runs a command and returns its exit code."""
     if os.getpid() == 1:
-        # Linux drops the signals for which a container's first process has no handler. Servers set their own later.
+        # Linux doesn't deliver a signal to a container's first process unless that process has a handler for
+        # it. The servers replace this handler with their own later.
         signal.signal(signal.SIGTERM, lambda signum, _frame: os._exit(128 + signum))
     parser = CommandParser(
         "quotaapi",
@@ -72,7 +73,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 0
     try:
         return _run(parsed.command, parsed.arguments)
-    except KeyboardInterrupt:  # a server handles the signal itself, once it has been imported
+    except KeyboardInterrupt:  # Servers handle the signal themselves, but only after their imports.
         return 128 + signal.SIGINT
 
 
@@ -82,7 +83,7 @@ def _run(command: str, arguments: Sequence[str]) -> int:
     run: Callable[..., int] = import_module(f"quotaapi.cli.{_MODULES[command]}").run
     if command in ("demo", "doctor", "install-meters", "observe", "serve", "meter", "ui", "verify"):
         return run(arguments)
-    return run(command, arguments)  # modules with two commands
+    return run(command, arguments)  # These modules implement two commands each.
 
 
 if __name__ == "__main__":

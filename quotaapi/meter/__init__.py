@@ -1,20 +1,22 @@
-"""The meter: keeps one QuotaClaim for each metered object of a cluster. Begin with `rule`, which explains how.
+"""The meter, which keeps one QuotaClaim for each metered object in a cluster.
 
-service, runner    start and stop the work for each Meter
-webhook            raises a claim before a write; `scale` and `refusals` help it
-slow_start         bounds the pending creates of one workload
-backlog            the objects that exist without a claim
-controller         charges what exists, ends holds, and alone lowers claims
-reporter           writes the cluster's entry in a Meter's status
-inventory          the cached objects and claims of one Meter
-context            the clients and informers that all Meters share
-evaluator          prices an object with `pricing`, and fetches its references
-node_prices        prices a running pod by the labels of its node
-attribution        the workload and the labels of an object, for reports
-claim_format       the name and the fields of a claim
-claims             reads and writes claims
-batches            sends the requests for claims in batches
-live_reads         consistent reads
-eviction           evicts the pods that go on spending an exhausted budget
-installation       the HTTPS port, its credentials, and the webhook configuration
+Start with `rule`, which explains the design. The other modules are:
+
+    service, runner    start and stop the tasks for each Meter
+    webhook            reserves quota before an object is stored, with help from `scale` and `refusals`
+    slow_start         limits the number of pending creates per workload
+    backlog            tracks existing objects that don't have a claim yet
+    controller         charges existing objects and ends reservations; nothing else lowers a claim
+    reporter           writes the cluster's entry in a Meter's status
+    inventory          caches the objects and claims of one Meter
+    context            provides the clients and informers that all Meters share
+    evaluator          prices an object with `pricing`, and fetches the objects that it refers to
+    node_prices        prices a running pod according to the labels of its node
+    attribution        determines an object's workload and labels, for reports
+    claim_format       defines the name and the fields of a claim
+    claims             reads and writes claims
+    batches            sends the API requests for claims in batches
+    live_reads         reads objects consistently, bypassing all caches
+    eviction           evicts pods that keep spending an exhausted budget
+    installation       manages the HTTPS port, its credentials and the webhook configuration
 """

@@ -1,6 +1,7 @@
-"""Names the workload and the labels of an object, by which reports group its charge.
+"""Determines the workload and the labels of an object, which reports use to group charges.
 
-Tenants write owners and labels. So they decide nothing, and any value is made fit for a claim instead of refused.
+Tenants control owner references and labels, so these never affect whether an object is admitted. A value that
+a claim can't store is sanitized rather than refused.
 """
 
 import re
@@ -17,13 +18,17 @@ _ODD: Final = re.compile("[^-A-Za-z0-9_.:]")
 
 
 class Attribution(NamedTuple):
-    """A workload such as `Deployment/web`, or an empty string; and pairs of key and value, in order."""
+    """The workload and the labels under which an object appears in reports.
+
+    `workload` is a name such as `Deployment/web`, or an empty string. `labels` contains sorted (key, value)
+    pairs.
+    """
 
     workload: str = ""
     labels: tuple[tuple[str, str], ...] = ()
 
     def patch_from(self, before: "Attribution") -> Object:
-        """Returns the merge patch of a claim's `spec.objectRef` that replaces `before`."""
+        """Returns the merge patch that changes a claim's `spec.objectRef` from `before` to this attribution."""
         patch: Object = {}
         if self.workload != before.workload:
             patch["workload"] = self.workload or None
@@ -33,10 +38,10 @@ class Attribution(NamedTuple):
 
 
 def attribution_of(obj: Object, keys: Iterable[str]) -> Attribution:
-    """Returns an object's workload, and its labels with one of the `keys`. An empty label counts as missing."""
+    """Returns an object's workload and the labels listed in `keys`. Labels with an empty value are left out."""
     labels = dict_at(obj, "metadata", "labels")
     _, kind, name = workload_of(obj) or ("", "", "")
-    # A Deployment appends this label's value to its own name.
+    # A Deployment names its ReplicaSets by appending this label's value to its own name.
     suffix = f"-{text_at(labels, 'pod-template-hash')}"
     if kind == "ReplicaSet" and suffix != "-" and name.endswith(suffix):
         kind = "Deployment"

@@ -1,27 +1,33 @@
-"""The objects that exist without a claim, although no write of them is under way.
+"""Tracks the backlog: objects that already exist in the cluster, but haven't been charged yet.
 
-Quotas are checked against what is charged. While existing objects are not charged, a full quota looks empty, and would
-admit as much again. That can begin at three moments, at each of which the inventory looks for such objects:
+Quotas are checked against the sum of the claims. As long as existing objects have no claims, a full quota
+looks empty, and would admit the same amount a second time. A backlog can arise in three situations, and the
+inventory looks for unclaimed objects in each of them:
 
-    the meter starts on a Meter     the objects were there before, or came while no webhook was called
-    it lists the claims anew        the server's etcd may have been restored from a backup
-    a namespace is relabelled       the Meter may select it now
+* The meter starts working on a Meter. The objects existed before, or were created while the webhook wasn't
+  being called.
+* The meter lists the claims again. The server's etcd may have been restored from a backup.
+* A namespace's labels change. The Meter may select the namespace now.
 
-An object that lacks its claim at any other time is ordinary lag, and no backlog. Nor is an object that cannot be priced,
-or whose claim the server refuses: waiting would not help, and the Meter's status reports both.
+If an object lacks its claim at any other time, that is ordinary lag and doesn't count as a backlog. Objects
+that can't be priced, or whose claims the server refuses, don't count either. Waiting wouldn't help them, and
+the Meter's status reports both cases.
 
-While there is a backlog,
+While there is a backlog:
 
-* the Meter is not `Ready`;
-* Meters that fail closed refuse growth of the backlog's metrics, in its namespaces and in those that share a quota
-  with them. A review first waits briefly, since the claim of a new object may only be late on its watch;
-* the controller charges the backlog with workers of its own, taking turns among the namespaces, so that a large backlog
-  delays neither a small one nor the release of room.
+* The Meter is not `Ready`.
+* Meters that fail closed refuse new usage of the backlog's metrics, both in the backlog's namespaces and in
+  namespaces that share a quota with them. The webhook waits briefly before it refuses, because the watch may
+  simply not have delivered a new object's claim yet.
+* The controller charges the backlog with dedicated workers, which take the namespaces in turn. That way, a
+  large backlog delays neither a small one nor the release of quota.
 
-The backlog's claims are created from the cache, since a create lowers nothing. An object that has just ended is thus charged,
-and spends, until the watch shows its end. A Meter with expressions reads each object, since its prices may rest on other caches.
+Claims for the backlog are created from the cache, which is safe because creating a claim can't lower a
+charge. As a result, an object that has just ended is charged, and keeps spending, until the watch reports its
+end. If the Meter has expressions, each object is read from the cluster instead, because its price may depend
+on other caches.
 
-Each replica finds the backlog by itself, and nothing about it is stored.
+Each replica finds the backlog independently, and nothing about it is stored.
 """
 
 from collections.abc import Iterable, Iterator
@@ -31,7 +37,7 @@ from quotaapi.kube.keys import Key
 
 
 class Backlog:
-    """A set of keys, grouped by namespace. It also knows the metrics that each namespace is not yet charged."""
+    """The keys of the uncharged objects, grouped by namespace, and the metrics that these objects use."""
 
     def __init__(self) -> None:
         self._keys: dict[str, set[Key]] = {}
@@ -54,13 +60,14 @@ class Backlog:
                 del self._keys[key.namespace], self._metrics[key.namespace]
 
     def some(self, namespace: str, count: int) -> list[Key]:
-        """Returns up to `count` keys of a namespace.
+        """Returns up to `count` keys from one namespace.
 
-        Their order is that of their hashes, which differs between processes. So replicas seldom do the same work.
+        The keys are in hash order, which differs between processes, so replicas rarely duplicate each other's
+        work.
         """
         return list(islice(self._keys.get(namespace, ()), count))
 
     def namespaces(self, metrics: Iterable[str]) -> Iterator[str]:
-        """Yields the namespaces in which the usage of any of these metrics may be too low."""
+        """Yields the namespaces in which the recorded usage of any of these metrics may be too low."""
         wanted = set(metrics)
         return (name for name, lacking in self._metrics.items() if not lacking.isdisjoint(wanted))

@@ -1,14 +1,18 @@
-"""Sends the meter's requests for claims in batches, since their way through kube-apiserver costs more than their work.
+"""Sends the meter's API requests for claims in batches.
 
-A request that finds no batch in flight goes at once. What gathers meanwhile goes in the next batch, so batches grow with
-the load, and nothing waits for a timer. The server answers each item as soon as it has ended
-(`quotaapi.apiserver.filters.batches`), and a caller gets the response or the error of a single request.
+Passing a request through kube-apiserver costs more than processing it, so batching saves most of the cost. If
+no batch is in flight, a request is sent immediately. Requests that arrive in the meantime form the next
+batch, so batches grow with the load, and nothing waits for a timer. The server answers each item as soon as
+it is done (see `quotaapi.apiserver.filters.batches`), and each caller gets the same response or error as for
+an individual request.
 
-A slow item thus delays no other item of its batch, and the next batch by `MAX_BATCH_DELAY_SECONDS` at most. Webhook and controller
-have a `Batcher` each, so that no review queues behind a backlog.
+A slow item therefore doesn't delay the other items in its batch, and delays the next batch by at most
+`MAX_BATCH_DELAY_SECONDS`. The webhook and the controller each have their own `Batcher`, so that admission
+reviews never queue behind a backlog.
 
-If a response is lost, each caller without an answer gets KubeUnavailable. Its write may be stored or not, and sending it
-again is safe, since every write of a claim compares. A request whose caller has given up is not sent.
+If a response is lost, every caller that is still waiting gets KubeUnavailable. Its change may or may not have
+been stored. Sending it again is safe, because every write of a claim is a compare-and-swap. A request is not
+sent if its caller has already given up.
 """
 
 import asyncio
@@ -26,10 +30,10 @@ from quotaapi.kube.errors import KubeUnavailable, error_of
 from quotaapi.kube.kube_api import BATCH, MAX_BATCH_ITEMS, TIMEOUT_SECONDS, KubeResponse
 
 MAX_BATCH_DELAY_SECONDS: Final = 0.1
-"""The longest time for which a batch in flight holds up the next."""
+"""The maximum time that the next batch waits for the batch in flight."""
 
 _FULL_CHARACTERS: Final = 128 * 1024
-"""A batch takes no further item once its bodies are this long. Escaped, they stay well below the server's 3 MiB."""
+"""A batch is full once its bodies reach this length. Even escaped, they stay well below the server's 3 MiB limit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +47,10 @@ class _Item:
 
 
 class Batcher:
-    """A client for the objects of one collection. It sends only while `run` runs.
+    """A client that batches the requests for one collection. Requests are only sent while `run` is running.
 
-    At most `limit` requests are queued or in flight. Further callers wait for their turn, within their deadline.
+    At most `limit` requests are queued or in flight. Any further callers wait for a free slot until they time
+    out.
     """
 
     def __init__(self, client: KubeClient, collection: str, limit: int = MAX_BATCH_ITEMS) -> None:
@@ -64,7 +69,7 @@ class Batcher:
         query: Mapping[str, str] | None = None,
         content_type: str = "application/json",
     ) -> KubeResponse:
-        """Returns the successful response to a request, like `KubeClient.request`. Raises KubeError."""
+        """Sends a request and returns its response, like `KubeClient.request`. Raises KubeError if it fails."""
         request = {
             "method": method,
             "path": f"{path}?{urlencode(query)}" if query else path,

@@ -9,13 +9,15 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.inventory import Inventory
 
 COUNTED_AT_ONCE: Final = 1000
-"""The number of objects that are counted before other tasks run. They take a few milliseconds."""
+"""The number of objects to count before yielding to other tasks. Counting them takes a few milliseconds."""
 
 
 class Census(NamedTuple):
-    """The number of metered objects, and the problem of each object that has no price.
+    """The result of counting a Meter's objects.
 
-    `uncontrolled` has the number of running objects for each resource that has neither a limit nor a price.
+    `objects` is the number of metered objects. `unpriced` maps each object that can't be priced to the
+    reason. `uncontrolled` maps each resource that has neither a limit nor a price to the number of running
+    objects that use it.
     """
 
     objects: int
@@ -24,7 +26,11 @@ class Census(NamedTuple):
 
 
 async def count_objects(inventory: Inventory) -> Census:
-    """Counts a copy of the objects, and lets other tasks run in between, so that a large cluster does not delay reviews."""
+    """Counts the objects in an inventory.
+
+    It works on a copy and regularly yields to other tasks, so that a large cluster doesn't delay admission
+    reviews.
+    """
     count = 0
     unpriced: dict[Key, str] = {}
     selected: dict[str, bool] = {}
@@ -45,7 +51,8 @@ async def count_objects(inventory: Inventory) -> Census:
 def _uncontrolled(inventory: Inventory, running: Counter[str]) -> dict[str, int]:
     unlimited = running.keys() - inventory.context.limited
     metrics = [metric for metric in unlimited if inventory.pricer.needs_limit(metric)]
-    # A kubelet starts pods with invented resources, so a tenant could otherwise push a real one off the list.
+    # Resources that nodes really offer come first. A kubelet also starts pods that request made-up resources,
+    # so a tenant could otherwise push a real resource off the list.
     offered = inventory.nodes.offered_metrics() if metrics else set()
     metrics.sort(key=lambda metric: (metric not in offered, metric))
     return {metric: running[metric] for metric in metrics[:MAX_UNCONTROLLED]}

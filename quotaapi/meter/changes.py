@@ -28,7 +28,7 @@ class Changes:
         self.enqueue(key)
 
     def settled(self, key: Key) -> None:
-        """Records that the claim of a key agrees with its object."""
+        """Records that the claim for this key matches its object."""
         self._event_uids.pop(key, None)
         self._unsettled[key.namespace].discard(key)
         if not self._unsettled[key.namespace]:

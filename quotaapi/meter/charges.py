@@ -21,8 +21,8 @@ from quotaapi.meter.node_prices import NodePrices
 class Charges:
     """Calculates the charge and the spending of one Meter's objects.
 
-    In all methods, `claim` is the object's current claim if it has one, and `limited` contains the metrics that any
-    quota names.
+    In all methods, `claim` is the object's current claim if it has one, and `limited` contains the metrics
+    that appear in at least one quota.
     """
 
     def __init__(self, meter_name: str, node_prices: NodePrices) -> None:
@@ -42,7 +42,8 @@ class Charges:
         own = rule.maximum({self._count_metric: NANOS}, found.price.counted(limited))
         amounts = rule.maximum(own, charged) if found.problem else own
 
-        # Tenants choose dynamic names, and department admins can make them count. They must not displace other metrics.
+        # Tenants choose the names of dynamic metrics, and department admins can make these count by limiting
+        # them. They must not displace other metrics from the claim.
         def priority(metric: str) -> tuple[bool, bool, bool, str]:
             is_built_in = metric in own and metric not in found.price.dynamic
             return not is_built_in, metric not in charged, metric not in own, metric

@@ -1,6 +1,6 @@
-"""The name of an object's QuotaClaim, and how the claim records the object's `ClaimState`.
+"""Defines the name of an object's QuotaClaim, and how a `ClaimState` is stored in the claim.
 
-Pending writes are an annotation:
+The API requests that were admitted, but may not have completed yet, are stored in an annotation:
 
     [{"id": "5f0c…", "uid": "…", "resourceVersion": "4711", "metrics": {"pods": "1"}}]
 """
@@ -33,11 +33,11 @@ PENDING_WRITES: Final = f"quota.{GROUP}/pending-writes"
 
 _READABLE_LENGTH: Final = 60
 _DIGEST_LENGTH: Final = 32
-"""Long enough that tenants cannot find two object names that share a claim."""
+"""The digest is long enough that tenants can't find two object names that map to the same claim."""
 
 
 class ShownEviction(NamedTuple):
-    """A claim's `status.eviction`, which tells people when its pod will be evicted. Earlier ones sort first."""
+    """A claim's `status.eviction`, which tells users when the pod will be evicted. Instances sort by time."""
 
     time: datetime
     quota: Key
@@ -49,7 +49,7 @@ class ShownEviction(NamedTuple):
 
 @valueclass
 class Claim:
-    """A stored claim."""
+    """A QuotaClaim that was read from the server, reduced to the fields that the meter uses."""
 
     resource_version: str
     state: ClaimState
@@ -60,12 +60,12 @@ class Claim:
 
     @property
     def is_protected(self) -> bool:
-        """Reports whether the claim has the meter's finalizer, or is terminating and cannot get it any more."""
+        """Whether the claim has the meter's finalizer, or can no longer get it because it is being deleted."""
         return METER_FINALIZER in self.finalizers or self.terminating
 
     @property
     def is_released(self) -> bool:
-        """Reports whether the meter has released the claim, which stays only because of other finalizers."""
+        """Whether the meter has released the claim, so that only other finalizers keep it from being deleted."""
         return self.terminating and METER_FINALIZER not in self.finalizers
 
 
@@ -87,7 +87,8 @@ def parse_claim(obj: Object) -> Claim:
     try:
         writes = tuple(map(_parse_write, codec.decode_json(text.encode()).value)) if text else ()
     except (codec.DecodeError, AttributeError, KeyError, TypeError, ValueError):
-        # Somebody has edited it. Whatever it recorded is over after one hold.
+        # Someone has edited the annotation. Replace it with a single reservation for the whole charge: by the
+        # time that expires, any requests that the annotation recorded have ended.
         writes = (
             AdmittedWrite(
                 hashlib.sha256(text.encode()).hexdigest(), None, maximum(asked, observed)
@@ -120,7 +121,7 @@ def _parse_node(status: RawQuotaClaimStatus) -> NodeRecord | None:
 
 
 def node_status(node: NodeRecord) -> RawNode:
-    """Returns `status.node`."""
+    """Converts a NodeRecord to the value of a claim's `status.node`."""
     labels: list[RawNodeLabel] = [
         {"key": k} if v is None else {"key": k, "value": v} for k, v in node.labels.items()
     ]
@@ -134,7 +135,7 @@ def _parse_write(entry: Object) -> AdmittedWrite:
 
 
 def writes_annotation(writes: tuple[AdmittedWrite, ...]) -> str | None:
-    """Returns the value of `PENDING_WRITES`, or None without writes."""
+    """Returns the value of the `PENDING_WRITES` annotation, or None if `writes` is empty."""
     entries = []
     for write in writes:
         base = write.base or Version("", "")

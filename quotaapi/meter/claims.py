@@ -1,6 +1,7 @@
 """Stores the `ClaimState` of an object as a QuotaClaim.
 
-Every write compares the claim's resourceVersion, except for a create, `raise_status` and `show_eviction`.
+Every write is conditional on the claim's resourceVersion, except for creates, `raise_status` and
+`show_eviction`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -40,11 +41,11 @@ from quotaapi.meter.settings import MeterSettings
 
 
 class Outdated(Exception):
-    """A write of a claim has failed because the claim was changed, created or deleted since it was read."""
+    """Raised when a claim can't be written because it was changed, created or deleted since it was read."""
 
 
 class ClaimRefused(Exception):
-    """The server refuses a write of a claim. The message is meant for the author of the claim's object."""
+    """Raised when the server refuses to store a claim. The message is addressed to the author of the metered object."""
 
     def __init__(self, why: str, causes: Sequence[Object] = ()) -> None:
         super().__init__(why)
@@ -52,10 +53,10 @@ class ClaimRefused(Exception):
 
 
 class ClaimStore:
-    """Reads and writes the claims of one resource in one cluster, by the keys of their objects.
+    """Reads and writes the claims for one resource in one cluster. A claim is identified by its object's key.
 
-    The methods raise Outdated, ClaimRefused and KubeError. `shoot` is the Shoot that `settings.shoot` names, or
-    None if there is no such Shoot.
+    The methods raise Outdated, ClaimRefused and KubeError. `shoot` is the Shoot that `settings.shoot` names,
+    or None if there is no such Shoot.
     """
 
     def __init__(
@@ -80,11 +81,11 @@ class ClaimStore:
         )
 
     def namespace_of(self, key: Key) -> str:
-        """Returns the namespace at the server in which an object is charged."""
+        """Returns the namespace on the quota server in which the object's claim is stored."""
         return self._settings.shoot[0] if self._settings.shoot else key.namespace
 
     def object_key(self, claim: ReadOnlyObject) -> Key | None:
-        """Returns the key of a claim's object, or None if the claim is not the meter's."""
+        """Returns the key of the object that a claim is for, or None if the claim doesn't belong to the meter."""
         ref = cast("RawQuotaClaim", claim).get("spec", {}).get("objectRef", {})
         key = Key(ref.get("namespace", ""), ref.get("name", ""))
         return key if key_of(claim) == (self.namespace_of(key), self._name(key)) else None
@@ -104,10 +105,10 @@ class ClaimStore:
         *,
         dry_run: bool = False,
     ) -> tuple[str, ...]:
-        """Stores `state` and `attribution` in `claim`, or in a new claim if that is None. Returns the server's warnings.
+        """Updates `claim` with `state` and `attribution`, or creates a claim if `claim` is None.
 
-        Spec and status are two requests. Between them, the charge is at least the smaller of the old and the new
-        one.
+        Returns the server's warnings. The spec and the status are written in two separate requests. Between
+        the two, the charge is never below the smaller of the old and the new charge.
         """
         before = claim.state if claim else NOTHING
         if claim and claim.is_released and any(new not in before.writes for new in state.writes):
@@ -149,7 +150,7 @@ class ClaimStore:
                 await self._swap(key, stored, observed=encode(after.observed))
 
     async def show_eviction(self, key: Key, eviction: ShownEviction | None) -> None:
-        """Sets or removes the claim's `status.eviction`, which changes no charge. Raises only KubeError."""
+        """Sets or removes the claim's `status.eviction`. This doesn't affect the charge. Raises only KubeError."""
         patch = {"status": {"eviction": eviction.status() if eviction else None}}
         with suppress(NotFound):
             path = f"{self._path(key)}/status"
@@ -173,7 +174,9 @@ class ClaimStore:
     async def release(self, key: Key, claim: Claim) -> None:
         """Deletes a claim and removes the meter's finalizer, unless the claim has changed since it was read."""
         version = claim.resource_version
-        if set(claim.finalizers) - {METER_FINALIZER}:  # It stays, but nothing runs or is pending.
+        if set(claim.finalizers) - {
+            METER_FINALIZER
+        }:  # The claim will remain, so stop its spending and reservations.
             metadata = {"resourceVersion": version, "annotations": {PENDING_WRITES: None}}
             response = await self._patch(key, {"metadata": metadata})
             version = text_at(response.body, "metadata", "resourceVersion")
@@ -183,7 +186,10 @@ class ClaimStore:
         await self._send("DELETE", self._path(key), options, query=RELEASE_FINALIZER)
 
     async def _refuse_unprotected(self, key: Key, claim: Claim) -> NoReturn:
-        """Refuses to hold room in a claim that can go at any moment, since it cannot get the meter's finalizer."""
+        """Refuses to reserve quota in a claim that has already been released.
+
+        Such a claim can't get the meter's finalizer back, so it could disappear at any moment.
+        """
         if await self.get(key) != claim:
             raise Outdated
         raise ClaimRefused(
@@ -230,7 +236,10 @@ class ClaimStore:
     async def _write_status(
         self, key: Key, version: str, before: ClaimState, after: ClaimState
     ) -> str:
-        """Writes the status of the claim at `version` if it differs, and returns the claim's version."""
+        """Updates the claim's status if it has changed, and returns the claim's resulting resourceVersion.
+
+        The update only succeeds if the claim is still at `version`.
+        """
         fields = {
             "observed": (before.observed, after.observed),
             "running": (before.running, after.running),
@@ -285,13 +294,14 @@ class ClaimStore:
 
 
 def _meaning(error: Refused) -> Outdated | ClaimRefused:
-    """Returns the error to raise if the server has refused a write of a claim."""
+    """Translates the server's refusal to write a claim into the exception that `ClaimStore` raises."""
     if isinstance(error, NotFound) and error.details.get("kind") == "namespaces":
         return ClaimRefused(
             f'the quota server has no namespace "{error.details["name"]}" in which to store the '
             "claim: create the namespace there"
         )
-    # An admission webhook or policy can deny a write with any status code. Trying again would not help then.
+    # An admission webhook or policy can deny a request with any status code, and retrying wouldn't help in
+    # that case. So check that the error is really about the claim.
     is_about_claim = error.details.get("kind") in (QUOTA_CLAIM.plural, QUOTA_CLAIM.kind)
     if isinstance(error, Conflict | NotFound) and is_about_claim:
         return Outdated()
@@ -301,7 +311,7 @@ def _meaning(error: Refused) -> Outdated | ClaimRefused:
 
 
 def _in_spec(state: ClaimState) -> object:
-    """Returns the part that is stored in a claim's spec and metadata, and thus in one request."""
+    """Returns the fields that are stored in a claim's spec and metadata, which are written in a single request."""
     return state.asked, state.writes, state.uid
 
 

@@ -24,7 +24,7 @@ class Comparison:
         self._charges = inventory.charges
 
     def cost(self, key: Key) -> Usage:
-        """Returns the charge of the cached object. It is empty if the object is missing or isn't metered."""
+        """Returns the charge of the cached object, which is empty if the object is missing or isn't metered."""
         found = self._objects.values.get(key)
         if found is None or not self._inventory.is_selected(key):
             return {}

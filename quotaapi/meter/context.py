@@ -1,4 +1,4 @@
-"""Holds what the work for all Meters shares, like the ControllerContext of kube-controller-manager."""
+"""The clients and caches that all Meters share, similar to the ControllerContext of kube-controller-manager."""
 
 import time
 from collections.abc import Callable, Iterable, Mapping
@@ -24,10 +24,13 @@ _SHOOTS: Final = METERS._replace(plural="shoots")
 _NAMESPACES: Final = ApiResource("", "v1", "namespaces")
 
 _POLL_SECONDS: Final = 2
-"""AppliedQuotas cannot be watched."""
+"""The interval at which AppliedQuotas are polled, because they can't be watched."""
 
 _CONTROLLER_REQUESTS: Final = 64
-"""The controller's requests in flight. Two replicas stay below a server's limit, and leave room for reviews."""
+"""The maximum number of requests that the controller has in flight.
+
+With two replicas, the total stays below a server's limit, and leaves some capacity for admission reviews.
+"""
 
 Labels = Mapping[str, str]
 
@@ -43,17 +46,19 @@ def identity_and_spec(obj: Object) -> Object:
 
 
 def reduced_meter(obj: Object) -> RawMeter:
-    """Like `identity_and_spec`, but for a Meter only, whose fields have types."""
+    """Like `identity_and_spec`, but takes a Meter and returns a typed result."""
     return cast("RawMeter", identity_and_spec(obj))
 
 
 class MeterContext:
-    """The clients, the settings, and the informers of namespaces, quotas and the Shoot.
+    """The meter's clients and settings, and its informers for namespaces, quotas and the Shoot.
 
-    `limited` has the metrics that quotas name (`limited_metrics`). The three callbacks are called when the labels of a namespace,
-    `limited`, or the Shoot have changed. The `read_` methods bypass the informers, and raise KubeError.
-    `is_emergency` is true while the cluster's emergency switch is on. `may_evict` says whether the meter has the rights
-    to evict pods, and is None until the evictor has asked.
+    `limited` contains the metrics that appear in quotas (see `limited_metrics`). The three callbacks are
+    called when a namespace's labels, `limited`, or the Shoot have changed. The `read_` methods bypass the
+    informers, and raise KubeError.
+
+    `is_emergency` is true while the cluster's emergency switch is on. `may_evict` says whether the meter has
+    permission to evict pods, and is None until the evictor has checked.
     """
 
     def __init__(
@@ -78,7 +83,8 @@ class MeterContext:
         namespace, name = settings.shoot or ("", "")
         self.review_batcher = Batcher(server, CLAIMS.path(namespace))
         self.controller_batcher = Batcher(server, CLAIMS.path(namespace), _CONTROLLER_REQUESTS)
-        # The meter of a Shoot may have rights in its project only, and the quotas are elsewhere.
+        # A Shoot's meter may only have access to the Shoot's namespace, while the quotas are stored
+        # elsewhere.
         self._quota_path = (APPLIED_QUOTAS if settings.shoot else QUOTAS).path(namespace)
         self._quotas = Informer(
             server,
@@ -101,7 +107,7 @@ class MeterContext:
             lambda _key, _before: shoot_changed(),
             selector=f"metadata.name={name}",
         )
-        # All objects of a Shoot count, so that its administrator cannot hide any by a label.
+        # In a Shoot, all objects count, so that its administrator can't hide any by relabelling a namespace.
         self.informers: tuple[Informer[Any], ...] = (
             self._quotas,
             self._shoots if settings.shoot else self._namespaces,
@@ -113,24 +119,26 @@ class MeterContext:
 
     @property
     def only_observes(self) -> bool:
-        """Whether every Meter acts as `Observe`, whatever its own action is."""
+        """Whether every Meter is treated as if its action were `Observe`."""
         return self.settings.observe or self.is_emergency
 
     def labels(self, namespace: str) -> Labels | None:
         return self._namespaces.values.get(Key("", namespace))
 
     def evicting_quotas(self) -> list[Key]:
-        """Returns the quotas that evict pods once their budget is spent, as far as the watch of their specs shows."""
+        """Returns the cached quotas that are configured to evict pods once their budget is spent."""
         return [key for key, quota in self._quotas.values.items() if quota.evicts]
 
     def shares_quota(self, quota: Key, namespace: str) -> bool:
-        """Guesses whether a namespace is charged on a shared quota.
+        """Guesses whether a namespace's usage counts against the given shared quota.
 
-        The guess uses the namespace's labels in this cluster, whereas the server uses its own.
+        This is only a guess because it uses the namespace's labels in this cluster, whereas the server uses
+        the labels of its own copy of the namespace.
         """
         if (labels := self.labels(namespace)) is None:
             return False
-        # A child's own selector may match namespaces that are none of its author's business.
+        # Check the parents too, because a child quota's selector may match namespaces that its author has no
+        # authority over.
         for _ in range(MAX_DEPTH):
             found = self._quotas.values.get(quota)
             if found is None or found.shared_by is None or not found.shared_by.matches(labels):
@@ -179,7 +187,7 @@ class MeterContext:
         self._is_limited_stale = True
 
     def _update_limited(self) -> None:
-        """Recomputes `limited`, once for each event or list that has changed a quota."""
+        """Recomputes `limited` if the latest watch event or list has changed any quota."""
         if not self._is_limited_stale:
             return
         self._is_limited_stale = False

@@ -1,4 +1,7 @@
-"""Makes the claims of one Meter follow what exists. `quotaapi.meter.rule` explains why this is safe."""
+"""Keeps the claims of one Meter in sync with the objects in the cluster.
+
+`quotaapi.meter.rule` explains why this is safe.
+"""
 
 import asyncio
 import time
@@ -22,13 +25,17 @@ from quotaapi.meter.live_reads import Reading, discover, read
 from quotaapi.meter.tick import Tick
 
 WORKERS: Final = 64
-"""Each worker adds one request to a batch, so few workers would make small batches."""
+"""The number of workers. Each adds one request to a batch, so fewer workers would mean smaller batches."""
 
 _BACKLOG_TURN: Final = 24
-"""The number of objects that a namespace's turn charges. Two turns at once leave room in the controller's `Batcher` for releases."""
+"""The number of backlog objects to charge in one namespace before moving on to the next.
+
+Two namespaces are processed at once, which still leaves capacity in the controller's `Batcher` for releasing
+claims.
+"""
 
 _LIVE_READS: Final = 16
-"""The most workers that read from the cluster or the server at once. These reads are not batched."""
+"""The maximum number of workers that read from the cluster or the server at once. These reads aren't batched."""
 
 LONGEST_PAUSE_SECONDS: Final = 15.0
 
@@ -41,9 +48,9 @@ _SYNCS: Final = metrics.counter(
 
 
 class ClaimController:
-    """Writes the claims that differ from their objects, charges the backlog, and ends holds.
+    """Updates claims that don't match their objects, charges the backlog, and ends expired reservations.
 
-    `refused` has the objects whose claims the server refuses, each with the reason.
+    `refused` maps each object whose claim the server refuses to the reason.
     """
 
     def __init__(self, inventory: Inventory) -> None:
@@ -91,7 +98,7 @@ class ClaimController:
         return 0 if has_progressed else FIRST_RETRY_SECONDS
 
     async def _charge(self, key: Key) -> None:
-        with suppress(ClaimRefused):  # `_reconcile` tries again, and reports it.
+        with suppress(ClaimRefused):  # `_reconcile` retries and reports the refusal.
             if await self._counted_sync(key) == "conflict":
                 return
         self._inventory.end_backlog(key)
@@ -110,12 +117,12 @@ class ClaimController:
             self._retries.pop(key, None)
             return wait_seconds
         if await self._counted_sync(key) in ("written", "released"):
-            return LONGEST_PAUSE_SECONDS  # The write's event brings the key back earlier.
-        # The key is unsettled until the watches agree.
+            return LONGEST_PAUSE_SECONDS  # The watch event for this write requeues the key sooner.
+        # The key stays unsettled until the cached claim and the cached object agree.
         return self._retries[key].next()
 
     async def _counted_sync(self, key: Key) -> str:
-        """Compares a claim with its object in the cluster, and returns the result that it has counted."""
+        """Syncs a claim with its object, counts the result in the Prometheus metrics, and returns that result."""
         result = "error"
         try:
             result = await self._sync(key)
@@ -132,7 +139,10 @@ class ClaimController:
         return result
 
     def _forget(self, key: Key) -> Again:
-        """Drops the state of a settled key. If its price ends at a known time, returns the seconds until then."""
+        """Discards the state of a key whose claim matches its object.
+
+        If the object's price will change at a known time, returns the number of seconds until then.
+        """
         self._inventory.changes.settled(key)
         for state in (self._reservations, self._retries, self.refused):
             state.pop(key, None)
@@ -151,9 +161,11 @@ class ClaimController:
         return reservations
 
     async def _sync(self, key: Key) -> str:
-        """Reads the claim, then the object, and writes the claim if it is unchanged. The order matters.
+        """Brings one claim up to date, and returns `written`, `released` or `unchanged`.
 
-        The caches mostly suffice for an object's start, for its end, and for a backlog.
+        It reads the claim, then reads the object, and then writes the claim unless that has changed in the
+        meantime. This order is essential. The caches are usually enough if the object has just started or
+        ended, or is in the backlog.
         """
         inventory = self._inventory
         claim = inventory.claims.values.get(key)
@@ -213,7 +225,9 @@ class ClaimController:
             try:
                 reading = await read(cluster, resource, key)
             except NotFound:
-                if await discover(cluster, resource):  # The object may exist in another version.
+                if await discover(
+                    cluster, resource
+                ):  # The object may exist in another API version.
                     raise
                 reading = Reading(None, 0)
         except KubeError:
@@ -225,7 +239,10 @@ class ClaimController:
     async def _confirmed(
         self, key: Key, obj: Object, now_seconds: float, claim: Claim, over: set[str]
     ) -> rule.ClaimState:
-        """Returns what a claim should hold, from live reads alone. Until its object ends, only this lowers a claim."""
+        """Calculates a claim's new content from live reads rather than from the caches.
+
+        This is the only way in which a claim is lowered before its object has ended.
+        """
         inventory = self._inventory
         context = self._context
         present = await context.read_meter(inventory.name), await context.read_shoot()

@@ -1,4 +1,7 @@
-"""Prices the objects of one Meter, like a quota evaluator of kube-apiserver, and fetches the objects that they refer to."""
+"""Prices the objects of one Meter, and fetches the objects that they refer to.
+
+This corresponds to a quota evaluator in kube-apiserver.
+"""
 
 import contextlib
 import logging
@@ -27,18 +30,22 @@ from quotaapi.meter.slow_start import Workload, workload_of
 _log = logging.getLogger(__name__)
 
 MAX_CACHED_BYTES: Final = 32 * 1024
-"""A larger referenced object in a namespace is not kept, but read from the cluster whenever a price needs it."""
+"""The maximum size of a namespaced object in the cache of referenced objects.
+
+A larger object is read from the cluster whenever a price depends on it.
+"""
 
 
 @valueclass
 class PricedObject:
-    """The version, the controller, the attribution and the price of an object, which is all that the meter keeps of it.
+    """Everything that the meter caches about an object: its version, workload, attribution and price.
 
-    If the object cannot be priced, `problem` says why, and `price` has only its count and its built-in amounts.
-    `references` has the resourceVersion of each referenced object, or an empty string if that object was missing.
-    `is_final` is true if no write can change the price any more. `terminating_on` is the node of a pod that is being
-    deleted, and `node_is_lost` says whether the price assumes that this node is lost. `reserved_for` has the uids of the
-    pods that use a ResourceClaim.
+    If the object can't be priced, `problem` says why, and `price` contains only its count and its built-in
+    amounts. `references` contains the resourceVersion of each referenced object, or an empty string if that
+    object was missing. `is_final` is true if no update can change the price any more.
+
+    `terminating_on` is the node of a pod that is being deleted, and `node_is_lost` says whether the price
+    assumes that this node is lost. `reserved_for` contains the uids of the pods that use a ResourceClaim.
     """
 
     version: Version
@@ -53,9 +60,9 @@ class PricedObject:
     reserved_for: tuple[str, ...]
 
     def amounts(self, limited: Container[str]) -> Usage | str:
-        """Returns the object's charge, or a text that says why it has no price.
+        """Returns the object's charge, or a message that explains why it can't be priced.
 
-        `limited` has the metrics that any quota names.
+        `limited` contains the metrics that appear in at least one quota.
         """
         if self.problem:
             return self.problem
@@ -70,14 +77,22 @@ def version_of(obj: Object) -> Version:
 
 
 class _Referenced(NamedTuple):
-    """The resourceVersion of an object that prices may refer to, and the object, its JSON, or None if it is too large."""
+    """A cached object that prices may refer to.
+
+    `version` is its resourceVersion. `content` is the decoded object, its JSON, or None if it's too large to
+    cache.
+    """
 
     version: str
     content: Object | bytes | None
 
 
 def _reduced(obj: Object) -> _Referenced:
-    """Bounds the memory of an object in a namespace, which tenants may write. Decoded, it can be 25 times its JSON."""
+    """Converts a referenced object to the form in which it is cached.
+
+    Tenants may be able to write namespaced objects, so these are kept as JSON of a limited size. A decoded
+    object can take 25 times as much memory as its JSON.
+    """
     obj = without_managed_fields(obj)
     if not key_of(obj).namespace:
         return _Referenced(_version(obj), obj)
@@ -86,10 +101,10 @@ def _reduced(obj: Object) -> _Referenced:
 
 
 class Evaluator:
-    """Prices objects, and follows the resources that they refer to.
+    """Prices objects, and watches the resources that their prices refer to.
 
-    `labels` are the keys of the labels to keep.
-    `changed` is called with the key of each object of those resources that changes.
+    `labels` lists the label keys to keep for reports. Whenever an object of a watched resource changes,
+    `changed` is called with its key.
     """
 
     def __init__(
@@ -109,14 +124,18 @@ class Evaluator:
         self.informers = {resource: self._informer(resource) for resource in pricer.resources}
 
     def cached(self, obj: Object, now_seconds: float) -> PricedObject:
-        """Prices an object at `now_seconds`, in seconds since 1970, with references from the cache.
+        """Prices an object at the Unix time `now_seconds`, taking the objects that it refers to from the
+        cache.
 
-        A referenced object that is too large for the cache counts as missing, and the result is then not current.
+        A referenced object that is too large for the cache is treated as missing. In that case, `is_current`
+        is false for the result.
         """
         return self._evaluate(obj, now_seconds, self._lookup, self._is_on_lost_node(obj))
 
     async def current(self, obj: Object, now_seconds: float) -> PricedObject:
-        """Prices an object as `cached` does, but reads the referenced objects that are too large. Raises KubeError."""
+        """Like `cached`, but reads referenced objects that are too large to cache from the cluster. Raises
+        KubeError.
+        """
         priced = self.cached(obj, now_seconds)
         if self.is_current(priced):
             return priced
@@ -132,9 +151,10 @@ class Evaluator:
     async def confirmed(
         self, obj: Object, now_seconds: float, *, trust_cache: bool
     ) -> PricedObject:
-        """Prices an object, and reads the objects that it refers to from the cluster. Raises KubeError.
+        """Prices an object, reading the objects that it refers to from the cluster. Raises KubeError.
 
-        If `trust_cache` is set, it reads only the objects that the cache lacks, since they may be new.
+        If `trust_cache` is set, it only reads objects that are missing from the cache, because these may have
+        just been created.
         """
         node_is_lost = self._is_on_lost_node(obj)
         if node_is_lost and not trust_cache:
@@ -172,7 +192,8 @@ class Evaluator:
                 )
                 problem = str(error)
                 used = error.read
-        # Tenants write these objects. One that trips the pricer must not stop the meter for all.
+        # Tenants control these objects. An object that crashes the pricer must not stop the meter for
+        # everyone.
         except Exception:  # noqa: BLE001
             _log.exception("cannot price %s", key_of(obj))
             price = Price({})
@@ -211,7 +232,7 @@ class Evaluator:
         return codec.decode_leniently(content) if isinstance(content, bytes) else content
 
     def _is_possible(self, key: ObjectKey) -> bool:
-        """Reports whether an object can have this key: all objects of a resource have a namespace, or none has."""
+        """Reports whether a key fits its resource: it must have a namespace exactly if the resource is namespaced."""
         other = next(iter(self.informers[key.resource].values), None)
         return other is None or bool(other.namespace) == bool(key.namespace)
 

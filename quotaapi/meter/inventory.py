@@ -29,7 +29,7 @@ from quotaapi.meter.scope import Scope
 from quotaapi.meter.slow_start import SlowStart
 
 _RELEASE_MARGIN: Final = 1.1
-"""A claim is released a little after its hold. Until then its create must count as pending."""
+"""A claim is released slightly after its reservation expires, and its create must count as pending until then."""
 
 _GRANT: Final = (
     ": give the meter permission to list and watch this resource; if the meter runs in the "
@@ -100,18 +100,22 @@ class Inventory:
             for informer in references:
                 tasks.create_task(informer.run())
             for informer in references:
-                await informer.tried.wait()  # or every object would be priced twice
+                await informer.tried.wait()  # Otherwise every object would be priced twice.
             await self.claims.synced.wait()
             await self.objects.run()
 
     @property
     def fault(self) -> str:
         """The reason why the inventory is incomplete or may be stale, or an empty string if it is current."""
-        optional = (each for each in self.evaluator.informers.values() if not each.missing)
-        faults = [each.fault for each in (*self.context.informers, self.claims)]
+        optional = (
+            informer for informer in self.evaluator.informers.values() if not informer.missing
+        )
+        faults = [informer.fault for informer in (*self.context.informers, self.claims)]
         nodes = [self.nodes.informer] if self.pricer.prices.keys else []
         in_cluster: list[Informer[Any]] = [*optional, *nodes, self.objects]
-        faults += (each.fault + (_GRANT if each.forbidden else "") for each in in_cluster)
+        faults += (
+            informer.fault + (_GRANT if informer.forbidden else "") for informer in in_cluster
+        )
         return next(filter(None, faults), "")
 
     def is_selected(self, key: Key) -> bool:
@@ -119,7 +123,7 @@ class Inventory:
         return self.scope.selects(key.namespace, labels, has_claim=key in self.claims.values)
 
     def repriced(self, key: Key, found: PricedObject) -> None:
-        """Replaces the cached price of an object, unless the cache has another version of the object."""
+        """Replaces the cached price of an object, unless the cache contains a different version of the object."""
         if (cached := self.objects.values.get(key)) and cached.version == found.version:
             self.objects.values[key] = found
 
@@ -130,15 +134,16 @@ class Inventory:
             self._touch(key)
 
     def knows_backlog(self, key: Key) -> bool:
-        """Reports whether the inventory has looked for a backlog in the namespace of an object under review.
+        """Reports whether the inventory has already checked the object's namespace for a backlog.
 
-        kube-apiserver sends reviews for a namespace as soon as it has the label, which may not be seen here yet.
+        kube-apiserver sends reviews for a namespace as soon as its labels match the Meter, which can be
+        before this replica has seen those labels.
         """
         has_tried = self._is_listed or self.objects.missing or self.objects.forbidden
         return has_tried and self.claims.is_watching and self.is_selected(key)
 
     def end_backlog(self, key: Key) -> None:
-        """Takes a key out of the backlog, and leaves it to the controller's ordinary work."""
+        """Removes a key from the backlog, so that the controller handles it like any other key from now on."""
         self.backlog.discard(key)
         self._touch(key)
 

@@ -1,4 +1,4 @@
-"""The identities of resources, and their paths in an API."""
+"""Identifies API resources, and builds their URL paths."""
 
 from typing import Final, NamedTuple
 from urllib.parse import quote
@@ -8,7 +8,7 @@ from apis.group import GROUP, VERSION
 
 
 class ApiResource(NamedTuple):
-    """A resource in one version. The core group is empty."""
+    """An API resource in a specific version. `group` is empty for the core group."""
 
     group: str
     version: str
@@ -26,4 +26,4 @@ QUOTAS: Final = METERS._replace(plural="quotas")
 APPLIED_QUOTAS: Final = METERS._replace(plural="appliedquotas")
 
 RELEASE_FINALIZER: Final = {"releaseFinalizer": "true"}
-"""The query with which the delete of a claim also removes the meter's finalizer."""
+"""The query parameter that makes a DELETE of a claim also remove the meter's finalizer."""

@@ -1,4 +1,7 @@
-"""Consistent reads from the cluster. They need only the verb list, which a watch needs anyway."""
+"""Reads objects from the cluster consistently, bypassing all caches.
+
+These reads only require the `list` permission, which the meter needs for its watches anyway.
+"""
 
 from email.utils import parsedate_to_datetime
 from typing import NamedTuple
@@ -13,9 +16,10 @@ from quotaapi.meter.keys import ApiResource
 
 
 class Reading(NamedTuple):
-    """An object or None, and the time of the read by the API server's clock, in seconds since 1970.
+    """The result of a read: the object, or None if it doesn't exist, and the Unix time on the API server's
+    clock.
 
-    The time is 0 if the server does not tell it, so that no price ends early.
+    `time` is 0 if the server doesn't report it, so that no charge ends too early.
     """
 
     obj: Object | None
@@ -23,9 +27,10 @@ class Reading(NamedTuple):
 
 
 async def read(client: KubeClient, resource: ApiResource, key: Key) -> Reading:
-    """Reads an object as it is in etcd. Raises KubeError.
+    """Reads the latest stored version of an object. Raises KubeError.
 
-    Unlike a GET, a list tells a missing object from a missing resource, for which it raises NotFound.
+    It uses a list rather than a GET, because a list distinguishes a missing object from a missing resource. A
+    missing resource raises NotFound.
     """
     query = {"fieldSelector": f"metadata.name={escape_field_value(key.name)}"}
     response = await client.request("GET", resource.path(key.namespace), query=query)
@@ -35,7 +40,7 @@ async def read(client: KubeClient, resource: ApiResource, key: Key) -> Reading:
 
 
 async def discover(client: KubeClient, resource: ApiResource) -> dict[str, bool]:
-    """Returns the versions in which the cluster serves a resource, and whether it has namespaces in each.
+    """Maps each version in which the cluster serves a resource to whether the resource is namespaced in it.
 
     Raises KubeError.
     """

@@ -1,9 +1,12 @@
-"""Prices a pod that has started by the labels of its node.
+"""Prices a running pod according to the labels of its node.
 
-The labels count as they were when the pod began to spend. The write that starts its spending also records them in its
-claim, with the pod's uid, and from then on only that record is read. So neither a relabelled node, nor a restart, nor a
-second replica changes the price. Labels are recorded rather than rates, so that a change of the Meter's prices still
-applies. A label that the prices name only later is read from the node then.
+The price depends on the labels that the node had when the pod started spending. The write that starts the
+spending also records these labels in the claim, together with the pod's uid, and only that record is used
+from then on. So the price doesn't change if the node is relabelled, the meter restarts, or another replica
+takes over.
+
+The claim records labels rather than rates, so that changes to the Meter's prices still apply. If the prices
+later refer to another label, that label is read from the node at that time.
 """
 
 from dataclasses import replace
@@ -16,7 +19,7 @@ from quotaapi.meter.rule import NodeRecord
 
 
 class NodePrices:
-    """Applies the prices of a Meter that depend on the labels of nodes."""
+    """Applies a Meter's node-dependent prices to pods."""
 
     def __init__(self, nodes: Nodes, pricer: Pricer) -> None:
         self._nodes = nodes
@@ -24,7 +27,7 @@ class NodePrices:
         self._keys = pricer.prices.keys
 
     def record(self, pod: PricedObject, claim: Claim | None) -> NodeRecord | None:
-        """Returns what the claim should record of the pod's node, or None if the pod does not run on a known one."""
+        """Returns the node labels to record in the pod's claim, or None if the pod isn't running on a known node."""
         if not pod.price.node:
             return None
         stored = claim.state.node if claim else None
@@ -38,7 +41,7 @@ class NodePrices:
         return NodeRecord(pod.version.uid, labels)
 
     def priced(self, pod: PricedObject, claim: Claim | None) -> PricedObject:
-        """Returns the pod at the prices of its node, or as it was admitted if the node's labels are unknown."""
+        """Returns the pod with its node's prices applied, or unchanged if the node's labels are unknown."""
         record = self.record(pod, claim)
         if record is None or not record.labels.keys() >= {*self._keys}:
             return pod

@@ -36,9 +36,10 @@ class Node(NamedTuple):
 
 
 class Nodes:
-    """A cache of the cluster's nodes, which is filled while `informer` runs. It keeps only the labels in `label_keys`.
+    """A cache of the cluster's nodes, which is filled while `informer` runs.
 
-    `changed` is called when nodes have changed, with a function that tells whether a node's name is among them.
+    It keeps only the labels listed in `label_keys`. When nodes change, `changed` is called with a predicate
+    that takes a node's name and returns whether that node has changed.
     """
 
     def __init__(
@@ -66,7 +67,7 @@ class Nodes:
         return self.informer.values.get(Key("", name))
 
     def is_lost(self, name: str) -> bool:
-        """Reports whether the cache shows a node as lost. No node is lost before the first list."""
+        """Reports whether a node is lost according to the cache. Until the cache has synced, no node counts as lost."""
         if self.informer.forbidden:
             return True
         node = self.get(name)
@@ -81,7 +82,7 @@ class Nodes:
         return node is None or self._convert(node).is_lost
 
     def offered_metrics(self) -> set[str]:
-        """Returns the metrics of the extended resources that any node has."""
+        """Returns the metric names of all extended resources that at least one node offers."""
         nodes = self.informer.values.values()
         return {f"requests.{name}" for node in nodes for name in node.extended_resources}
 
@@ -96,7 +97,7 @@ class Nodes:
         )
 
     def _node_changed(self, key: Key, _before: Node | None) -> None:
-        # `_all_changed` covers all nodes of a list at once.
+        # During a list, `_all_changed` reports all nodes at once.
         if self.informer.is_watching:
             self._changed(lambda name: name == key.name)
 

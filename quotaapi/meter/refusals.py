@@ -1,4 +1,7 @@
-"""Words the meter's refusals for the author of an object, who knows nothing of its claim."""
+"""Builds the errors with which the webhook refuses API requests.
+
+They are written for the object's author, who doesn't know that the object has a claim.
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import timedelta
@@ -34,17 +37,18 @@ def forbidden(
 
 
 def unavailable(why: object) -> StatusError:
-    """Returns a 503. It has no Retry-After, or client-go would silently try ten times."""
+    """Returns a 503 error. It has no Retry-After header, which would make client-go silently try ten times."""
     return StatusError(
         503, "ServiceUnavailable", f"unable to check quotas, please try again: {why}"
     )
 
 
 def gate_event(meter: str, request: Object, response: Object) -> ClusterEvent | None:
-    """Returns the Event for a refused request if it would have removed a pod's last scheduling gate, or else None.
+    """Returns an Event for a refused request that would have removed a pod's last scheduling gate, and
+    otherwise None.
 
-    Only the controller that owns the gate gets the refusal. Without an Event, the pod's author would not see why
-    the pod waits.
+    Only the controller that owns the gate sees the refusal. Without an Event, the pod's author couldn't tell
+    why the pod is waiting.
     """
     old = request.get("oldObject")
     if meter != PODS or request.get("dryRun") or not old:
@@ -74,7 +78,9 @@ def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
 
 
 def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: str) -> StatusError:
-    """Returns the refusal of a create because an `earlier` create of its owner was admitted, but has not landed."""
+    """Returns the error for a create that is refused because an `earlier` object of the same owner was
+    admitted, but never stored.
+    """
     why = (
         f"{go_quote(earlier)} of the same {owner.kind} {owner.name} was refused by something "
         "else, such as a ResourceQuota or another webhook: look for that error in earlier events. "
@@ -85,7 +91,9 @@ def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: 
 
 
 def backlog(inventory: Inventory, key: Key, meter: str) -> StatusError:
-    """Returns the refusal of a write while the Meter named `meter` has a backlog."""
+    """Returns the error for a request that is refused because the Meter named `meter` is still counting
+    existing objects.
+    """
     why = (
         f"the existing {meter} under this namespace's quotas are still being counted, so the "
         "remaining quota is not known yet: try again shortly"
@@ -94,17 +102,24 @@ def backlog(inventory: Inventory, key: Key, meter: str) -> StatusError:
 
 
 def _temporary(inventory: Inventory, key: Key, qualifier: str, why: str) -> StatusError:
-    """Returns a refusal that waiting can end. Tekton, Argo and Jenkins retry only a 403 with these words."""
+    """Returns a temporary refusal. Tekton, Argo and Jenkins only retry a 403 if it contains "exceeded quota"."""
     return forbidden(inventory, key, f"exceeded quota {qualifier}: {why}")
 
 
 def explained(
     inventory: Inventory, key: Key, refusal: ClaimRefused, inventories: Iterable[Inventory]
 ) -> StatusError:
-    """Returns the server's refusal, with a note if the object would fit but for pending writes."""
+    """Converts the server's refusal of a claim into the error for the object's author.
+
+    It adds a note if the object would fit without the quota that is reserved for other pending requests.
+    """
     why = str(refusal)
     others = tuple(inventories)
-    pending = [it for it in shortages_of(refusal.causes) if _is_pending(it, inventory, key, others)]
+    pending = [
+        shortage
+        for shortage in shortages_of(refusal.causes)
+        if _is_pending(shortage, inventory, key, others)
+    ]
     if pending and len(pending) == len(refusal.causes):
         why += (
             "; this would fit without the quota that is reserved for other recent API requests: "
@@ -116,7 +131,7 @@ def explained(
 def _is_pending(
     shortage: Shortage, own: Inventory, own_key: Key, inventories: Sequence[Inventory]
 ) -> bool:
-    """Reports whether a shortage would end if the pending writes of this cluster released their room."""
+    """Reports whether the request would fit this limit if the other reservations in this cluster were released."""
     if not isinstance(shortage, ExceededLimit):
         return False
     quota, metric, lacking = Key(*shortage.quota), shortage.metric, shortage.excess

@@ -1,7 +1,8 @@
-"""Keeps this cluster's entry in the status of a Meter.
+"""Maintains this cluster's entry in the status of a Meter.
 
-All replicas write the same entry. A replica that starts trusts the stored `Ready`, so that a restart does not
-withdraw it. Each replica pauses between its writes, so that two that disagree do not flood the server.
+All replicas write the same entry. A replica that has just started trusts the stored `Ready` condition, so
+that a restart doesn't make the Meter unready. Each replica pauses between its writes, so that two replicas
+that disagree don't flood the server.
 """
 
 import asyncio
@@ -40,10 +41,10 @@ _log = logging.getLogger(__name__)
 
 ROUND_SECONDS: Final = 0.5
 QUIET_SECONDS: Final = 3.0
-"""The time between two counts of all objects, unless the readiness changes."""
+"""The interval at which all objects are counted, unless the readiness changes sooner."""
 
 TRUST_READY_SECONDS: Final = 15.0
-"""The time for which a replica that is not ready itself trusts a stored `Ready`, unless it finds a backlog."""
+"""How long a replica that isn't ready itself leaves a stored `Ready` condition alone, unless it finds a backlog."""
 
 _READY: Final = metrics.gauge(
     "quotaapi_meter_ready",
@@ -64,7 +65,7 @@ _PENDING: Final = metrics.gauge(
 
 
 class Readiness(NamedTuple):
-    """The status, reason and message of the condition Ready."""
+    """The status, reason and message of a Meter's `Ready` condition."""
 
     ready: bool
     reason: str
@@ -86,10 +87,11 @@ _WITHOUT_NODES: Final = (
 
 
 class Reporter:
-    """Reports on one generation of a Meter.
+    """Writes this cluster's status entry for one generation of a Meter.
 
-    `refused` has the objects whose claims the server refuses. `stored` returns the cluster's entry as the server
-    has it. While the resource is not metered at all, the runner sets `skipped` to the readiness to report.
+    `refused` contains the objects whose claims the server refuses. `stored` returns the entry that is
+    currently stored on the server. While the resource isn't metered at all, the runner sets `skipped` to the
+    readiness to report.
     """
 
     def __init__(
@@ -112,11 +114,18 @@ class Reporter:
         self._good_until = time.monotonic() + TRUST_READY_SECONDS
         self._failure = ""
         self._uncharged: list[Key] | None = None
-        """The objects that `Ready` waits for. Later ones are ordinary lag, which a busy cluster always has."""
+        """The objects that must be charged before the Meter becomes `Ready`.
+
+        Objects that appear later don't delay it, because a busy cluster always has some that aren't charged
+        yet.
+        """
         self.skipped: Readiness | None = None
 
     def set_in_force(self, generation: int | None, fault: str) -> None:
-        """Records the generation of the Meter for which the cluster calls the webhook, or None and the reason."""
+        """Records the generation of the Meter whose webhook is active.
+
+        If the webhook isn't active, `generation` is None and `fault` gives the reason.
+        """
         self._webhook_fault = fault
         since = min(self._in_force_since, time.monotonic())
         self._in_force_since = since if generation == self._generation else math.inf
@@ -237,7 +246,7 @@ class Reporter:
         return entry
 
     def _may_evict(self) -> bool:
-        """Reports whether the meter may evict pods. A replica that hasn't asked yet repeats what is stored."""
+        """Reports whether the meter may evict pods. Until this replica has checked, it returns the stored value."""
         known = self._inventory.context.may_evict
         if known is not None:
             return known
@@ -254,7 +263,7 @@ class Reporter:
             "metadata": {"name": name, "uid": self._inventory.meter["metadata"]["uid"]},
             "status": {"clusters": [entry]},
         }
-        # The name of a cluster can be longer than that of a field manager may be.
+        # Use a hash, because a cluster's name can exceed the maximum length of a field manager's name.
         digest = hashlib.sha256(self._settings.cluster.encode()).hexdigest()[:16]
         query = {"fieldManager": f"quotaapi-meter-{digest}", "force": "true"}
         try:

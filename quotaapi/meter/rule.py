@@ -1,47 +1,55 @@
-"""The meter's one rule: a claim is charged, for each metric, the maximum of the object as last seen and
-of every admitted write that may still land.
+"""The rule that determines how much a claim is charged, and why it never charges too little.
 
-The object is in another etcd, so its write and its charge cannot be one transaction. A webhook is asked
-before a write, perhaps several times, and is never told whether the write happened. So nothing here
-adds a difference, and nothing is released on admission.
+For each metric, a claim is charged the maximum of two things: the object as it was last seen, and every
+admitted API request that may still succeed. In this module, a *write* is such a request, that is, a create or
+an update of the object.
 
-**The webhook only raises** (`admit`). It records the write in the claim, even if no amount changes, and
-admits it only after the server has stored that. Only an update that costs no more than the version that
-it replaces needs no record: it can land on that version alone, which the claim covers.
+The object is stored in a different etcd than its claim, so the two can't be written in one transaction. A
+webhook is called before a write, perhaps several times, and is never told whether the write succeeded. So the
+meter never adds or subtracts differences, and never releases quota during admission.
 
-**Only the controller lowers** (`settle`). It reads the claim, *then* reads the object from the cluster,
-and writes the claim only if that has not changed. A write that was admitted before the first read is in
-the claim; one that is admitted later fails the comparison. So a replica whose watch lags lowers
-nothing wrongly, and replicas need no leader.
+**The webhook only raises claims** (`admit`). It records the write in the claim, even if no amount changes,
+and admits the write only after the server has stored that record. The exception is an update that costs no
+more than the version that it replaces. It can only succeed against that version, which the claim already
+covers, so it needs no record.
 
-**An end needs no read** (`end`). That an object was deleted, or a pod has finished, stays true however
-late the watch shows it. But claims go by name, and this one may stand for the next `web-0` by now. So a
-claim *names* every object that it may cover: the write that removes a record also stores the uid of the
-object that was found. If the claim names only the object that has ended, it covers nothing else, and a
-later admission fails the comparison.
+**Only the controller lowers claims** (`settle`). It reads the claim, *then* reads the object from the
+cluster, and writes the claim with compare-and-swap. If a write was admitted before the first read, it is
+recorded in the claim. If it is admitted later, the compare-and-swap fails. So a replica whose watch is
+lagging can't lower a claim by mistake, and replicas need no leader.
 
-**A pending write ends** when it has landed or never will:
+**The end of an object needs no live read** (`end`). Once an object is deleted or a pod has finished, that
+stays true however late the watch reports it. However, claims are keyed by object name, so by now the claim
+may belong to the next pod named `web-0`. For that reason, a claim records the uid of every object that it may
+cover: when the controller removes the record of a write, it also stores the uid of the object that it found.
+If the only uid in the claim belongs to the object that has ended, the claim covers nothing else, and any
+later admission makes the compare-and-swap fail.
 
-    an update   when the object is at any other version than the one that the update replaces
+**A write stops being pending** when it has either succeeded or can no longer succeed:
+
+    an update   when the object is at any version other than the one that the update replaces
     a create    when an object with its uid has been seen
-    any write   when its hold has passed (`Reservations`)
+    any write   when its reservation has expired (`Reservations`)
 
-Versions are never ordered, only compared for equality, since they go back when etcd is restored.
+Versions are only compared for equality and never ordered, because they go backwards when etcd is restored.
 
-**A claim spends only what was seen to run.** No admitted write changes `running`. The controller sets it from
-the same read of the object, under the same comparison. Only the first start needs no read (`start`), and is
-one write, of the status alone. Whatever stops the spending stores the uid, so a lagging watch cannot restart it.
-A claim of the `backlog` is created from the cache, and spends what the cache shows.
+**A claim only spends budget for what was seen running.** Admitting a write never changes `running`. The
+controller sets it from the same read of the object, with the same compare-and-swap. Only an object's first
+start needs no live read (`start`), and takes a single update of the claim's status. Every update that stops
+the spending also stores the uid, so a lagging watch can't restart it. Claims for the `backlog` are created
+from the cache, and spend according to the cache.
 
-**Reviews cannot hold up an increase.** Every review changes the claim, even if kube-apiserver refuses the write
-afterwards. A tenant who keeps repeating the create of an existing pod could therefore make the controller lose every
-comparison, and the pod would never start spending. So after a lost comparison, the controller still stores whatever
-has to rise (`increases`). It compares only the field that it changes, `running` or `observed`, with the value that it
-read before the object. This never lowers a charge. If the object has ended in the meantime, the write's own event
-makes the controller correct the claim.
+**Admission reviews can't delay an increase.** Every review changes the claim, even if kube-apiserver refuses
+the write afterwards. A tenant who keeps repeating the create of an existing pod could therefore make every
+compare-and-swap of the controller fail, and the pod would never start spending. So after a conflict, the
+controller still stores any amounts that have to rise (`increases`). For this, it only compares the field that
+it changes, `running` or `observed`, with the value that it read before reading the object. This never lowers
+a charge. If the object has ended in the meantime, the watch event for this update makes the controller
+correct the claim.
 
-**Ended writes may stay in the claim.** Removing the record of a create that landed would double the
-cost of every object and change no amount. It is recognised as ended whenever it matters.
+**Records of finished writes may stay in the claim.** Removing the record of a successful create would double
+the work for every object without changing any amount. The write is recognized as finished whenever that
+matters.
 """
 
 from collections.abc import Collection, Container, Iterable, Mapping
@@ -52,13 +60,16 @@ from admission.quota.usage import Usage
 from apis.meta.values import valueclass
 
 MAX_WRITES: Final = 8
-"""The most writes that a claim records. Further ones are merged into the last."""
+"""The maximum number of writes that a claim records. Any further writes are merged into the last record."""
 
 _ENDED_WRITES_KEPT: Final = MAX_WRITES // 2
-"""The most ended writes that stay in a claim. New writes need the rest, since a merged write ends only by its hold."""
+"""The maximum number of finished writes that stay recorded in a claim.
+
+The other slots are kept free for new writes, because a merged write only ends when its reservation expires.
+"""
 
 _DEADLINE_SHARE: Final = 0.76
-"""The share of the hold after which kube-apiserver has given up on a write: 34 of 45 s."""
+"""The fraction of a reservation's duration after which kube-apiserver has given up on the request: 34 of 45 s."""
 
 
 @valueclass
@@ -71,11 +82,12 @@ class Version:
 
 @valueclass
 class AdmittedWrite:
-    """An admitted write, and what the object costs if it lands.
+    """A create or update that the webhook has admitted, and the amounts that the object costs if it succeeds.
 
-    `id` is new for each admission. `base` is the version that an update replaces. For a create it has
-    only the new uid, and for merged writes it is None. `increased` has the metrics of which the object
-    will use more than before. It matters only during the admission, and is empty in a stored write.
+    `id` is unique to each admission. `base` is the version that an update replaces. For a create, it contains
+    only the new uid, and for merged writes, it is None. `increased` contains the metrics of which the object
+    will use more than before. It only matters during admission, and is empty in a write that was read from a
+    claim.
     """
 
     id: str
@@ -88,7 +100,7 @@ class AdmittedWrite:
         return self.base is not None and not self.base.resource_version and self.base.uid in uids
 
     def is_ended_by(self, found: Version | None) -> bool:
-        """Reports whether the object's present version, or its absence, shows that the write is over."""
+        """Reports whether this write is over, given the object's current version (None if it doesn't exist)."""
         if self.base is not None and self.base.resource_version:
             return found != self.base
         return found is not None and self.created((found.uid,))
@@ -96,7 +108,7 @@ class AdmittedWrite:
 
 @valueclass
 class NodeRecord:
-    """The labels that a pod's node had when the pod began to spend. None stands for a label that it lacked."""
+    """The labels that a pod's node had when the pod started spending. A value of None means the label was absent."""
 
     pod_uid: str
     labels: Mapping[str, str | None]
@@ -104,11 +116,16 @@ class NodeRecord:
 
 @valueclass
 class ClaimState:
-    """The content of a claim: its `spec.metrics`, its `status.observed`, the writes that it records, and its `status.running`.
+    """The content of a claim.
 
-    Quotas can refuse growth of `asked`, but not of `observed`. `node` is its `status.node`, which the rule does not read.
-    `uid` is its `spec.objectRef.uid`: the object that the controller found when it last changed the charge or stopped
-    the spending. It is empty if there was none, or if only the webhook has set the charge.
+    `asked` is the claim's `spec.metrics`, and `observed` is its `status.observed`. Quotas can refuse an
+    increase of `asked`, but not of `observed`. `writes` are the admitted API requests that the claim records.
+    `running` is its `status.running`. `node` is its `status.node`, which the functions in this module don't
+    interpret.
+
+    `uid` is its `spec.objectRef.uid`, which identifies the object that the controller found when it last
+    changed the charge or stopped the spending. It is empty if there was no object, or if only the webhook has
+    set the charge.
     """
 
     asked: Usage
@@ -120,7 +137,7 @@ class ClaimState:
 
     @property
     def uids(self) -> set[str]:
-        """The objects that the claim may cover. An empty string stands for those of merged writes."""
+        """The uids of all objects that the claim may cover. An empty string stands for the objects of merged writes."""
         written = {write.base.uid if write.base else "" for write in self.writes}
         return written | {self.uid} if self.uid else written
 
@@ -129,7 +146,7 @@ class ClaimState:
         return maximum(self.asked, self.observed)
 
     def is_below(self, other: "ClaimState") -> bool:
-        """Reports whether it is charged less of any metric than `other`, or spends less."""
+        """Reports whether this state charges or spends less than `other` for at least one metric."""
         return bool(excess(other.charged, self.charged) or excess(other.running, self.running))
 
 
@@ -139,28 +156,28 @@ NOTHING: Final = ClaimState({}, {}, ())
 def maximum(*amounts: Usage) -> Usage:
     """Returns the largest amount of each metric."""
     largest: Usage = {}
-    for each in amounts:
-        largest |= {metric: n for metric, n in each.items() if n > largest.get(metric, 0)}
+    for usage in amounts:
+        largest |= {metric: n for metric, n in usage.items() if n > largest.get(metric, 0)}
     return largest
 
 
 def excess(amounts: Usage, over: Usage) -> Usage:
-    """Returns by how much each metric exceeds `over`. It is empty if `over` covers `amounts`."""
+    """Returns how much each metric in `amounts` exceeds `over`. Metrics that don't exceed it are left out."""
     return {m: more for m, n in amounts.items() if (more := n - over.get(m, 0)) > 0}
 
 
 def admit(state: ClaimState, write: AdmittedWrite, *, within_limits: bool = True) -> ClaimState:
-    """Returns the claim with a further write recorded.
+    """Returns the claim's state after recording a newly admitted write.
 
     If `within_limits` is false, the amounts go into `observed`, where no quota can refuse them.
     """
     if not within_limits:
         write = replace(write, increased=frozenset())
-    is_known = any(each.id == write.id for each in state.writes)
+    is_known = any(recorded.id == write.id for recorded in state.writes)
     writes = state.writes if is_known else (*state.writes, write)
     if len(writes) > MAX_WRITES:
-        # The older ones keep their holds, so that retries cannot keep an old amount forever.
-        merged = maximum(*(each.amounts for each in writes[MAX_WRITES - 1 :]))
+        # Older writes keep their own reservations, so that retries can't keep an old amount reserved forever.
+        merged = maximum(*(recorded.amounts for recorded in writes[MAX_WRITES - 1 :]))
         writes = (*writes[: MAX_WRITES - 1], replace(write, base=None, amounts=merged))
     if within_limits:
         return replace(state, asked=maximum(state.asked, write.amounts), writes=writes)
@@ -170,10 +187,10 @@ def admit(state: ClaimState, write: AdmittedWrite, *, within_limits: bool = True
 def pending(
     state: ClaimState, found: Version | None, over: Collection[str]
 ) -> tuple[AdmittedWrite, ...]:
-    """Returns the writes that may still land.
+    """Returns the claim's recorded writes that may still succeed.
 
-    `found` is the object's version, or None if the object does not exist. It must have been read after the claim.
-    `over` has the ids of the writes that were known to have ended before that read.
+    `found` is the object's version, or None if the object doesn't exist. It must have been read after the
+    claim. `over` contains the ids of the writes that were known to have ended before that read.
     """
     return tuple(w for w in state.writes if w.id not in over and not w.is_ended_by(found))
 
@@ -181,14 +198,15 @@ def pending(
 def settle(
     state: ClaimState, found: Version | None, price: Usage, running: Usage, over: Collection[str]
 ) -> ClaimState:
-    """Returns what the claim should hold, given the object's version, its price and what of it is running.
+    """Returns the claim's new state, given the object's version, its price and its running amounts.
 
-    `pending` explains the other arguments. The result is `state` itself if the claim need not be stored again.
-    `asked` never grows, so no quota can refuse the result.
+    See `pending` for `found` and `over`. Returns `state` itself if the claim doesn't need to be updated.
+    `asked` never increases, so no quota can refuse the result.
     """
     writes = pending(state, found, over)
     target = maximum(price, *(write.amounts for write in writes))
-    # A write that only this replica knows to have ended is removed, or other replicas would wait a whole hold.
+    # If only this replica knows that a write has ended, remove its record. Otherwise, other replicas would
+    # wait until its reservation expires.
     is_evident = len(writes) == len(pending(state, found, ()))
     is_short = len(state.writes) - len(writes) <= _ENDED_WRITES_KEPT
     uid = found.uid if found else ""
@@ -198,7 +216,8 @@ def settle(
         return replace(state, running=running, uid=uid if state.running else state.uid)
     asked = {m: min(n, target[m]) for m, n in state.asked.items() if m in target}
     is_right = maximum(asked, state.observed) == target
-    # The metrics of pending writes are left to `asked`, since together with the price they may be too many for one field.
+    # The metrics of pending writes stay in `asked` only, because together with the price's metrics they might
+    # be too many for one field.
     observed = {m: n for m, n in target.items() if m in price or n > asked.get(m, 0)}
     return ClaimState(asked, state.observed if is_right else observed, writes, running, uid=uid)
 
@@ -216,9 +235,11 @@ def increases(before: ClaimState, after: ClaimState) -> ClaimState:
 
 
 def end(state: ClaimState, uid: str, price: Usage) -> ClaimState | None:
-    """Returns what the claim should hold if the object `uid` has ended, and will never cost more than `price`.
+    """Returns the claim's new state after the object `uid` has ended, and will never cost more than `price`
+    again.
 
-    The end may have been seen at any time. The result is None if the claim may cover another object.
+    It doesn't matter how long ago the end was observed. Returns None if the claim may also cover another
+    object.
     """
     if state.uids != {uid}:
         return None
@@ -226,9 +247,9 @@ def end(state: ClaimState, uid: str, price: Usage) -> ClaimState | None:
 
 
 def start(state: ClaimState, uid: str, price: Usage, running: Usage) -> ClaimState | None:
-    """Returns what the claim should hold if the object `uid` was seen to run, at any time.
+    """Returns the claim's new state after the object `uid` was seen running, no matter how long ago.
 
-    The result is None unless the claim is as the webhook has left it, for this object and at this price.
+    Returns None unless the claim is still as the webhook left it, for this object and at this price.
     """
     is_untouched = not (state.uid or state.running) and state.uids == {uid}
     return replace(state, running=running) if is_untouched and price == state.charged else None
@@ -242,12 +263,13 @@ class _Reservation:
 
 
 class Reservations:
-    """Decides when the pending writes of one claim can no longer land.
+    """Tracks the reservations in one claim, and decides when their API requests can no longer succeed.
 
-    A hold begins when this replica first sees the write, and runs on its monotonic clock, so clocks
-    need not agree. Time alone ends none: an etcd that was stalled can still commit what it was sent.
-    The cluster must answer one read after the write's deadline, and another when the rest of the hold
-    has passed since that answer.
+    A reservation starts when this replica first sees the write, and is measured on the replica's monotonic
+    clock, so clocks don't need to agree. Time alone never ends a reservation, because an etcd that was
+    stalled can still commit a request that it received earlier. The cluster must also answer two reads: one
+    after the request's deadline, and another once the rest of the reservation's duration has passed since the
+    first answer.
     """
 
     def __init__(self, seconds: float) -> None:
@@ -255,10 +277,12 @@ class Reservations:
         self._reservations: dict[str, _Reservation] = {}
 
     def follow(self, ids: Iterable[str], instant: float) -> None:
-        """Begins a hold for each new write in `ids`, and forgets the holds of all other writes."""
+        """Starts a reservation for each new write in `ids`, and forgets the reservations of writes that
+        aren't listed.
+        """
         due = instant + self._seconds * _DEADLINE_SHARE
         self._reservations = {
-            each: self._reservations.get(each) or _Reservation(due) for each in ids
+            write_id: self._reservations.get(write_id) or _Reservation(due) for write_id in ids
         }
 
     def answered(self, sent: float, received: float) -> None:
@@ -273,18 +297,20 @@ class Reservations:
                 reservation.due = received + self._seconds * (1 - _DEADLINE_SHARE)
 
     def unanswered(self) -> None:
-        """Records a failed read. Each running hold then needs two answers again."""
+        """Records a failed read. Each active reservation then needs two successful reads again before it expires."""
         for reservation in self._reservations.values():
             reservation.answered = False
 
     @property
     def passed(self) -> set[str]:
-        """The ids of the writes whose holds have ended."""
-        return {each for each, reservation in self._reservations.items() if reservation.passed}
+        """The ids of the writes whose reservations have expired."""
+        return {
+            write_id for write_id, reservation in self._reservations.items() if reservation.passed
+        }
 
     @property
     def next_read(self) -> float | None:
-        """The earliest time at which a read advances a hold, or None if no hold is running."""
+        """The earliest time at which a read brings a reservation closer to expiring, or None if none is active."""
         return min(
             (
                 reservation.due

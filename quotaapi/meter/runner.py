@@ -29,7 +29,10 @@ _ABSENT: Final = Readiness(
 
 
 class MeterRunner:
-    """Runs a Meter, or reports why it is skipped. `stored` returns the cluster's entry in the Meter's status."""
+    """Runs the tasks for one Meter, or reports why the Meter is skipped.
+
+    `stored` returns this cluster's entry in the Meter's status.
+    """
 
     def __init__(self, inventory: Inventory, stored: Callable[[], RawClusterStatus | None]) -> None:
         self._inventory = inventory
@@ -64,21 +67,23 @@ class MeterRunner:
                 return served
 
     async def _absence(self) -> Readiness | None:
-        """Finds out why the objects cannot be listed, and returns the result of `absence`."""
+        """If the objects can't be listed, checks whether the cluster lacks their resource. See `absence`."""
         objects = self._inventory.objects
         resource = self._inventory.resource
-        # RBAC answers first, also for a resource that does not exist.
+        # RBAC is checked first, so a resource that doesn't exist can also result in Forbidden.
         if not objects.missing and not objects.forbidden:
             return None
         served = await self._discover()
-        # It may have come during the discovery.
+        # Check `missing` again, because the resource may have been installed during discovery.
         if objects.missing and not versions_of(resource.plural, served):
             objects.replace({})
         return absence(resource, served)
 
 
 def absence(resource: ApiResource, served: GroupResources) -> Readiness | None:
-    """Returns the readiness of a Meter if the cluster lacks its resource or its version, and otherwise None."""
+    """Returns the readiness to report if the cluster doesn't serve a Meter's resource or version, and
+    otherwise None.
+    """
     versions = versions_of(resource.plural, served)
     if resource.version in versions:
         return None
@@ -88,14 +93,14 @@ def absence(resource: ApiResource, served: GroupResources) -> Readiness | None:
             f"{resource.version}: change spec.version"
         )
         return Readiness(False, "VersionNotServed", why)
-    for each in chain.from_iterable(served.values()):
+    for discovered in chain.from_iterable(served.values()):
         aliases = (
-            text_at(each, "kind").lower(),
-            each.get("singularName"),
-            *(each.get("shortNames") or ()),
+            text_at(discovered, "kind").lower(),
+            discovered.get("singularName"),
+            *(discovered.get("shortNames") or ()),
         )
         if resource.plural in aliases:
-            name = meter_name(resource.group, each["name"])
+            name = meter_name(resource.group, discovered["name"])
             return Readiness(
                 False,
                 "WrongName",

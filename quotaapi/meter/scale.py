@@ -1,4 +1,7 @@
-"""Turns a write of /scale into an update of the scaled object, since a Scale has no spec or labels to price."""
+"""Converts a request to the /scale subresource into an update of the scaled object.
+
+This is necessary because a Scale lacks the object's spec and labels, which determine the price.
+"""
 
 from typing import Final
 
@@ -22,10 +25,10 @@ def replicas_of(scale: Object) -> int:
 async def scaled(
     cluster: KubeClient, resource: ApiResource, scale: Object
 ) -> tuple[Object, Object] | None:
-    """Returns the scaled object after and before the write, or None if the object is gone. Raises KubeError.
+    """Returns the scaled object as a pair (new, old), or None if the object is gone. Raises KubeError.
 
-    The object may have changed since kube-apiserver read it. Then the write fails with a conflict, and its next
-    attempt starts from this version or a later one.
+    The object may have changed since kube-apiserver read it. In that case, the request fails with a conflict,
+    and its next attempt starts from this version or a later one.
     """
     *parents, field = (await _replicas_path(cluster, resource)).lstrip(".").split(".")
     old = (await read(cluster, resource, key_of(scale))).obj
@@ -40,7 +43,7 @@ async def scaled(
 
 
 async def _replicas_path(cluster: KubeClient, resource: ApiResource) -> str:
-    if "." not in resource.group:  # No custom resource has such a group.
+    if "." not in resource.group:  # The group of a custom resource always contains a dot.
         return _USUAL_PATH
     path = f"{_DEFINITIONS.path()}/{resource.plural}.{resource.group}"
     for version in list_at(await find(cluster, path), "spec", "versions"):

@@ -1,4 +1,4 @@
-"""Starts and stops the work for each Meter, and passes AdmissionReviews to the webhook."""
+"""Starts and stops the tasks for each Meter, and passes AdmissionReviews to the webhook."""
 
 import asyncio
 import logging
@@ -35,11 +35,12 @@ _EMERGENCY: Final = metrics.gauge(
 
 @dataclass(frozen=True, slots=True)
 class MeteredResource:
-    """The parts of a Meter from which its webhooks are configured.
+    """The information about a Meter that is needed to configure its webhooks.
 
-    The cluster may lack the resource or its `subresources`: the webhook's rule does no harm then, and applies as
-    soon as they are installed. `scope` is the scope of that rule. `action` is `Observe` for all Meters if the meter
-    only observes. `update_condition` is true, in CEL, for the updates that may change a price. It is empty if none can.
+    The cluster may not have the resource or its `subresources`. In that case, the webhook's rule is harmless,
+    and takes effect as soon as they are installed. `scope` is the scope of that rule. `action` is `Observe`
+    for all Meters if the meter only observes. `update_condition` is a CEL expression that matches the updates
+    that may change a price. It is empty if no update can.
     """
 
     name: str
@@ -56,10 +57,10 @@ class MeteredResource:
 
 
 class MeterService:
-    """Follows the Meters at the server, and keeps the claims of one cluster.
+    """Watches the Meters on the quota server, and maintains the claims for one cluster.
 
-    If a Meter's spec, the Shoot or the emergency switch changes, the Meter gets a new inventory, controller and
-    reporter, as after a restart. The server releases the claims of a Meter that is deleted.
+    If a Meter's spec, the Shoot or the emergency switch changes, the Meter gets a new inventory, controller
+    and reporter, as if the process had restarted. When a Meter is deleted, the server releases its claims.
     """
 
     def __init__(
@@ -69,7 +70,7 @@ class MeterService:
         settings: MeterSettings,
         changed: Callable[[], None] = lambda: None,
     ) -> None:
-        """Calls `changed` whenever `resources` or `synced` may have changed."""
+        """`changed` is called whenever `resources` or `synced` may have changed."""
         self._settings = settings
         self._changed = changed
         self._outdated = asyncio.Event()
@@ -99,11 +100,11 @@ class MeterService:
                 inventory.meter["metadata"]["generation"],
                 *inventory.resource,
                 ("resize",) if name == PODS else ("scale",),
-                # Objects without a namespace are charged only with a Shoot. No selector excludes them.
+                # Cluster-scoped objects are only charged in a Shoot. A namespace selector can't exclude them.
                 "*" if shoot else "Namespaced",
                 inventory.action,
                 inventory.fails_closed,
-                # The labels of a Shoot's namespaces are its tenant's.
+                # Ignore the selector in a Shoot, because the tenant controls the labels of its namespaces.
                 {} if shoot else inventory.meter["spec"]["namespaceSelector"],
                 update_condition(name, inventory.meter["spec"]),
             )
@@ -113,7 +114,7 @@ class MeterService:
 
     @property
     def is_current(self) -> bool:
-        """Whether `resources` is known, and already reflects the position of the emergency switch."""
+        """Whether `resources` is known, and reflects the current state of the emergency switch."""
         is_emergency = self._context.is_emergency
         inventories = self._inventories.values()
         return self.synced and all(found.is_emergency == is_emergency for found in inventories)
@@ -128,9 +129,9 @@ class MeterService:
         return self._inventories
 
     def set_in_force(self, generations: Mapping[str, int], fault: str = "") -> None:
-        """Records the Meters, by name and generation, for which the cluster calls the webhook.
+        """Records which Meters have an active webhook. `generations` maps their names to their generations.
 
-        `fault` says why the webhook is not called for the other Meters, if that is known.
+        `fault` says why the other Meters' webhooks aren't active, if the reason is known.
         """
         for name, (runner, _) in self._running.items():
             runner.reporter.set_in_force(generations.get(name), fault)
@@ -151,7 +152,7 @@ class MeterService:
         return is_on
 
     async def run(self) -> None:
-        """Runs until cancelled. It outlasts any outage of cluster and server."""
+        """Runs until cancelled, and keeps running through any outage of the cluster or the server."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._context.review_batcher.run())
             tasks.create_task(self._context.controller_batcher.run())
@@ -194,13 +195,13 @@ class MeterService:
         return found[1] if found else None
 
     def _follow_meters(self, tasks: asyncio.TaskGroup) -> bool:
-        """Stops and starts the work for Meters that have changed, and returns whether any has."""
+        """Stops and starts the tasks of the Meters that have changed, and returns whether there were any."""
         meters = {key.name: meter for key, (meter, _) in self._meters.values.items()}
         outdated = [
             name
-            for name, each in self._inventories.items()
-            if (each.meter, each.shoot) != (meters.get(name), self._context.shoot)
-            or each.is_emergency != self._context.is_emergency
+            for name, running in self._inventories.items()
+            if (running.meter, running.shoot) != (meters.get(name), self._context.shoot)
+            or running.is_emergency != self._context.is_emergency
         ]
         for name in outdated:
             del self._inventories[name]

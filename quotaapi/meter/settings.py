@@ -6,22 +6,23 @@ from datetime import UTC, datetime
 from typing import Final
 
 RESERVATION_SECONDS: Final = 45.0
-"""The default hold: kube-apiserver gives a write 34 s, and etcd gives a proposal 7 s more."""
+"""The default duration of a reservation. kube-apiserver allows a request 34 s, and etcd allows a proposal 7 s more."""
 
 MAX_PENDING: Final = 500
-"""The default of `max_pending`. kube-apiserver has fewer writes in flight, so a burst alone does not reach it."""
+"""The default for `max_pending`. kube-apiserver allows fewer requests in flight, so a burst alone can't reach it."""
 
 
 @dataclass(frozen=True, slots=True)
 class MeterSettings:
     """The options of one meter process.
 
-    `cluster` is the name in its claims and in the status of Meters. `shoot` is the namespace and name
-    of the Shoot that this cluster is, if any. If `observe` is set, every Meter acts as `Observe`.
+    `cluster` is the cluster's name in claims and in the status of Meters. If the cluster is a Shoot, `shoot`
+    is that Shoot's namespace and name. If `observe` is set, every Meter is treated as if its action were
+    `Observe`.
 
-    Nothing is refused in `excluded_namespaces`, and they are counted only for a Shoot.
-    `max_pending` bounds, for each namespace, the objects that were admitted but do not exist.
-    `unix_time` returns seconds since 1970.
+    Nothing is refused in `excluded_namespaces`, and their objects are only counted in a Shoot. `max_pending`
+    is the maximum number of objects per namespace that have been admitted, but don't exist yet. `unix_time`
+    returns the current time in seconds since 1970.
     """
 
     cluster: str

@@ -1,19 +1,22 @@
-"""Keeps the retries of one workload from adding up.
+"""Prevents a workload's retries from reserving more and more quota.
 
-If something else refuses a pod that the meter has admitted, the pod's controller tries again at once, under a new
-name. Each attempt would hold room for a whole hold, so a Deployment of one pod could hold all GPUs of its team.
+If something else refuses a pod that the meter has admitted, the pod's controller immediately tries again
+under a new name. Each attempt would reserve quota until its reservation expires, so a Deployment with a
+single pod could tie up all of its team's GPUs.
 
-Kubernetes' controllers start slowly: they create 1, 2, 4, … objects at a time, and begin a batch only when the one
-before has succeeded. The meter allows exactly that. **An owner may have one create pending, and one more for each of
-its objects that has lately landed.** So a workload that starts well never meets the limit, and one that is refused
-holds the room of one object.
+Kubernetes controllers start slowly: they create 1, 2, 4, … objects at a time, and only begin a batch when the
+previous one has succeeded. The meter allows exactly that pattern. **An owner may have one pending create,
+plus one more for each of its objects that was recently stored.** So a workload that starts normally never
+reaches the limit, and a workload whose objects are refused reserves quota for only one of them.
 
-A review that meets the limit is not refused at once, since the watch may only be late. The webhook waits until the
-owner's oldest pending create has had time to land, and then reads that object from the cluster. If it exists, it has
-landed. Otherwise the review is refused, and holds no room.
+A request that reaches the limit isn't refused immediately, because the watch may just be lagging. The webhook
+waits until the owner's oldest pending create has had time to complete, and then reads that object from the
+cluster. If the object exists, that create has succeeded. Otherwise the new request is refused, and reserves
+no quota.
 
-A retry under the same name is exempt, since it shares a claim with the earlier attempt. Each replica counts only the
-creates that it has admitted itself, and tenants can forge owners: this stops accidents, not attackers.
+A retry under the same name is exempt, because it shares a claim with the earlier attempt. Each replica only
+counts the creates that it has admitted itself, and tenants can forge owner references, so this protects
+against accidents rather than attackers.
 """
 
 import math
@@ -28,11 +31,11 @@ from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 
 _JOB_OF_CRON_JOB: Final = re.compile(r"(.+)-[0-9]{8}")
-"""A CronJob appends the scheduled time to its own name, in minutes since 1970."""
+"""Matches the name of a CronJob's Job: the CronJob's name, followed by the scheduled time in minutes since 1970."""
 
 
 class Workload(NamedTuple):
-    """The controller of some objects, such as a ReplicaSet, and their namespace."""
+    """Identifies the owner that controls a group of objects, such as a ReplicaSet."""
 
     namespace: str
     kind: str
@@ -40,7 +43,7 @@ class Workload(NamedTuple):
 
 
 def workload_of(obj: Object) -> Workload | None:
-    """Returns an object's controller, or None if it has none. The Jobs of one CronJob count as one."""
+    """Returns an object's controlling owner, or None if it has none. All Jobs of a CronJob count as that CronJob."""
     for reference in list_at(obj, "metadata", "ownerReferences"):
         if at(reference, "controller"):
             kind = text_at(reference, "kind")[:63]
@@ -54,7 +57,7 @@ def workload_of(obj: Object) -> Workload | None:
 
 
 class PendingCreate(NamedTuple):
-    """The name of an object, and the time of its admission, which is infinite until the review has ended."""
+    """A create that hasn't completed yet. `admitted_at` is infinite while its admission review is in progress."""
 
     name: str
     admitted_at: float
@@ -62,7 +65,11 @@ class PendingCreate(NamedTuple):
 
 @dataclass(slots=True)
 class _Window:
-    """The times at which a workload's objects were admitted or have landed, by name. `stored` is in order of time."""
+    """The recent creates of one workload.
+
+    `pending` maps object names to the time of admission. `stored` maps object names to the time at which they
+    were seen to exist, oldest first.
+    """
 
     pending: dict[str, float] = field(default_factory=dict)
     stored: dict[str, float] = field(default_factory=dict)
@@ -70,9 +77,10 @@ class _Window:
 
 
 class SlowStart:
-    """Counts the pending creates and the landings of each workload, and forgets each of them after `seconds`.
+    """Counts the pending and the successful creates of each workload, and forgets each create after
+    `seconds`.
 
-    All times are seconds of a monotonic clock.
+    All times are seconds on a monotonic clock.
     """
 
     def __init__(self, seconds: float) -> None:
@@ -80,16 +88,19 @@ class SlowStart:
         self._windows: OrderedDict[Workload, _Window] = OrderedDict()
 
     def begin(self, workload: Workload, name: str, instant: float) -> PendingCreate | None:
-        """Counts a create as pending and returns None, or returns the oldest of the creates that are in its way.
+        """Tries to register a pending create for a workload.
 
-        After None, the caller must call `admitted` or `refused`.
+        Returns None on success, and the caller must then call `admitted` or `refused`. If the workload has
+        too many pending creates already, returns the oldest of them.
         """
         window = self._window(workload, instant)
         window.pending = {
-            each: t for each, t in window.pending.items() if t > instant - self._seconds
+            pending_name: t
+            for pending_name, t in window.pending.items()
+            if t > instant - self._seconds
         }
         if name not in window.pending and len(window.pending) > len(window.stored):
-            return PendingCreate(*min(window.pending.items(), key=lambda each: each[1]))
+            return PendingCreate(*min(window.pending.items(), key=lambda entry: entry[1]))
         window.pending.setdefault(name, math.inf)
         return None
 
@@ -99,20 +110,20 @@ class SlowStart:
             pending[name] = instant
 
     def refused(self, workload: Workload, name: str, instant: float) -> None:
-        """Takes back `begin`. An earlier attempt under the same name stays pending if it was admitted."""
+        """Undoes `begin`. If an earlier attempt under the same name was admitted, that attempt stays pending."""
         pending = self._window(workload, instant).pending
         if pending.get(name) == math.inf:
             del pending[name]
 
     def record_stored(self, workload: Workload, name: str, instant: float) -> None:
-        """Records that a new object exists, whichever replica has admitted it."""
+        """Records that a new object exists, regardless of which replica admitted it."""
         window = self._window(workload, instant)
         window.pending.pop(name, None)
         window.stored.pop(name, None)
         window.stored[name] = instant
 
     def _window(self, workload: Workload, instant: float) -> _Window:
-        """Returns a workload's window without its old landings, and drops the windows of idle workloads."""
+        """Returns a workload's recent creates, after discarding expired `stored` entries and idle workloads."""
         windows = self._windows
         expired = instant - self._seconds
         while windows and next(iter(windows.values())).used_at <= expired:
@@ -120,6 +131,8 @@ class SlowStart:
         window = windows.setdefault(workload, _Window())
         windows.move_to_end(workload)
         window.used_at = instant
-        for name in [*takewhile(lambda each: window.stored[each] <= expired, window.stored)]:
+        for name in [
+            *takewhile(lambda stored_name: window.stored[stored_name] <= expired, window.stored)
+        ]:
             del window.stored[name]
         return window

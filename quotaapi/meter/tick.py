@@ -19,11 +19,14 @@ SHORTEST_SECONDS: Final = 0.25
 LONGEST_SECONDS: Final = 1.5
 
 _SETTLE_SECONDS: Final = 0.05
-"""The shortest time that a key waits. An object and its claim arrive through two watches, which usually agree by then."""
+"""The minimum time that a key waits.
+
+An object and its claim arrive through two separate watches, which have usually both caught up by then.
+"""
 
 
 class Tick:
-    """Calls `deliver` once for each key that was added since the previous tick. It holds each key only once."""
+    """Collects keys, and calls `deliver` once for each distinct key at the next tick."""
 
     def __init__(self, deliver: Callable[[Key], None]) -> None:
         self._deliver = deliver

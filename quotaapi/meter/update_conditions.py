@@ -1,10 +1,13 @@
-"""Decides which updates kube-apiserver sends to the meter: only those that change something that the price reads.
+"""Builds the match conditions that make kube-apiserver send the meter only those updates that can affect a
+price.
 
-All other updates succeed while no meter runs. That matters most during an outage, when a database fails over by
-relabelling its pods and changing a Service's selector, or a controller removes a finalizer.
+All other updates succeed even while the meter is down. That matters most during an outage, for example when a
+database fails over by relabelling its pods and changing a Service's selector, or when a controller removes a
+finalizer.
 
-The conditions must name every field that `quotaapi.meter.pricing` reads and that an update can change. An update that
-they miss can take a quota over its limit. Writes to `/status` never reach the meter, so no status appears here.
+The conditions must cover every field that `quotaapi.meter.pricing` reads and that an update can change. An
+update that they miss can take a quota over its limit. Requests to `/status` never reach the meter, so no
+status fields are listed here.
 """
 
 from collections.abc import Iterator
@@ -34,9 +37,9 @@ _BUILT_IN: Final = {
         " ? {0}.spec.?ports.orValue([]).map(p, has(p.nodePort)) : []",
     ),
     RESOURCE_CLAIMS: (),  # Its spec is immutable.
-    NODES: (),  # Its price is in its status.
+    NODES: (),  # Its price depends only on its status.
 }
-"""The inputs of each built-in price, in CEL. `{}` stands for the object."""
+"""The values that each built-in price depends on, as CEL expressions. `{}` stands for the object."""
 
 # Comparing `spec` is not enough: a ConfigMap has none, and any update can change the status of a resource that has
 # no status subresource.
@@ -50,9 +53,9 @@ _LISTS: Final = ("ownerReferences", "finalizers")
 
 
 def update_condition(name: str, spec: ReadOnlyObject) -> str:
-    """Returns a CEL expression that is true if an update may change an object's price under a Meter.
+    """Returns a CEL expression that is true if an update may change an object's price.
 
-    `name` and `spec` are the Meter's. The result is empty if no update can change the price.
+    `name` and `spec` are the Meter's name and spec. The result is empty if no update can change the price.
     """
     conditions = [_differs(value) for value in _BUILT_IN.get(name, ())]
     if spec.get("charges"):
@@ -64,9 +67,9 @@ def update_condition(name: str, spec: ReadOnlyObject) -> str:
 
 
 def _of_content(name: str, paths: list[FieldPath]) -> Iterator[str]:
-    """Yields the conditions for everything that expressions read outside `metadata`."""
+    """Yields the conditions for the fields outside `metadata` that the Meter's expressions read."""
     if name not in _BUILT_IN or () in paths:
-        # A custom resource may have nulls anywhere, and its /scale requests have another shape.
+        # A custom resource can contain nulls anywhere, and its /scale requests have a different structure.
         yield from _ANY_CONTENT
     else:
         yield from (_path_differs(path[:2]) for path in paths if path[0] in ("spec", "status"))
@@ -76,7 +79,8 @@ def _metadata_in(path: FieldPath) -> list[FieldPath]:
     """Returns the mutable fields of `metadata` that an expression can read through a path."""
     match path:
         case () | ("metadata",):
-            # Finalizers count only if they are named, so that objects can be deleted during an outage.
+            # Finalizers only count if an expression names them, so that objects can be deleted during an
+            # outage.
             return [("metadata", field) for field in (*_MAPS, "ownerReferences")]
         case ("metadata", field, *_) if field in _MAPS:
             return [path[:3]]

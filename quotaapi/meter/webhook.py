@@ -1,6 +1,7 @@
-"""Judges a write in the cluster: raises the object's claim, and admits the write if that succeeds.
+"""The meter's admission webhook, which raises an object's claim, and admits the API request if that succeeds.
 
-Before that, a review may wait for a `backlog` to end, and for earlier creates of its workload (`slow_start`).
+Before that, it may wait until existing objects have been charged (see `backlog`), or until earlier creates of
+the same workload have completed (see `slow_start`).
 """
 
 import asyncio
@@ -34,16 +35,19 @@ from quotaapi.meter.scale import replicas_of, scaled
 from quotaapi.meter.slow_start import Workload, workload_of
 
 DEADLINE_SECONDS: Final = 8.0
-"""The time for one review. It is less than the webhook's timeout, so that the user learns what is wrong."""
+"""The time limit for one review. It is shorter than the webhook's timeout, so that the user gets a useful error."""
 
 MAX_WAIT_SECONDS: Final = 3.0
-"""The time that a backlog gets to end, and an admitted create to land. The deadline ends a review that waits for both."""
+"""How long a review waits for a backlog to be charged, or for an earlier create to complete.
+
+A review that waits for both is still limited by `DEADLINE_SECONDS`.
+"""
 
 _POLL_SECONDS: Final = 0.02
 _BUSY_SECONDS: Final = 0.2
 _FIRST_RESEND_SECONDS: Final = 0.05
 _RESENDS: Final = 6
-"""The pauses double, so they add up to three seconds."""
+"""The number of retries if the server is unavailable. The pause doubles each time, for a total of three seconds."""
 
 _REVIEWS: Final = metrics.counter(
     "quotaapi_meter_reviews_total",
@@ -60,7 +64,7 @@ _REVIEW_SECONDS: Final = metrics.histogram(
 
 
 class Webhook:
-    """Answers the requests of AdmissionReviews. `inventories` has the present Meters by name."""
+    """Answers admission requests. `inventories` maps the name of each current Meter to its inventory."""
 
     def __init__(self, context: MeterContext, inventories: Mapping[str, Inventory]) -> None:
         self._context = context
@@ -70,7 +74,7 @@ class Webhook:
         )
 
     async def respond(self, request: Object) -> Object:
-        """Returns the response, without its uid."""
+        """Returns the `response` field of the AdmissionReview. The caller adds the uid."""
         resource = request["resource"]
         name = meter_name(resource.get("group", ""), resource["resource"])
         inventory = self._inventories.get(name)
@@ -90,10 +94,10 @@ class Webhook:
         return response
 
     async def _respond_for_unknown(self, name: str) -> Object:
-        """Responds for a Meter that this replica does not enforce.
+        """Answers a request for a Meter that this replica doesn't enforce.
 
-        Either the webhook configuration or this replica is out of date. Raises ValueError if the Meter cannot be
-        read.
+        This happens if either the webhook configuration or this replica is out of date. Raises ValueError if
+        the Meter can't be read.
         """
         if self._context.only_observes:
             return _admitted([])
@@ -101,7 +105,7 @@ class Webhook:
             async with asyncio.timeout(DEADLINE_SECONDS):
                 meter = await self._context.read_meter(name)
         except (KubeError, TimeoutError) as error:
-            # Only kube-apiserver knows the failurePolicy now.
+            # Without the Meter, only kube-apiserver knows the failurePolicy, so let it decide.
             raise ValueError(f"the Meter {name} cannot be read: {error}") from None
         if not fails_closed(meter["spec"] if meter else {}):
             return _admitted([])
@@ -117,9 +121,11 @@ class Webhook:
             raise refusals.unavailable(error) from None
 
     async def _judge(self, inventory: Inventory, request: Object) -> Sequence[str]:
-        """Returns the warnings of an admitted write, or raises StatusError.
+        """Decides whether to admit a request. Returns the warnings if it is admitted, and raises StatusError
+        if not.
 
-        It does not check the Meter's selector: kube-apiserver has done that, with newer labels than the meter has.
+        It doesn't check the Meter's selector, because kube-apiserver has already done so with more recent
+        labels.
         """
         new = request.get("object")
         old = request.get("oldObject")
@@ -155,16 +161,18 @@ class Webhook:
             return await self._reserve(inventory, key, write, new, dry_run=False)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
-        """Returns when the usage of the object's quotas can be trusted, or raises StatusError.
+        """Waits until the recorded usage of the object's quotas includes all existing objects, or raises
+        StatusError.
 
-        It also returns if a list is merely slow, since a large cluster must not stop all writes for that long.
+        It also returns if listing the objects is merely slow, so that a large cluster doesn't block all
+        requests for that long.
         """
         began = time.monotonic()
         claims = inventory.claims
         while True:
             behind = self._meter_with_backlog(key.namespace, amounts)
-            # A server that was away may be back with a restored store. If it has only moved, as in an
-            # upgrade, the informer needs the time for two more attempts.
+            # A server that was unreachable may have come back with a restored etcd. If it has only moved, as
+            # in an upgrade, the informer needs enough time for two more attempts.
             is_cut_off = claims.has_expired or (claims.synced.is_set() and claims.error is not None)
             is_late = time.monotonic() > began + MAX_WAIT_SECONDS * (2 if is_cut_off else 1)
             if is_late or (not behind and inventory.knows_backlog(key)):
@@ -176,9 +184,9 @@ class Webhook:
             raise refusals.unavailable(claims.fault or "the meter is reloading its claims")
 
     def _meter_with_backlog(self, namespace: str, amounts: Usage) -> str:
-        """Returns a Meter whose backlog may belong on a quota of the namespace, or an empty string."""
-        for name, each in self._inventories.items():
-            if self._context.shares_any_quota(namespace, each.backlog.namespaces(amounts)):
+        """Returns the name of a Meter whose backlog may count against the namespace's quotas, or an empty string."""
+        for name, inventory in self._inventories.items():
+            if self._context.shares_any_quota(namespace, inventory.backlog.namespaces(amounts)):
                 return name
         return ""
 
@@ -186,9 +194,9 @@ class Webhook:
     async def _slow_start(
         self, inventory: Inventory, key: Key, workload: Workload
     ) -> AsyncIterator[None]:
-        """Waits until the workload may have another create pending, or raises StatusError.
+        """Waits until the workload is allowed another pending create, or raises StatusError.
 
-        The create counts as admitted unless the body raises.
+        The create counts as admitted unless the body of the `with` block raises an exception.
         """
         slow_start = inventory.slow_start
         # Reviews take turns, so that they do not all read the same object.
@@ -199,7 +207,7 @@ class Webhook:
                     await asyncio.sleep(_POLL_SECONDS)
                 elif (await read(self._context.cluster, inventory.resource, earlier_key)).obj:
                     slow_start.record_stored(workload, earlier.name, time.monotonic())
-                # The watch may have shown a landing during the read.
+                # Check again, because the watch may have reported a new object during the read.
                 elif slow_start.begin(workload, key.name, time.monotonic()) == earlier:
                     raise refusals.refused_elsewhere(inventory, key, workload, earlier.name)
         try:
@@ -212,7 +220,9 @@ class Webhook:
     async def _write(
         self, inventory: Inventory, new: Object, old: Object | None, *, shrinks: bool
     ) -> rule.AdmittedWrite | None:
-        """Returns the write to record in the claim, or None if the write costs no more than the old version."""
+        """Prices a request, and returns the record to add to the claim, or None if the object costs no more
+        than before.
+        """
         evaluator = inventory.evaluator
         limited = self._context.limited
         now_seconds = self._context.settings.unix_time()
@@ -244,7 +254,7 @@ class Webhook:
         dry_run: bool,
     ) -> Sequence[str]:
         attribution = attribution_of(new, inventory.labels)
-        # Without the lock, n writes of one name would cause n² conflicts.
+        # Without the lock, n concurrent requests for the same object would cause n² conflicts.
         async with self._locks.setdefault((inventory.name, key), asyncio.Lock()):
             try:
                 return await _record(inventory, key, write, attribution, dry_run=dry_run)
@@ -266,10 +276,11 @@ async def _record(
     dry_run: bool = False,
     within_limits: bool = True,
 ) -> Sequence[str]:
-    """Adds a write to the object's claim. It tries until the caller's deadline.
+    """Records an admitted request in the object's claim, retrying until the caller's deadline.
 
-    It gives up earlier on a server that does not answer: one that stops is replaced within moments, and during an
-    outage every write in the cluster would wait. Sending again is safe, since every write compares.
+    It gives up sooner if the server doesn't respond. A server that shuts down is replaced within moments, and
+    during a real outage, longer retries would delay every request in the cluster. Resending is safe, because
+    every write is a compare-and-swap.
     """
     claim = inventory.claims.values.get(key)
     is_outdated = False
@@ -285,7 +296,7 @@ async def _record(
                 key, claim, after, attribution, dry_run=dry_run
             )
         except Outdated:
-            if is_outdated:  # Even a claim that was just read has met a conflict.
+            if is_outdated:  # Back off, because even a freshly read claim caused a conflict.
                 await asyncio.sleep(conflict_pauses.next())
             is_outdated = True
         except TooManyRequests:
@@ -298,7 +309,7 @@ async def _record(
 
 
 async def _quote(inventory: Inventory, obj: Object) -> list[str]:
-    """Returns the warning that tells what an object is charged, or nothing if it has no price."""
+    """Returns a warning that tells the client what the object is charged, or an empty list if it can't be priced."""
     context = inventory.context
     claim = inventory.claims.values.get(key_of(obj))
     try:
@@ -310,16 +321,19 @@ async def _quote(inventory: Inventory, obj: Object) -> list[str]:
 
 
 def _is_harmless(new: Object, old: Object) -> bool:
-    """Reports whether an update of an object without a price can be admitted unchecked.
+    """Reports whether an update of an object that can't be priced is safe to admit without a quota check.
 
-    All other updates are refused, or an object could grow for free while its template is deleted.
+    All other updates are refused. Otherwise, an object could grow for free while the template that it refers
+    to is missing.
     """
     changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
     return changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata")
 
 
 def _after_refusal(inventory: Inventory, error: StatusError) -> tuple[Object, str]:
-    """Applies the Meter's action and failurePolicy. Returns the response, and the result to count."""
+    """Applies the Meter's action and failurePolicy to a refusal. Returns the response and the metric's
+    `result` label.
+    """
     is_outage = error.code >= 500
     if inventory.action == WARN:
         warning = f"admitted only because the Meter's action is Warn: {error}"

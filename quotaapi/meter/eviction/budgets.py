@@ -1,7 +1,8 @@
-"""Reads from the server which budgets with `whenSpent: Evict` are spent.
+"""Asks the server which budgets with `whenSpent: Evict` are spent.
 
-The meter's watch of quotas shows only their specs, so it can't tell. A round sends one request for each quota that
-evicts, and none for any other. Whether a budget is spent is the server's verdict, which includes grants and corrections.
+The meter can't tell by itself, because it only watches the specs of quotas. Each round of the evictor sends
+one request for every quota with `whenSpent: Evict`, and none for other quotas. The server decides whether a
+budget is spent, taking grants and corrections into account.
 """
 
 from collections.abc import Mapping
@@ -28,7 +29,10 @@ Spent = Mapping[Cause, float]
 
 
 class ClockSkew(Exception):
-    """The clocks of the server and the meter disagree. A server whose clock is ahead sees spending that never happened."""
+    """Raised when the server's and the meter's clocks disagree.
+
+    A server whose clock is ahead reports spending that hasn't happened.
+    """
 
 
 async def read_spent(context: MeterContext, quota: Key) -> dict[str, Spent]:

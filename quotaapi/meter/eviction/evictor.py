@@ -1,4 +1,7 @@
-"""Runs the rounds that `notices` describes: it reads the budgets, gives notices, and evicts the pods that are due."""
+"""The eviction loop, which reads the budgets, gives notice to pods, and evicts the pods that are due.
+
+`notices` explains the design.
+"""
 
 import asyncio
 import logging
@@ -39,12 +42,16 @@ _log = logging.getLogger(__name__)
 
 ROUND_SECONDS: Final = 10.0
 _WORK_SECONDS: Final = 30.0
-"""The time for which a round starts requests for pods. The rest waits, so that no round causes a gap in the readings."""
+"""The time after which a round stops sending new requests for pods.
+
+The remaining pods wait for the next round, so that a long round doesn't cause a gap between two reads of the
+budgets.
+"""
 _IDLE_RIGHTS_SECONDS: Final = 60.0
-"""The time between two checks of the meter's rights while no quota evicts."""
+"""The interval between checks of the meter's permissions while no quota has `whenSpent: Evict`."""
 _CONCURRENT_REQUESTS: Final = 8
 
-# The meter's metrics need no credentials, so they name no quota or namespace.
+# Anyone can read the meter's metrics without credentials, so they don't name quotas or namespaces.
 _EVICTIONS: Final = metrics.counter(
     "quotaapi_meter_evictions_total",
     "Number of pods that this replica has evicted because of a spent budget.",
@@ -64,7 +71,10 @@ Job = Callable[[], Awaitable[None]]
 
 
 class Evictor:
-    """Carries out `whenSpent: Evict` for one replica. `switch_path` is the object that has the emergency switch."""
+    """Implements `whenSpent: Evict` in one replica of the meter.
+
+    `switch_path` is the API path of the object on which the emergency switch is set.
+    """
 
     def __init__(
         self,
@@ -86,7 +96,7 @@ class Evictor:
         while True:
             try:
                 await self.run_round()
-            # No odd response or pod may end the process, which also answers the cluster's admission reviews.
+            # An unexpected response or pod must not crash the process, which also answers admission reviews.
             except Exception:  # noqa: BLE001
                 _log.exception("a round of evictions has failed")
             await asyncio.sleep(ROUND_SECONDS)
@@ -140,7 +150,7 @@ class Evictor:
         return budgets
 
     def _steps(self, spenders: Spenders, unread: set[Key]) -> list[Job]:
-        """Returns the notices and evictions to send, at most one for each pod."""
+        """Returns the jobs that give notice to pods or evict them, with at most one job per pod."""
         jobs: list[Job] = []
         for notices in self._by_pod(without=unread).values():
             match next_step(notices):
@@ -165,7 +175,7 @@ class Evictor:
         self._notices[target] = notice.given(self._monotonic(), given_at)
 
     async def _evict(self, target: Target, spenders: Spenders) -> None:
-        """Evicts a pod that is due, unless anything that is read from its source disagrees with the caches."""
+        """Evicts a pod that is due, after confirming the pod, the emergency switch and the budget with live reads."""
         context = self._context
         notice = self._notices[target]
         if (pod := await spenders.confirm(target)) is None:
@@ -184,7 +194,7 @@ class Evictor:
         self._notices[target] = notice.carried_out()
 
     def _claim_updates(self, pods: Inventory, unread: set[Key]) -> list[Job]:
-        """Returns the writes that make the claims show the current notices."""
+        """Returns the jobs that update the claims' `status.eviction` to match the current notices."""
         by_pod = self._by_pod()
         now = self._wall_time()
         jobs: list[Job] = []

@@ -1,27 +1,32 @@
 """Decides which pods are evicted because a budget is spent, and when. Nothing here does I/O or reads a clock.
 
-A spent budget refuses new pods, but running pods keep spending. With `whenSpent: Evict` the meter stops them. An
-eviction destroys work and can't be undone, whereas a late eviction only costs a little money. So whenever something is
-uncertain, the meter waits.
+Once a budget is spent, new pods are refused, but running pods keep spending. With `whenSpent: Evict`, the
+meter stops them. An eviction destroys work and can't be undone, whereas a late eviction only costs a little
+money. So whenever something is uncertain, the meter waits.
 
-**Rounds.** Every few seconds, each replica reads the budgets of the quotas that evict, and finds the running pods that
-spend an exhausted metric. Each pair of such a pod and its cause is a `Target`. A target first gets a notice, which is an
-Event on the pod. It is due once this replica has seen it in every round for a whole grace period after that Event.
+**Rounds.** Every few seconds, each replica reads the budgets of the quotas with `whenSpent: Evict`, and finds
+the running pods that spend an exhausted metric. A `Target` is one such pod together with the exhausted
+budget, which is its `Cause`. A target first gets a notice, which is an Event on the pod. It is due for
+eviction once this replica has seen it in every round for a whole grace period after that Event.
 
-**Cancelling.** There is no code for grants, corrections, higher budgets or `action: Warn`. All of them make the target
-disappear from the next round, and its notice is then forgotten. If the target comes back, it starts from the beginning.
-A renewal is part of the cause, so even a budget that is spent again within one round gives a new notice.
+**Cancelling.** Grants, corrections, higher budgets and `action: Warn` need no special handling. They all make
+the target disappear from the next round, and its notice is then forgotten. If the target comes back, it
+starts from the beginning. The cause includes the budget's period, so a pod gets a new notice even if its
+budget renews and is spent again within one round.
 
-**Nothing is stored or shared.** A notice lives in the memory of the replica that gave it, and is measured on that
-replica's monotonic clock. So no stored time, no other replica and no wrong wall clock can shorten it. A replica that
-restarts gives a new notice. Replicas need no leader, because the second one simply finds the pod stopping or gone. The
-time is copied into the pod's claim for people to read (`shown`), but nothing acts on that copy.
+**Nothing is stored or shared.** A notice lives in the memory of the replica that gave it, and is measured on
+that replica's monotonic clock. So it can't be shortened by a stored time, another replica or a wrong wall
+clock. A replica that restarts gives a new notice. Replicas need no leader, because the second one simply
+finds that the pod is stopping or gone. The time of the eviction is copied into the pod's claim for users to
+read (see `shown`), but nothing acts on that copy.
 
-**Outages.** While the budget can't be read, nothing is due. Nobody can grant more during an outage either, so the time
-mustn't count against the team: after a gap of more than `MAX_GAP_SECONDS`, the notice starts again.
+**Outages.** While the budget can't be read, no pod is due. Nobody can grant more budget during an outage
+either, so that time must not count against the team: after a gap of more than `MAX_GAP_SECONDS`, the notice
+starts again.
 
-**The last check.** Rounds work from caches. Just before an eviction, `evictor` reads everything again from its source,
-and sends the pod's uid as a precondition. A grant that arrives in the milliseconds after that read comes too late.
+**The last check.** Rounds work from caches. Just before an eviction, `evictor` reads everything again from
+its source, and sends the pod's uid as a precondition. A grant that arrives in the milliseconds after that
+read comes too late.
 """
 
 from collections.abc import Collection, Container, Mapping
@@ -35,17 +40,23 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import ShownEviction
 
 MAX_GAP_SECONDS: Final = 120.0
-"""The longest time without a reading that a notice survives. It covers a new leader of etcd, or an edit of a Meter."""
+"""A notice starts again if its budget couldn't be read for longer than this.
+
+That is enough time for etcd to elect a new leader, or for an edited Meter to be reloaded.
+"""
 
 MAX_STOP_SECONDS: Final = 300
-"""The longest time that an evicted pod gets to shut down."""
+"""The maximum time that an evicted pod gets to shut down."""
 
 _LATE_SECONDS: Final = 60
 """How far behind its schedule an eviction may be before that counts as a sign of trouble."""
 
 
 class Cause(NamedTuple):
-    """The budget of one canonical metric in one period. `renews_at` is the period's end, and is empty for `Once`."""
+    """The exhausted budget that causes an eviction, identified by its quota, canonical metric and period.
+
+    `renews_at` is the end of the period. It is empty if the period is `Once`.
+    """
 
     quota: Key
     metric: str
@@ -53,7 +64,7 @@ class Cause(NamedTuple):
 
 
 class Target(NamedTuple):
-    """A running pod that spends a budget which is exhausted."""
+    """A running pod that spends an exhausted budget, and is therefore a candidate for eviction."""
 
     pod: Key
     uid: str
@@ -62,10 +73,11 @@ class Target(NamedTuple):
 
 @valueclass
 class Notice:
-    """What a replica knows about a target. `since` and `last_seen` are seconds on its monotonic clock.
+    """The progress of one target towards eviction, as this replica sees it.
 
-    `since` is the time at which the Event was written or, until then, at which the target was found.
-    `given_at` is the wall-clock time of the Event, and None until it is written. It is only for display.
+    `since` and `last_seen` are seconds on the replica's monotonic clock. `since` is the time at which the
+    Event was created or, until then, the time at which the target was found. `given_at` is the wall-clock
+    time of the Event, or None if there is no Event yet. It is only used for display.
     """
 
     grace_seconds: float
@@ -92,7 +104,7 @@ class Notice:
 
 
 class Step(Enum):
-    """The request that a pod needs next."""
+    """The next action to take for a pod."""
 
     NOTIFY = auto()
     EVICT = auto()
@@ -104,10 +116,10 @@ def follow(
     unread: Container[Key],
     now: float,
 ) -> dict[Target, Notice]:
-    """Returns the notices after a round that began at the monotonic time `now`.
+    """Returns the updated notices after a round that began at the monotonic time `now`.
 
-    `seen` has the round's targets, each with its grace period in seconds. `unread` has the quotas about which the
-    round has learned nothing.
+    `seen` maps each target found in this round to its grace period in seconds. `unread` contains the quotas
+    whose budgets couldn't be read in this round.
     """
     recent = {
         target: notice
@@ -117,7 +129,7 @@ def follow(
     following = {target: recent[target] for target in recent if target.cause.quota in unread}
     for target, grace_seconds in seen.items():
         notice = recent.get(target) or Notice(grace_seconds, since=now, last_seen=now)
-        # A shorter grace period must not break the promise that the Event has made.
+        # Shortening the grace period must not evict a pod earlier than its Event announced.
         longest = max(notice.grace_seconds, grace_seconds)
         following[target] = replace(notice, grace_seconds=longest, last_seen=now)
     return following
@@ -144,10 +156,11 @@ def shown(
     *,
     is_terminating: bool,
 ) -> ShownEviction | None:
-    """Returns what one pod's claim should say, given its notices and what the claim says at present.
+    """Returns the eviction that a pod's claim should show, given the pod's notices and the currently `stored`
+    value.
 
-    All replicas write the same field, and the earliest notice counts. So a stored time is only replaced by a later one
-    when it has passed without an eviction, which means that the replica that wrote it is gone.
+    All replicas write the same field, and the earliest notice wins. A stored time is only replaced by a later
+    one when it has passed without an eviction, which means that the replica that wrote it is gone.
     """
     if stored and stored.quota in unread:
         return stored
@@ -165,17 +178,21 @@ def shown(
 
 
 def announced_time(notice: Notice, stored: ShownEviction | None, now: datetime) -> datetime:
-    """Returns the time of eviction to name in an Event that is written now. `stored` is what the pod's claim says.
+    """Returns the eviction time to announce in a new Event. `stored` is the eviction that the pod's claim
+    shows.
 
-    Another replica or another budget may have given an earlier notice, which is still running. People trust the newest
-    Event, so it must not promise them more time than the pod has.
+    Another replica or another budget may have given an earlier notice, which is still running. Users trust
+    the newest Event, so it must not promise them more time than the pod has.
     """
     own = _end(now, notice)
     return min(own, stored.time) if stored and stored.time > now else own
 
 
 def stop_seconds(asked_seconds: int) -> int:
-    """Returns the grace period for evicting a pod that asks for so many seconds. 0 would delete it by force."""
+    """Returns the termination grace period for evicting a pod that asks for `asked_seconds`.
+
+    The result is between 1 and `MAX_STOP_SECONDS`, because 0 would delete the pod by force.
+    """
     return max(1, min(asked_seconds, MAX_STOP_SECONDS))
 
 

@@ -1,4 +1,4 @@
-"""The requests to the cluster that evictions need. All functions raise KubeError."""
+"""The API requests that the evictor sends to the cluster. All functions that send one raise KubeError."""
 
 from datetime import datetime, timedelta
 from http import HTTPStatus
@@ -17,7 +17,7 @@ from quotaapi.meter.keys import ApiResource
 NOTICE: Final = "BudgetEvictionScheduled"
 CANCELLED: Final = "BudgetEvictionCancelled"
 EVICTED: Final = "BudgetEviction"
-"""The reasons of the Events on a pod."""
+"""The values of `reason` in the Events that the evictor creates."""
 
 _PODS: Final = ApiResource("", "v1", "pods")
 _EVENTS: Final = _PODS._replace(plural="events")
@@ -30,7 +30,11 @@ _RIGHTS: Final = (
 _DEFAULT_STOP_SECONDS: Final = 30
 _EVENT_LIFETIME: Final = timedelta(minutes=10)
 _EVICTION_TIMEOUT_SECONDS: Final = 20.0
-"""kube-apiserver retries an eviction for more than ten seconds before it reports a conflict, which tenants can cause."""
+"""The timeout for an eviction request.
+
+kube-apiserver retries for more than ten seconds before it reports a conflict, and tenants can cause such
+conflicts.
+"""
 
 
 async def has_rights(cluster: KubeClient) -> bool:
@@ -48,7 +52,9 @@ async def has_rights(cluster: KubeClient) -> bool:
 
 
 def pod_event(pod: Key, uid: str, reason: str, message: str, now: datetime) -> ClusterEvent:
-    """Returns an Event on a pod. Its name is random, because tenants can create Events and could take a known name."""
+    """Builds an Event for a pod. Its name is random, because tenants could create an Event with a predictable
+    name first.
+    """
     involved = {"apiVersion": "v1", "kind": "Pod", "uid": uid, **pod._asdict()}
     is_warning = reason != CANCELLED
     return ClusterEvent(
@@ -57,13 +63,16 @@ def pod_event(pod: Key, uid: str, reason: str, message: str, now: datetime) -> C
 
 
 async def create_event(cluster: KubeClient, event: ClusterEvent) -> None:
-    """Creates an Event. Unlike the EventRecorder, it only returns if the cluster has stored it."""
+    """Creates an Event. Unlike the EventRecorder, this only returns once the cluster has stored it."""
     path = _EVENTS.path(event.involved["namespace"])
     await cluster.request("POST", path, event.body(event.happened))
 
 
 async def evict(cluster: KubeClient, pod: Object) -> bool:
-    """Evicts a pod, or deletes it if a disruption budget objects. Returns False if it is stopping soon enough already."""
+    """Evicts a pod, or deletes it if a PodDisruptionBudget prevents the eviction.
+
+    Returns False, and does nothing, if the pod is already terminating with a short enough grace period.
+    """
     metadata = pod["metadata"]
     asked = at(pod, "spec", "terminationGracePeriodSeconds")
     seconds = stop_seconds(_DEFAULT_STOP_SECONDS if asked is None else asked)
@@ -95,11 +104,13 @@ def _is_tenants_obstacle(error: KubeError) -> bool:
     """
     if any(cause.get("reason") == "DisruptionBudget" for cause in error.causes):
         return True
-    # Constant writes to the pod or its budget cause conflicts. If the uid is the cause instead, the delete fails in the same way.
+    # Constant updates to the pod or its PodDisruptionBudget cause conflicts. If the conflict is due to the
+    # uid precondition instead, the delete fails in the same way.
     if isinstance(error, Conflict) or text_at(error.details, "kind").startswith(
         "poddisruptionbudget"
     ):
         return True
-    # A pod with two budgets gets a bare 500. So does one that is too large for the condition that an eviction adds.
+    # The response is a 500 without a reason if the pod has two PodDisruptionBudgets, or if it is too large
+    # for the condition that an eviction adds.
     is_bare = text_at(error.body, "kind") == "Status" and not text_at(error.body, "reason")
     return error.status == HTTPStatus.INTERNAL_SERVER_ERROR and is_bare

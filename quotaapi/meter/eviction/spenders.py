@@ -23,7 +23,10 @@ class Spender(NamedTuple):
 
 
 class Spenders:
-    """Looks at the objects of the Meters that refuse. Under `Warn`, `Observe` or the emergency switch, there are none."""
+    """Finds the pods that spend budgets, considering only Meters whose action is `Deny`.
+
+    It finds nothing for a Meter under `Warn` or `Observe`, or while the emergency switch is on.
+    """
 
     def __init__(self, inventories: Mapping[str, Inventory]) -> None:
         denying = {name: found for name, found in inventories.items() if found.action == DENY}
@@ -35,7 +38,7 @@ class Spenders:
                 self._reserved[uid].append(key)
 
     def cached(self, namespaces: Container[str]) -> Iterator[Spender]:
-        """Yields the running pods of some namespaces, as the caches have them."""
+        """Yields the running pods in the given namespaces, according to the caches."""
         if self._pods is None:
             return
         for key, pod in self._pods.objects.values.items():
@@ -73,7 +76,10 @@ def _cached_spending(inventory: Inventory | None, key: Key) -> Usage:
 
 
 async def _read_spending(inventory: Inventory | None, key: Key) -> _Reading | None:
-    """Returns None unless the object is running, its namespace is metered, and its Meter is as the cache has it."""
+    """Reads an object from the cluster, and returns it together with its price and its spending.
+
+    Returns None unless the object is running, its namespace is metered, and the cached Meter is up to date.
+    """
     if inventory is None:
         return None
     context = inventory.context

@@ -1,5 +1,7 @@
-"""Derives the ValidatingWebhookConfiguration from the Meters. Every default is spelled out, so that it can be compared
-with the stored one."""
+"""Builds the meter's ValidatingWebhookConfiguration from the Meters.
+
+All defaults are spelled out, so that the result can be compared with the stored configuration.
+"""
 
 import hashlib
 from base64 import b64encode
@@ -15,12 +17,15 @@ from quotaapi.meter.service import MeteredResource
 
 NAME: Final = "quotaapi-meter"
 SHOOT_NAME: Final = "quotaapi-shoot-meter"
-"""The name with --shoot. The cluster's administrator can then run a meter of her own under the usual name."""
+"""The name that is used with --shoot, so that the cluster's administrator can run their own meter under `NAME`."""
 
 CONFIGURATIONS: Final = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
 
 CLUSTER_ANNOTATION: Final = "quota.garden.sapcloud.io/cluster"
-"""Names the cluster on configuration and Secret, so that uninstalling another cluster leaves them alone."""
+"""The annotation that records which cluster the webhook configuration and the Secret belong to.
+
+It prevents them from being removed when the meter of another cluster is uninstalled.
+"""
 
 TIMEOUT_SECONDS: Final = 10
 
@@ -29,16 +34,17 @@ _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 
 
 class InstallationError(Exception):
-    """The meter cannot be installed or removed. The text tells the operator why."""
+    """Raised when the meter can't be installed or removed. The message tells the operator why."""
 
 
 @dataclass(frozen=True, slots=True)
 class Installation:
     """Describes how a meter is installed in its cluster.
 
-    `name` is that of the webhook configuration, and of the Secret in `namespace`. kube-apiserver calls `url`, or if
-    that is empty, `service` and `port` in `namespace`. Writes in the `exempt` namespaces never reach the meter.
-    `owner` names a ClusterRole with which configuration and Secret are deleted.
+    `name` is the name of both the webhook configuration and the Secret in `namespace`. kube-apiserver calls
+    the meter at `url` or, if that is empty, at `service` and `port` in `namespace`. API requests in the
+    `exempt` namespaces never reach the meter. `owner` names a ClusterRole that owns the configuration and the
+    Secret, so that they are deleted along with it.
     """
 
     name: str
@@ -83,44 +89,50 @@ class Installation:
 def meter_webhooks(
     resources: Iterable[MeteredResource], installation: Installation
 ) -> dict[str, list[Object]]:
-    """Returns the webhooks of each Meter that has any, without a `clientConfig`, by the Meter's name."""
+    """Returns the webhooks for each Meter that needs any, keyed by the Meter's name. They have no
+    `clientConfig` yet.
+    """
     return {
         resource.name: _webhooks_of(resource, installation)
-        for resource in sorted(resources, key=lambda each: each.name)
+        for resource in sorted(resources, key=lambda resource: resource.name)
         if resource.action != OBSERVE
     }
 
 
 def fingerprint(per_meter: Sequence[Object], installation: Installation, ca_bundle: bytes) -> str:
-    """Returns a value that changes with everything in the configuration except the token."""
+    """Returns a hash of everything in the webhook configuration except the token."""
     return _digest([per_meter, installation.client_config("", ca_bundle)])
 
 
 def webhooks(
     per_meter: Sequence[Object], installation: Installation, ca_bundle: bytes, token: str
 ) -> list[Object]:
-    """Returns the field `webhooks` of the configuration: those of the Meters, and the probe."""
+    """Returns the configuration's `webhooks` field, which consists of the Meters' webhooks and the probe."""
     review = installation.client_config(f"/review/{token}", ca_bundle)
     probe_path = f"/probe/{fingerprint(per_meter, installation, ca_bundle)}"
     return [
-        *({**each, "clientConfig": review} for each in per_meter),
+        *({**webhook, "clientConfig": review} for webhook in per_meter),
         {**_probe(installation), "clientConfig": installation.client_config(probe_path, ca_bundle)},
     ]
 
 
 def token_in(stored: Sequence[Object]) -> str:
-    """Returns the last part of the first webhook's path, or an empty string."""
+    """Returns the token at the end of the first webhook's path, or an empty string if there are no webhooks."""
     client: Object = stored[0]["clientConfig"] if stored else {}
     path: str = client.get("url") or client.get("service", {}).get("path", "")
     return path.rpartition("/")[2]
 
 
 def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[Object]:
-    """Returns a webhook for creates, and one for updates if these can change a price.
+    """Returns a Meter's webhooks: one for creates, and another for updates if an update can change the price.
 
-    Only updates need a condition, and for any condition kube-apiserver converts the whole object for CEL.
+    They are separate because only updates need a match condition, and any condition makes kube-apiserver
+    convert the whole object for CEL.
     """
-    paths = [resource.plural, *(f"{resource.plural}/{each}" for each in resource.subresources)]
+    paths = [
+        resource.plural,
+        *(f"{resource.plural}/{subresource}" for subresource in resource.subresources),
+    ]
     selector = dict(resource.namespace_selector)
     exempt = {"key": _NAME_LABEL, "operator": "NotIn", "values": sorted(installation.exempt)}
     selector["matchExpressions"] = [

@@ -1,8 +1,10 @@
-"""The certificate by which kube-apiserver knows the meter, and the tokens by which the meter knows kube-apiserver.
+"""The credentials that the meter and kube-apiserver use to authenticate each other.
 
-All replicas share one Secret with the certificate and a key. A token is a time that is signed with this key, so every
-replica can check a token that another one has just put into the webhook's path. Tokens expire, because kube-apiserver
-shows the path to a user whose write fails for want of a meter (decision 61).
+The meter presents a certificate, and kube-apiserver presents a token that is part of the webhook's path. All
+replicas share one Secret, which contains the certificate and a signing key. A token is a timestamp signed
+with this key, so every replica can verify a token that another replica has just put into the path. Tokens
+expire, because kube-apiserver shows the path to any user whose request fails while the meter is unreachable
+(decision 61).
 """
 
 import hmac
@@ -23,7 +25,7 @@ from quotaapi.https.service_certificate import (
 
 TOKEN_RENEWAL_SECONDS: Final = 300
 TOKEN_SECONDS: Final = 600
-"""A token's lifetime. It outlasts the renewal to allow for slow kube-apiservers and for clocks that differ."""
+"""The lifetime of a token. It exceeds the renewal interval to allow for slow kube-apiservers and clock skew."""
 
 _KEY_BYTES: Final = 32
 _FIELDS: Final = ("tls.crt", "tls.key", "ca.crt", "token.key")
@@ -47,10 +49,12 @@ class WebhookSecret:
         return {name: b64encode(v).decode() for name, v in zip(_FIELDS, values, strict=True)}
 
     def renewed(self, host: str, now: datetime) -> "WebhookSecret":
-        """Returns these credentials, with a new key or certificate if it is missing, unusable or about to expire.
+        """Returns these credentials, replacing the key or the certificate if it is missing, unusable or about
+        to expire.
 
-        The new bundle includes the old CAs, since replicas serve the old certificate for some seconds more. The new
-        certificate includes the old names, or replicas with different addresses would replace it in turns.
+        The new CA bundle includes the old CAs, because replicas keep serving the old certificate for a few
+        seconds. The new certificate includes the old host names, because replicas with different addresses
+        would otherwise keep replacing each other's certificates.
         """
         key = self.key if len(self.key) >= _KEY_BYTES else secrets.token_bytes(_KEY_BYTES)
         old = self.certificate

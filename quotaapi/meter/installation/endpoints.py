@@ -1,4 +1,4 @@
-"""The meter's HTTPS port: reviews and probes from kube-apiserver, health checks and metrics."""
+"""Serves the meter's HTTPS port: admission reviews and probes from kube-apiserver, health checks and metrics."""
 
 import asyncio
 import ssl
@@ -22,10 +22,10 @@ from quotaapi.kube.api_client import MAX_OBJECT_BYTES
 from quotaapi.meter.installation.configuration import TIMEOUT_SECONDS
 
 MAX_REVIEW_BYTES: Final = 2 * MAX_OBJECT_BYTES
-"""A review has an object and its old version."""
+"""The maximum size of an AdmissionReview, which can contain both the new and the old version of an object."""
 
 LARGE_REVIEW_BYTES: Final = 128 * 1024
-"""Larger reviews are read and judged one at a time, which bounds their memory. Others do not wait for them."""
+"""Reviews above this size are processed one at a time to limit memory use. Smaller reviews don't wait for them."""
 
 _MAX_PROBE_BYTES: Final = 64 * 1024
 
@@ -39,14 +39,14 @@ _UNAUTHORIZED = metrics.counter(
 
 
 class ServingCertificate(ServingContext):
-    """The TLS settings of the port, for the certificate `served`."""
+    """The TLS context of the meter's port. `served` is the certificate that it currently presents."""
 
     def __init__(self, first: ServiceCertificate) -> None:
         super().__init__(_context(first))
         self.served = first
 
     def serve(self, certificate: ServiceCertificate) -> None:
-        """Uses the certificate for new connections."""
+        """Switches to the given certificate for new connections."""
         if certificate != self.served:
             self.current = _context(certificate)
             self.served = certificate
@@ -60,10 +60,10 @@ def _context(certificate: ServiceCertificate) -> ssl.SSLContext:
 
 
 class Endpoints:
-    """The handlers of the port.
+    """The request handlers for the meter's HTTPS port.
 
-    `review` answers an AdmissionReview, or raises ValueError. `unready` returns why this replica cannot
-    judge reviews, or an empty string.
+    `review` answers an AdmissionReview, or raises ValueError. `unready` returns the reason why this replica
+    can't answer reviews, or an empty string if it can.
     """
 
     def __init__(
@@ -77,7 +77,7 @@ class Endpoints:
         self._unready = unready
         self._large_review = asyncio.Lock()
         self.draining = False
-        """Set when the process is about to end. It still judges reviews, but fails /readyz and closes connections."""
+        """True during shutdown. The replica still answers reviews, but fails /readyz and closes its connections."""
 
     async def handle(self, request: web.BaseRequest) -> web.Response:
         match request.method, *request.path.split("/")[1:]:
@@ -120,7 +120,8 @@ class Endpoints:
 
     def _json(self, review: Object) -> web.Response:
         response = web.Response(body=codec.encode(review), content_type="application/json")
-        # kube-apiserver does not repeat a review whose connection is closed under it, so it should have none left.
+        # kube-apiserver doesn't retry a review if its connection is closed unexpectedly, so it should have no
+        # open connections left when this replica exits.
         if self.draining:
             response.force_close()
         return response
@@ -147,10 +148,10 @@ async def listening(
     certificate: ServingCertificate,
     delay_seconds: float = 0,
 ) -> AsyncIterator[int]:
-    """Serves the port, and yields its number. Raises OSError if it cannot be opened.
+    """Opens the HTTPS port, and yields the port number. Raises OSError if the port can't be opened.
 
-    On exit it goes on for `delay_seconds`, until kube-apiserver has heard that this replica ends. Then it closes the
-    port, and waits for the reviews that have begun.
+    On exit, it keeps serving for `delay_seconds`, which gives kube-apiserver time to learn that this replica
+    is shutting down. Then it closes the port, and waits for the reviews in progress.
     """
     listener = Listener(endpoints.handle, certificate.context)
     try:

@@ -1,10 +1,11 @@
-"""Keeps the meter's Secret and webhook configuration as they should be, and finds out if the webhook is in force.
+"""Reconciles the meter's Secret and webhook configuration, and checks whether kube-apiserver calls the
+webhook.
 
-All replicas do the same, without a leader: they derive the same objects, and write by compare-and-swap.
+All replicas do this, without a leader. They compute the same objects, and write them with compare-and-swap.
 
-The *emergency switch* is an annotation on the configuration, so it works without the quota server and without a meter.
-While it is there, the configuration is kept without webhooks. The compare-and-swap ensures that a replica which has
-not seen the annotation yet cannot put them back.
+The *emergency switch* turns off enforcement. It is an annotation on the webhook configuration, so it works
+even if the quota server and the meter are down. While it is set, the configuration is kept without webhooks.
+The compare-and-swap ensures that a replica that hasn't seen the annotation yet can't put them back.
 """
 
 import asyncio
@@ -38,24 +39,24 @@ _log = logging.getLogger(__name__)
 
 _CHECK_SECONDS: Final = 30.0
 _SETTLE_SECONDS: Final = 1.0
-"""The time that all kube-apiservers get to load a configuration. A probe reaches only one of them."""
+"""The time to wait for all kube-apiservers to load a new configuration, because a probe only reaches one of them."""
 
 _PAUSE_SECONDS: Final = 0.2
-"""Limits the writes of replicas that disagree, as they may during a rolling update."""
+"""The pause before reconciling, which limits the write rate when replicas disagree, as in a rolling update."""
 
 _FAULT_LENGTH: Final = 500
 
 _TOLERATED_FAILURES: Final = 1
-"""The failures in a row that are not reported, since a probe may meet a replica that has just crashed."""
+"""The number of consecutive failures to ignore, because a probe may be sent to a replica that has just crashed."""
 
 _RBAC: Final = "rbac.authorization.k8s.io/v1"
 _MANAGER: Final = {"fieldManager": "quotaapi-meter"}
 
 
 async def owner_references(client: KubeClient, owner: str) -> list[Object] | None:
-    """Returns the owner references to the ClusterRole `owner`.
+    """Returns the `ownerReferences` that point to the ClusterRole named `owner`.
 
-    The list is empty if `owner` is. The result is None if the role is gone or being deleted.
+    Returns an empty list if `owner` is empty, and None if the role doesn't exist or is being deleted.
     """
     if not owner:
         return []
@@ -67,7 +68,7 @@ async def owner_references(client: KubeClient, owner: str) -> list[Object] | Non
 
 
 class WebhookReconciler:
-    """Installs the webhook, repairs it, renews its credentials, and tells `service` when it is in force."""
+    """Installs and repairs the webhook, renews its credentials, and tells `service` when the webhook is active."""
 
     def __init__(
         self,
@@ -89,7 +90,7 @@ class WebhookReconciler:
         self._fingerprint = ""
         self._settled_at = 0.0
         self._proven: Mapping[str, list[Object]] = {}
-        """The webhooks that kube-apiserver was seen to have."""
+        """The webhooks that a probe has confirmed to be active in kube-apiserver."""
         self._fault = ""
         self._failures = 0
         self._loop: ControllerLoop[str] = ControllerLoop(
@@ -110,7 +111,7 @@ class WebhookReconciler:
         return token == self._installed_token or is_just_replaced or is_token(token, now)
 
     def enqueue(self) -> None:
-        """Asks for a check of the Secret and the configuration. Call it when the Meters have changed."""
+        """Schedules a check of the Secret and the webhook configuration. Call this when the Meters have changed."""
         self._loop.add(self._installation.name, _PAUSE_SECONDS)
 
     async def run(self) -> None:
@@ -136,7 +137,8 @@ class WebhookReconciler:
             self._failures += 1
             if self._failures <= _TOLERATED_FAILURES:
                 return FIRST_RETRY_SECONDS
-            # A refusal of the configuration may quote the token, which must reach neither log nor status.
+            # An error about the configuration may quote the token, which must not appear in the log or the
+            # status.
             self._fault = re.sub(r"/(review|probe)/[\w-]+", "", str(error))[:_FAULT_LENGTH]
             self._report({})
             raise InstallationError(f"the webhook is not active: {self._fault}") from None
@@ -186,14 +188,15 @@ class WebhookReconciler:
         path = self._installation.secret_path
         stored = await find(self._client, path) or await self._create(path, "v1", "Secret", owners)
         found = WebhookSecret.of_secret(stored.get("data") or {})
-        # A Secret that was deleted gets its content back, so that no review fails.
+        # If the Secret was deleted, restore its previous content so that no review fails.
         known = found if found.key else self._credentials
         wanted = known.renewed(self._installation.host, self._clock())
         desired = self._marked(stored, owners) | {"data": wanted.secret_data()}
         if desired != stored:
             await self._client.request("PUT", path, desired, query=_MANAGER)
         self._credentials = wanted
-        # A renewed certificate waits until kube-apiserver has its CA.
+        # A renewed certificate is normally served only after kube-apiserver has its CA. Switch now only if
+        # the CA bundle doesn't cover the current certificate.
         if not wanted.trusts(self._certificate.served):
             self._certificate.serve(wanted.certificate)
 
@@ -212,7 +215,7 @@ class WebhookReconciler:
         kind = "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
         stored = stored or await self._create(path, *kind, owners)
         content = (
-            [each for pair in webhooks.values() for each in pair],
+            [webhook for pair in webhooks.values() for webhook in pair],
             self._installation,
             self._credentials.certificate.ca_bundle,
         )
@@ -227,7 +230,7 @@ class WebhookReconciler:
             self._settled_at = time.monotonic() + _SETTLE_SECONDS
 
     def _forget_damaged(self, found: Sequence[Object], token: str) -> None:
-        """Stops reporting the webhooks that somebody has changed or removed."""
+        """Stops reporting webhooks as active if someone has changed or removed them."""
         address = self._installation.client_config(f"/review/{token}", b"")
         intact = [
             {field: value for field, value in webhook.items() if field != "clientConfig"}
@@ -235,10 +238,12 @@ class WebhookReconciler:
             if webhook["clientConfig"] | {"caBundle": ""} == address
         ]
         proven = self._proven.items()
-        self._report({name: pair for name, pair in proven if all(each in intact for each in pair)})
+        self._report(
+            {name: pair for name, pair in proven if all(webhook in intact for webhook in pair)}
+        )
 
     async def _probe(self) -> None:
-        """Makes kube-apiserver call the meter. Raises InstallationError or KubeError if it does not."""
+        """Checks that kube-apiserver calls the meter, with a dry run. Raises InstallationError or KubeError if not."""
         path = self._installation.secret_path
         dry_run = {"dryRun": "All"}
         response = await self._client.request(
@@ -263,9 +268,10 @@ class WebhookReconciler:
         )
 
     async def _create(self, path: str, version: str, kind: str, owners: Sequence[Object]) -> Object:
-        """Returns the object at `path`, which is created empty if no other replica was faster.
+        """Creates an empty object at `path` unless another replica has already done so, and returns the
+        object.
 
-        It is applied, because RBAC can restrict that to one name, unlike a POST.
+        It uses server-side apply because, unlike a POST, that can be restricted to a single name with RBAC.
         """
         metadata = {"name": self._installation.name, "ownerReferences": owners}
         stub = {"apiVersion": version, "kind": kind, "metadata": metadata}
@@ -275,7 +281,7 @@ class WebhookReconciler:
         return dict(response.body)
 
     def _marked(self, stored: Object, owners: Sequence[Object]) -> Object:
-        """Returns the object with the cluster's name and its owner."""
+        """Returns a copy of the object with the cluster annotation and the owner references added."""
         metadata = dict(stored["metadata"])
         cluster = {CLUSTER_ANNOTATION: self._installation.cluster}
         metadata["annotations"] = metadata.get("annotations", {}) | cluster

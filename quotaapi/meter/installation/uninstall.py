@@ -1,4 +1,4 @@
-"""Removes what a meter has left at the server: its claims, and its entries in the status of Meters."""
+"""Removes a meter's data from the quota server: its claims, and its entries in the status of each Meter."""
 
 import asyncio
 from collections.abc import Iterator, Mapping
@@ -26,7 +26,10 @@ _Listed = tuple[str, str]
 
 
 async def installed_for(client: KubeClient, path: str) -> str | None:
-    """Returns the cluster's name on the meter's configuration or Secret, or None if the object does not exist."""
+    """Returns the name of the cluster that the meter's webhook configuration or Secret at `path` belongs to.
+
+    Returns None if the object doesn't exist.
+    """
     found = await find(client, path)
     if found is None:
         return None
@@ -34,9 +37,9 @@ async def installed_for(client: KubeClient, path: str) -> str | None:
 
 
 async def release_claims(server: KubeClient, cluster: str, namespace: str = "") -> int:
-    """Deletes the claims of a cluster's meter in one namespace or in all, and returns their number.
+    """Deletes the claims of a cluster's meter, and returns how many there were.
 
-    Raises InstallationError or KubeError.
+    An empty `namespace` means all namespaces. Raises InstallationError or KubeError.
     """
     released = 0
     for _ in range(_PASSES):
@@ -55,7 +58,10 @@ async def release_claims(server: KubeClient, cluster: str, namespace: str = "") 
 
 
 async def withdraw_reports(server: KubeClient, cluster: str) -> int:
-    """Removes a cluster from the status of all Meters, and returns their number. Raises InstallationError or KubeError."""
+    """Removes a cluster's entry from the status of every Meter, and returns the number of entries removed.
+
+    Raises InstallationError or KubeError.
+    """
     withdrawn = 0
     for meter in (await server.request("GET", METERS.path())).body["items"]:
         withdrawn += await _withdraw(server, meter, cluster)
@@ -66,11 +72,12 @@ async def _withdraw(server: KubeClient, listed: Object, cluster: str) -> bool:
     path = f"{METERS.path()}/{listed['metadata']['name']}"
     meter: Object | None = listed
     for _ in range(_PASSES):
-        names = [each["name"] for each in clusters_of(meter or {})]
+        names = [status["name"] for status in clusters_of(meter or {})]
         if cluster not in names:
             return False
         entry = f"/status/clusters/{names.index(cluster)}"
-        # Unlike a resourceVersion, the test does not fail whenever another cluster reports.
+        # Unlike a resourceVersion precondition, this test doesn't fail whenever another cluster updates its
+        # entry.
         patch = [
             {"op": "test", "path": f"{entry}/name", "value": cluster},
             {"op": "remove", "path": entry},
@@ -83,7 +90,7 @@ async def _withdraw(server: KubeClient, listed: Object, cluster: str) -> bool:
 
 
 async def _claims(server: KubeClient, cluster: str, namespace: str) -> list[_Listed]:
-    """Returns the claims that the cluster's meter keeps."""
+    """Lists the claims that belong to the cluster's meter."""
     selection = {"fieldSelector": f"spec.objectRef.cluster={escape_field_value(cluster)}"}
     found, _ = await list_all(server, CLAIMS.path(namespace), selection, _if_metered)
     return list(filter(None, found))

@@ -1,6 +1,7 @@
-"""The prices of pods, services and nodes, which need no expressions.
+"""Calculates the built-in prices of pods, services and nodes, which don't need expressions in the Meter.
 
-Pods and services follow the evaluators of core ResourceQuota in Kubernetes 1.34 (`pkg/quota/v1/evaluator/core/`).
+Pods and services follow the evaluators of core ResourceQuota in Kubernetes 1.34
+(`pkg/quota/v1/evaluator/core/`).
 """
 
 from typing import Final, NamedTuple
@@ -31,9 +32,10 @@ spec, such as the names of images, several times. Refusing large pods wouldn't h
 
 
 class Amounts(NamedTuple):
-    """The built-in amounts of an object: what it is `charged`, and what is `running`, which is None if it does not run.
+    """The built-in amounts of an object.
 
-    `changes_at` is the time, in seconds since 1970, at which they end.
+    `charged` counts against limits. `running` is the part that is running, or None if the object isn't
+    running. `changes_at` is the Unix time at which these amounts stop applying, if there is one.
     """
 
     charged: Usage
@@ -42,7 +44,7 @@ class Amounts(NamedTuple):
 
 
 def is_gated(pod: Object) -> bool:
-    """Reports whether a pod has a scheduling gate. It cannot get a node then, and no gate can be added later."""
+    """Reports whether a pod has a scheduling gate. A gated pod can't be scheduled, and gates can't be added later."""
     return bool((pod.get("spec") or {}).get("schedulingGates"))
 
 
@@ -60,10 +62,14 @@ def terminating_on(pod: Object) -> str:
 def pod_usage(
     pod: Object, now_seconds: float, weights: GpuWeights, *, node_is_lost: bool
 ) -> Amounts:
-    """Returns the amounts of a pod. It runs from the moment at which a kubelet sets `status.startTime`.
+    """Returns the built-in amounts of a pod. A pod counts as running once its kubelet sets
+    `status.startTime`.
 
-    A pod that is larger than `LARGE_POD_BYTES` runs as soon as it has a node, and spends all that it is charged.
-    The end of the grace period only matters if the pod has no node, or its node is lost. `quotaapi.meter.nodes` explains why.
+    A pod that is larger than `LARGE_POD_BYTES` counts as running as soon as it has a node, and spends its
+    whole charge.
+
+    The end of the grace period only matters if the pod has no node, or its node is lost.
+    `quotaapi.meter.nodes` explains why.
     """
     spec = pod.get("spec") or {}
     status = pod.get("status") or {}
@@ -87,10 +93,11 @@ def _is_large(pod: Object) -> bool:
 
 
 def _end_of_grace(metadata: Object) -> float | None:
-    """Returns the time at which a pod on a lost node stops counting.
+    """Returns the Unix time at which a deleted pod on a lost node stops counting.
 
-    deletionTimestamp includes the grace period already, and Kubernetes adds it once more. The timestamp of a pod that
-    is not stored yet is ignored: in a create by apply, the client can choose it.
+    deletionTimestamp already includes the grace period, but Kubernetes adds it a second time, and so does the
+    meter. The timestamp is ignored if the pod isn't stored yet, because a client that creates a pod with
+    server-side apply can set it to any value.
     """
     deleted = metadata.get("deletionTimestamp")
     grace = metadata.get("deletionGracePeriodSeconds")

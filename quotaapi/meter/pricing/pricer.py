@@ -1,4 +1,8 @@
-"""Prices the objects of one Meter: their count, what is built in for their resource, the Meter's charges, and its prices."""
+"""Calculates the price of an object under one Meter.
+
+A price combines the object's count, the built-in amounts for its resource, and the Meter's `charges` and
+`prices`.
+"""
 
 from collections.abc import Container
 from contextlib import suppress
@@ -34,7 +38,10 @@ from quotaapi.meter.pricing import built_in
 from quotaapi.meter.pricing.built_in import Amounts
 
 MAX_NAMES: Final = 2 * MAX_CLAIMED_METRICS
-"""The most metrics of a price, including those that no quota names. The meter keeps all prices in memory."""
+"""The maximum number of metrics in a price, including metrics that no quota limits.
+
+The limit exists because the meter keeps all prices in memory.
+"""
 
 _NO_NAMES: Final[frozenset[str]] = frozenset()
 _NO_KEYS: Final[frozenset[ObjectKey]] = frozenset()
@@ -42,17 +49,18 @@ _NO_KEYS: Final[frozenset[ObjectKey]] = frozenset()
 
 @dataclass(frozen=True, slots=True)
 class Price:
-    """The price of an object.
+    """The amounts that an object is charged and billed for.
 
-    `usage` maps canonical metrics to nanos, without zeros. `dynamic` has the metrics whose names the object's author
-    can choose. `read` has the referenced objects that the price depends on, even missing ones. `changes_at` is the
-    time, in seconds since 1970, after which the price is different although no object has changed.
+    `usage` maps canonical metric names to amounts in nanos (billionths of a unit), and contains no zeros. It
+    counts against limits, and assumes the worst case. `running` counts against budgets. It is empty unless
+    the object is running, and omits any amounts that were capped at `LARGEST`.
 
-    `usage` is charged against limits, and assumes the worst. `running` is what the object spends of budgets. It is
-    empty unless the object runs, and lacks the amounts that were cut to `LARGEST`.
+    `dynamic` contains the metrics whose names the object's author can choose. `read` contains the referenced
+    objects that the price depends on, even if they are missing. `changes_at` is the Unix time after which the
+    price changes even if no object does.
 
-    `node` is the node of a running pod, if its labels matter for `Pricer.on_node`. `own_cost` is the part of `cost`
-    that expressions charge.
+    `node` is the node of a running pod, if its labels matter for `Pricer.on_node`. `own_cost` is the portion
+    of `cost` that comes from the Meter's expressions.
     """
 
     usage: Usage
@@ -64,9 +72,10 @@ class Price:
     own_cost: int = 0
 
     def charged(self, limited: Container[str]) -> Usage:
-        """Returns the usage without the dynamic names that no quota limits.
+        """Returns the amounts to charge, which are `usage` without the dynamic metrics that no quota limits.
 
-        `limited` has canonical names. Raises Unpriceable if one claim cannot hold the rest.
+        `limited` contains canonical metric names. Raises Unpriceable if there are too many metrics for one
+        claim.
         """
         usage = self.counted(limited)
         if len(usage) > MAX_CLAIMED_METRICS:
@@ -79,7 +88,7 @@ class Price:
         return {m: n for m, n in self.usage.items() if m not in self.dynamic or m in limited}
 
     def spends(self, limited: Container[str]) -> Usage:
-        """Returns `running` without the dynamic names that no quota limits."""
+        """Returns the amounts to bill, which are `running` without the dynamic metrics that no quota limits."""
         return {m: n for m, n in self.running.items() if m not in self.dynamic or m in limited}
 
 
@@ -112,9 +121,9 @@ class Pricer:
     def price(
         self, obj: Object, now_seconds: float, lookup: Lookup, *, node_is_lost: bool = False
     ) -> Price:
-        """Returns the price at `now_seconds`, in seconds since 1970. Raises Unpriceable.
+        """Returns an object's price at the Unix time `now_seconds`. Raises Unpriceable.
 
-        `node_is_lost` says whether the node of a pod that is being deleted is lost. Other objects ignore it.
+        `node_is_lost` only matters for a pod that is being deleted, and says whether the pod's node is lost.
         """
         if self._name == meters.PODS and built_in.is_gated(obj):
             return self._price_of(obj, Amounts({}, None))
@@ -143,7 +152,7 @@ class Pricer:
         *,
         node_is_lost: bool = False,
     ) -> Price:
-        """Returns what an object is charged although it has no price: its count and its built-in amounts.
+        """Returns the minimum charge for an object that can't be priced: its count and its built-in amounts.
 
         If the object has too many metrics, the metrics that are not in `limited` are dropped first.
         """
@@ -156,7 +165,10 @@ class Pricer:
         return self._price_of(obj, amounts._replace(charged=kept))
 
     def is_final(self, obj: Object) -> bool:
-        """Reports whether no write can change the price any more: that of a finished pod, unless expressions add to it."""
+        """Reports whether an object's price can no longer change.
+
+        That is true for a finished pod, unless the Meter has expressions that add to its price.
+        """
         return self._is_built_in_pods and built_in.has_finished(obj)
 
     def terminating_on(self, obj: Object) -> str:
@@ -164,15 +176,16 @@ class Pricer:
         return built_in.terminating_on(obj) if self._name == meters.PODS else ""
 
     def reserved_for(self, obj: Object) -> tuple[str, ...]:
-        """Returns the uids of the consumers of a ResourceClaim, and nothing for any other object."""
+        """Returns the uids of a ResourceClaim's consumers, or an empty tuple for any other object."""
         if self._name != meters.RESOURCE_CLAIMS:
             return ()
         return tuple(text_at(user, "uid") for user in list_at(obj, "status", "reservedFor"))
 
     def needs_limit(self, metric: str) -> bool:
-        """Reports whether a metric is an extended resource or a device class that is free unless a quota limits it.
+        """Reports whether a metric is an extended resource or a device class that only a quota's limit can
+        restrict.
 
-        That is not the case if it has a price, or if it's a slice that counts as a GPU.
+        That isn't the case if the metric has a price, or if it's a GPU slice that counts towards the GPUs.
         """
         is_extended = metric.startswith("requests.") and "/" in metric
         if not (is_extended or metric.endswith(DEVICES_OF_CLASS)):
@@ -191,7 +204,7 @@ class Pricer:
         if not self._has_cost:
             usage.pop(COST, None)
         running = {} if amounts.running is None else _chargeable(amounts.running) | count
-        # A metric that is not charged is not spent, so that both have the same bound on their names.
+        # Only charged metrics are spent, so that the limit on the number of metrics applies to both.
         running = {m: n for m, n in running.items() if n < LARGEST and m in usage}
         dynamic = frozenset(filter(self._is_dynamic, usage)) or _NO_NAMES
         shared = usage if running == usage else running
@@ -232,7 +245,7 @@ class Pricer:
 
 
 def _at_rates(price: Price, prices: MeterPrices, rates: Rates) -> Price:
-    """Returns the price with `cost` computed anew, for the charge and for what is running."""
+    """Returns the price with `cost` recalculated at the given rates, both in `usage` and in `running`."""
 
     def with_cost(usage: Usage, *, cut: bool) -> Usage:
         billable = prices.billable(usage)
@@ -257,7 +270,7 @@ def _countable_cost(own_cost: int, usage: Usage, rates: Rates) -> int:
 
 
 def _plus(amounts: Amounts, more: Usage) -> Amounts:
-    """Returns the amounts with `more` added to the charge and, if the object runs, to what is running."""
+    """Adds `more` to the charged amounts, and also to the running amounts if the object is running."""
 
     def raised(usage: Usage) -> Usage:
         return usage | {metric: usage.get(metric, 0) + nanos for metric, nanos in more.items()}
@@ -272,10 +285,10 @@ def _check_names(usage: Usage) -> None:
 
 
 def _chargeable(usage: Usage) -> Usage:
-    """Returns the amounts that a claim can hold.
+    """Converts amounts to a form that a claim can store.
 
-    It cuts large amounts to `LARGEST`. It drops zeros, and names that no quota could have, such as one from an
-    invalid annotation of a volume claim.
+    Large amounts are capped at `LARGEST`. Zeros are dropped, and so are names that no quota could use, such
+    as a name that comes from an invalid annotation on a volume claim.
     """
     return {
         metric: min(nanos, LARGEST)
@@ -286,5 +299,5 @@ def _chargeable(usage: Usage) -> Usage:
 
 @lru_cache(maxsize=1024)
 def _shared_name(name: str) -> str | None:
-    """Returns the canonical name. The cache also lets the prices of all pods share a few strings."""
+    """Returns a metric's canonical name. Caching also saves memory, because all prices share the same strings."""
     return canonical_metric(name)
