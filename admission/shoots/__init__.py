@@ -1,1 +1,3 @@
-"""The rules that only Shoots have: prices, limit ranges, lifetimes, and the largest group that fits."""
+"""The admission rules that apply only to Shoots: prices, limit ranges, lifetimes, and the maximum size of a
+worker group.
+"""

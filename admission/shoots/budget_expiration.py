@@ -1,8 +1,10 @@
-"""Records on a shoot that a spent budget has brought its expiration forward (`whenSpent: Expire`).
+"""Reads and writes the annotations that make a shoot expire early because a budget is spent (`whenSpent:
+Expire`).
 
-The expiration is the ordinary annotation, so everything that shows, announces or executes it is that of
-lifetimes. Two more annotations, which only the server writes, say how it came about: the deadline that each
-spent budget has set, and the regular expiration, which returns when no deadline is left.
+The earlier time is stored in the ordinary expiration annotation, so the code for lifetimes also displays it,
+announces it and deletes the shoot. Two more annotations, which only the server writes, record how that time
+was derived. One lists the *deadline* that each spent budget has set. The other saves the *regular
+expiration*, which is restored when no deadline remains.
 """
 
 from collections.abc import Mapping
@@ -16,7 +18,9 @@ from apis.meta.values import Object
 Annotations = Mapping[str, str]
 
 Deadlines = Mapping[tuple[str, str], datetime]
-"""Namespace and name of a quota whose budget is spent -> the time at which the shoot is deleted for that."""
+"""Maps the (namespace, name) of each quota with a spent budget to the time at which the shoot is deleted
+because of it.
+"""
 
 
 def annotations_of(shoot: Object) -> Annotations:
@@ -24,7 +28,9 @@ def annotations_of(shoot: Object) -> Annotations:
 
 
 def deadlines_of(annotations: Annotations) -> Deadlines:
-    """Parses `namespace/name=time,…`. Unreadable entries are left out."""
+    """Parses a shoot's budget deadlines from its annotation, which has the form `namespace/name=time,…`.
+    Invalid entries are skipped.
+    """
     found = {}
     for entry in annotations.get(SPENT_BUDGETS, "").split(","):
         quota, _, time = entry.partition("=")
@@ -35,14 +41,16 @@ def deadlines_of(annotations: Annotations) -> Deadlines:
 
 
 def regular_expiration(annotations: Annotations) -> str | None:
-    """Returns the expiration that a shoot has regardless of budgets, if any."""
+    """Returns the expiration that a shoot would have if no budget were spent, or None if it has none."""
     return annotations.get(REGULAR_EXPIRATION if SPENT_BUDGETS in annotations else EXPIRATION)
 
 
 def with_expiration(
     annotations: Annotations, regular: str | None, deadlines: Deadlines
 ) -> dict[str, str]:
-    """Returns the annotations of a shoot that expires at the earliest of these times."""
+    """Returns a shoot's annotations, updated so that it expires at the earliest of `regular` and the budget
+    `deadlines`.
+    """
     own = (EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS)
     changed = {name: value for name, value in annotations.items() if name not in own}
     if not deadlines:
@@ -59,5 +67,5 @@ def with_expiration(
 
 
 def expires_by_budget(annotations: Annotations) -> bool:
-    """Reports whether a shoot's expiration is a budget's deadline, and not its regular one."""
+    """Returns whether a shoot's expiration was set by a spent budget, rather than being its regular expiration."""
     return regular_expiration(annotations) != annotations.get(EXPIRATION)

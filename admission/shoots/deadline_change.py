@@ -1,4 +1,4 @@
-"""Gives a stored shoot a deadline for each spent budget with `whenSpent: Expire`, and withdraws it again."""
+"""Sets a deletion deadline on a stored shoot for each spent budget with `whenSpent: Expire`, and withdraws it later."""
 
 from collections.abc import Collection, Mapping
 from datetime import datetime
@@ -25,10 +25,12 @@ from apis.meta.values import Object
 
 
 class DeadlineChange(ExpirationChange):
-    """Checks the deadlines that a shoot has, and adds `deadline` for those of `quotas` that call for one.
+    """A change that rechecks a shoot's budget deadlines, and adds `deadline` for each of `quotas` whose
+    budget is spent.
 
-    A deadline stays while the budget is spent and the shoot is charged its metric, even if the shoot has
-    left the quota. Otherwise a change of the binding, or of the namespace's labels, would remove it.
+    A deadline remains as long as the budget is spent and the shoot is charged for its metric, even if the
+    quota no longer applies to the shoot. Otherwise, changing the binding or the namespace's labels would
+    remove it.
     """
 
     def __init__(
@@ -81,6 +83,6 @@ class DeadlineChange(ExpirationChange):
         if quota.selects:
             ledger = read(self._selection)
             listed = self._views.selection(ledger).quotas if ledger is not None else ()
-            return any(each.uid == quota.uid for each in listed)
+            return any(entry.uid == quota.uid for entry in listed)
         binding = read(self._binding)
         return binding is not None and quota.key in self._views.binding(binding).quota_keys

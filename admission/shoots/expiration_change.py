@@ -1,4 +1,4 @@
-"""The base of the leader's changes to the expiration of a stored shoot."""
+"""The base class for changes that the leader makes to the expiration of a stored shoot."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
@@ -20,16 +20,17 @@ from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 
 MANAGER: Final = "quotaapi"
-"""Owns the expirations that the leader sets, in managedFields."""
+"""The field manager that owns the expiration annotations that the leader sets."""
 
 _MANAGED_FIELDS: Final = ManagedFieldsUpdater(SHOOT)
 
 
 class ExpirationChange(ABC):
-    """Changes the annotations of a shoot to what guarded records call for.
+    """A change that sets a shoot's expiration annotations based on stored records, such as its quotas.
 
-    It stores only what `propose` has returned, since validating admission has seen that. If the records
-    call for something else by then, it stores nothing and is `outdated`.
+    It only stores the result that `propose` returned, because that is the version that validating admission
+    has seen. If the records have changed and now give a different result, it stores nothing and sets
+    `outdated`.
     """
 
     goes_alone = False
@@ -49,14 +50,14 @@ class ExpirationChange(ABC):
 
     @abstractmethod
     def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
-        """Returns the keys that `_annotations` reads, as far as `known` tells."""
+        """Returns the storage keys that `_annotations` reads, as far as the records in `known` determine them."""
 
     @abstractmethod
     def _annotations(self, read: Read) -> Annotations:
         """Returns all annotations that the shoot should have."""
 
     def propose(self, known: Mapping[str, Snapshot]) -> Object | None:
-        """Returns the changed shoot, or None if it stays as it is."""
+        """Returns the shoot with its new annotations, or None if nothing needs to change."""
         old = self._shoot
         self._proposed = self._annotations(lambda key: known[key].record)
         if self._proposed == annotations_of(old):

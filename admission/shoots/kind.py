@@ -1,10 +1,12 @@
-"""Shoot as a charged kind (`admission.quota.charged_kind`), and the repricing of stored shoots.
+"""Charges Shoots against quotas (`admission.quota.charged_kind`), and reprices stored shoots.
 
-If the profile's prices have risen since a shoot was charged, an update is charged the difference at
-the old prices, but its growth must fit at both. `Repricing` then charges what the new prices add.
+If the profile's prices have risen since a shoot was charged, an update is charged the difference at the old
+prices, but the increase must fit into the quotas at both the old and the new prices. `Repricing` later
+charges the additional amount at the new prices.
 
-A terminating Shoot may shrink but not grow: a finalizer would otherwise let its owner use it like any other, beyond its
-lifetime. A profile in use can be deleted, since protecting it would need a ledger that every write of every Shoot updates.
+A terminating Shoot may shrink but not grow. Otherwise, its owner could add a finalizer and keep using it like
+any other, beyond its lifetime. A profile can be deleted while it is in use, because protecting it would
+require a ledger that is updated by every write of every Shoot.
 """
 
 from collections.abc import Iterator, Mapping, Sequence, Set
@@ -43,9 +45,10 @@ from apis.meta.values import Object, valueclass
 
 @valueclass
 class ShootCost(Cost):
-    """The cost of a shoot, with one machine of each worker group, in their order.
+    """The cost of a shoot, with some details about its machines.
 
-    `unknown_cost` has its types for which the profile states no price in money.
+    `machines` describes one machine from each worker group, in order. `unknown_cost` contains the shoot's
+    machine and volume types that have no price in the profile.
     """
 
     machines: Sequence[Machine]
@@ -53,7 +56,7 @@ class ShootCost(Cost):
 
 
 class ShootKind:
-    """Charges a shoot for the most that it may grow to, at the prices of its CloudProfile."""
+    """Charges a shoot for the maximum size that it may scale to, at the prices in its CloudProfile."""
 
     resource = SHOOT
     count_metric = "shoots"
@@ -68,7 +71,8 @@ class ShootKind:
         return frozenset((profile_key(shoot),))
 
     def needs_check(self, attributes: Attributes, shoot: Object) -> bool:
-        # A new expiration was checked against the lifetimes of the quotas, so these must be guarded.
+        # A new expiration was checked against the quotas' lifetimes, so the transaction must ensure that
+        # those are unchanged.
         old = attributes.old
         return old is None or LIFETIMES in attributes.relied_on or not same_demand(shoot, old)
 
@@ -115,7 +119,9 @@ class ShootKind:
             if quota.machine_types is not None
             for error in forbidden_machine_types(shoot, attributes.old, quota.machine_types)
         ]
-        paying = next((each.quota for each in accounts if each.quota.restricts(COST)), None)
+        paying = next(
+            (account.quota for account in accounts if account.quota.restricts(COST)), None
+        )
         if paying is not None and isinstance(cost, ShootCost) and cost.unknown_cost:
             types = cost.unknown_cost & grown_types(shoot, attributes.old)
             found += _missing_prices(paying, shoot, types)
@@ -142,7 +148,9 @@ def _missing_prices(quota: QuotaView, shoot: Object, types: Set[TypeName]) -> It
 
 
 def _check_lifetimes(attributes: Attributes, accounts: Sequence[QuotaAccount]) -> None:
-    """Raises a 504 if the lifetimes have changed since a plugin read them, without a guard."""
+    """Raises a 504 if the quotas' lifetimes have changed since a plugin read them, which it did without
+    locking them.
+    """
     relied_on = attributes.relied_on.get(LIFETIMES)
     if relied_on is not None and relied_on != tuple(filter(None, (a.lifetime for a in accounts))):
         raise errors.timeout(
@@ -153,10 +161,11 @@ def _check_lifetimes(attributes: Attributes, accounts: Sequence[QuotaAccount]) -
 
 
 def repriced_header(record: Record, shoot: Object, profile: Record | None) -> Header | None:
-    """Returns the header of a stored shoot at the prices of `profile`, or None if it is unchanged.
+    """Returns a stored shoot's header with its charge recomputed at the prices in `profile`, or None if
+    nothing changes.
 
-    A type that the profile no longer lists keeps its stored price. If the profile is gone or cannot
-    price the shoot, all prices stay.
+    A type that the profile no longer lists keeps its stored price. If the profile is gone or cannot price the
+    shoot, all prices stay the same.
     """
     stored = record.header
     try:
@@ -169,10 +178,11 @@ def repriced_header(record: Record, shoot: Object, profile: Record | None) -> He
 
 
 class Repricing:
-    """Charges a stored shoot at its profile's present prices, and leaves the object as it is.
+    """A change that updates a stored shoot's charge to its profile's current prices, without modifying the
+    object.
 
-    No limit applies, since the operator sets the prices and the shoot exists already. Its quotas may
-    then show more than they allow, which blocks growth until there is room again.
+    Limits are not checked, because the operator sets the prices and the shoot already exists. Its quotas may
+    then be over their limits, which blocks new usage until enough has been released.
     """
 
     goes_alone = False

@@ -1,8 +1,9 @@
-"""Finds the most machines that a worker group may have while the rest of its shoot stays as it is.
+"""Finds the maximum number of machines that a worker group may have if the rest of its shoot stays the same.
 
-Apart from surge, a charge is linear in the number of machines, so the answer follows from the price of one machine. The
-code that judges writes then confirms that this number is admitted and the next is refused. If surge or other
-rules decide, such as ShootLimitRanges, a bisection finds the answer.
+Apart from surge, a charge is linear in the number of machines, so the answer can be calculated from the price
+of one machine. The real admission code then confirms that this number is admitted and the next one is
+refused. If the answer depends on surge or on other rules, such as ShootLimitRanges, it is found by binary
+search.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator
@@ -26,10 +27,11 @@ def search(
     first: Callable[[], Iterable[int]],
     admitted: int | None = None,
 ) -> Iterator[int | None]:
-    """Finds the largest admitted number from `least` to `most`, provided that smaller ones are admitted.
+    """Searches for the largest number from `least` to `most` that `admits` accepts, assuming it accepts all
+    smaller ones.
 
-    Yields the best answer so far, at first and after each call of `admits`. `first()` returns the
-    numbers to try first. `admitted` is a number that is known to be admitted.
+    Yields the best answer so far, once at the start and again after each call of `admits`. `first()` returns
+    the numbers to try first. `admitted` is a number that is already known to be accepted.
     """
     low = least - 1 if admitted is None else admitted
     high = most + 1
@@ -50,11 +52,12 @@ def search(
 
 @valueclass
 class ReviewedShoot:
-    """A shoot that would be created or updated, with everything that decides about it.
+    """A shoot in a QuotaReview, together with all the state that is needed to decide whether it would be
+    admitted.
 
-    `allowed` tells whether it is admitted as it is. `bounds` is None if the namespace has no
-    ShootLimitRanges. `follows` has the indexes of the workers without an autoScalerMin of their own,
-    for which it equals autoScalerMax.
+    `allowed` says whether it is admitted as it is. `bounds` is None if the namespace has no ShootLimitRanges.
+    `follows` contains the indexes of the worker groups that don't specify autoScalerMin, so that it equals
+    autoScalerMax.
     """
 
     shoot: Object
@@ -68,7 +71,7 @@ class ReviewedShoot:
 
 
 class WorkerGroup:
-    """One worker group of a reviewed shoot, with other numbers of machines."""
+    """Tries out different machine counts for one worker group of a shoot in a QuotaReview."""
 
     def __init__(self, reviewed: ReviewedShoot, index: int) -> None:
         self._reviewed = reviewed
@@ -78,18 +81,21 @@ class WorkerGroup:
         self.name = pool.name
         self._machines = pool.maximum
         self._least = 0 if self._follows else pool.minimum
-        # The search only asks whether there are too many machines. So it ignores the bounds that too
-        # few violate: minimums, and ratios if autoScalerMin grows with autoScalerMax.
+        # The search only asks whether there are too many machines. So it ignores the limits that are violated
+        # by having too few: minimums, and also ratios if autoScalerMin grows with autoScalerMax.
         helped = ("min", "maxLimitRequestRatio") if self._follows else ("min",)
         self._upper_bounds = reviewed.bounds and reviewed.bounds.without(*helped)
 
     def largest(self) -> Iterator[int | None]:
-        """Yields what `search` yields. Confirm the answer with `is_allowed`."""
+        """Searches for the largest admitted machine count, yielding the best answer so far as `search` does.
+
+        The search ignores minimums, so confirm the final answer with `is_allowed`.
+        """
         admitted = self._machines if self._reviewed.allowed else None
         return search(self._is_within, self._least, MAX_MACHINES, self._first, admitted)
 
     def is_allowed(self, machines: int) -> bool:
-        """Returns whether the ShootLimitRanges allow so many machines, minimums included."""
+        """Returns whether the ShootLimitRanges allow this number of machines, including their minimums."""
         bounds = self._reviewed.bounds
         return bounds is None or bounds.allow(self.shoot_with(machines), self._reviewed.old)
 
@@ -113,7 +119,7 @@ class WorkerGroup:
         return bounds is None or bounds.allow(shoot, self._reviewed.old)
 
     def _judge(self, shoot: Object) -> Judgement | None:
-        """Returns None if the shoot cannot be charged."""
+        """Checks a variant of the shoot against the quotas. Returns None if its charge cannot be computed."""
         try:
             return self._reviewed.change.judge(self._reviewed.balances, shoot)
         except StatusError:
@@ -122,16 +128,17 @@ class WorkerGroup:
     def _first(self) -> Iterator[int]:
         old = self._reviewed.old
         if old is not None and not self._reviewed.allowed:
-            # What is stored may stay, whatever the limits are.
-            yield from (each.maximum for each in demand_of(old).pools if each.name == self.name)
+            # The stored size may always be kept, regardless of the limits.
+            yield from (pool.maximum for pool in demand_of(old).pools if pool.name == self.name)
         yield self._guess()
 
     def _guess(self) -> int:
-        """Returns the number of machines that reaches the first limit."""
+        """Estimates the largest number of machines that fits into all quota limits, from the usage of one machine."""
         machines = self._machines
         judgement = self._reviewed.judgement
         if judgement.cost is None:
-            # An update that leaves the demand as it is has no prices.
+            # No cost was computed, because the update doesn't change the machines. Price a slightly different
+            # size instead.
             machines += 1 if machines < MAX_MACHINES else -1
             priced = self._judge(self.shoot_with(machines))
             if priced is None:

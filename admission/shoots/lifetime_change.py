@@ -1,4 +1,4 @@
-"""Applies a quota's lifetime to the shoots that exist, by moving their expiration to an earlier time."""
+"""Applies a quota's lifetime to existing shoots, by moving their expiration to an earlier time."""
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
@@ -24,13 +24,15 @@ from apis.meta.values import Object
 
 
 class LifetimeChange(ExpirationChange):
-    """Gives a stored shoot an earlier expiration, if it outlives what a quota allows now.
+    """A change that gives a stored shoot an earlier expiration if it would outlive what a quota now allows.
 
-    The quota, its grants and the shoot's binding are guarded, so that no shoot is shortened by a lifetime that
-    has been extended meanwhile, or by a quota that its binding no longer names.
+    The transaction is conditional on the quota, its grants and the shoot's binding. So a shoot is never
+    shortened by a lifetime that has been extended in the meantime, or by a quota that its binding no longer
+    refers to.
 
-    A shoot's first expiration respects all quotas of its binding. Otherwise, if two of them get a lifetime at
-    once, `was_extended` would take the end of the longer one for a sponsor's decision.
+    When a shoot gets its first expiration, all quotas of its binding are taken into account. Otherwise, if
+    two of them got a lifetime at once, `was_extended` would mistake the end of the longer one for a sponsor's
+    decision.
     """
 
     def __init__(
@@ -43,7 +45,10 @@ class LifetimeChange(ExpirationChange):
         now: datetime,
         not_before: datetime,
     ) -> None:
-        """Takes the record's object and the quota's key. For `not_before`, see `earlier_expiration`."""
+        """Prepares the change. `shoot` is the decoded `record`, and `quota` is the quota's storage key.
+
+        The new expiration is never earlier than `not_before`.
+        """
         super().__init__(record, shoot, views, now)
         self._quota = quota
         self._not_before = not_before
@@ -73,7 +78,9 @@ class LifetimeChange(ExpirationChange):
         return named if regular_expiration_of(self._shoot) is None else (self._quota,)
 
     def _expiration(self, read: Read) -> str | None:
-        """Returns the earlier expiration that the quotas and the namespace's grants call for, if any."""
+        """Returns the earlier expiration that the quotas and the namespace's grants require, or None if the
+        current one is fine.
+        """
         lifetimes = []
         for quota in filter(None, map(read, self._quota_keys(read(self._binding)))):
             view = self._views.quota(quota)
@@ -90,7 +97,9 @@ class LifetimeChange(ExpirationChange):
 
 
 class LifetimeApplied:
-    """Removes the work item of a lifetime, unless the lifetime has been shortened again."""
+    """A change that removes the work item for a shortened lifetime, unless the lifetime has been shortened
+    again since.
+    """
 
     goes_alone = True
     size_bytes = 0
@@ -109,10 +118,11 @@ class LifetimeApplied:
 
 
 def was_extended(shoot: Object, before: Object | None) -> bool:
-    """Returns whether a user has extended the shoot's life since `before`, which is None if it was absent.
+    """Returns whether a user has extended the shoot's lifetime since the version `before`, which is None if
+    it didn't exist.
 
-    Admission has checked a first or later expiration against the present lifetime, so if it exceeds it, a
-    sponsor has set it. An earlier expiration is not checked, and proves nothing.
+    Admission has checked any new or postponed expiration against the current lifetime, so if it exceeds that
+    lifetime, a sponsor must have set it. Moving an expiration earlier is not checked, and so proves nothing.
     """
     if before is None or before["metadata"]["uid"] != shoot["metadata"]["uid"]:
         return True

@@ -1,4 +1,4 @@
-"""Decides when a shoot expires. Quotas lend clusters for a number of days."""
+"""Decides when a shoot expires, based on the number of days for which its quotas allow a cluster to exist."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import field
@@ -23,13 +23,18 @@ _LATEST = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
 
 
 LIFETIMES: Final = "lifetimes"
-"""In `Attributes.relied_on`: the lifetimes that the binding's quotas allow, in their order. The expiration
-was set from them, or validated against them."""
+"""The key in `Attributes.relied_on` for the lifetimes that the binding's quotas allow, in the order of the
+quotas.
+
+The shoot's expiration was computed from these lifetimes, or validated against them.
+"""
 
 
 @valueclass
 class ExceededLifetime:
-    """An expiration beyond what `quota` allows: refused, unless the user may update the quota."""
+    """An expiration that is later than `quota` allows. It is refused with `refusal` unless the user may
+    update that quota.
+    """
 
     quota: tuple[str, str]
     refusal: FieldError
@@ -37,7 +42,10 @@ class ExceededLifetime:
 
 @valueclass
 class ExpirationDecision:
-    """The annotations to add to a shoot, and the errors. `beyond` has the shortest lifetime first."""
+    """The result of checking a shoot's expiration: the annotations to add, and any validation errors.
+
+    `beyond` lists the lifetimes that the expiration exceeds, shortest first.
+    """
 
     annotations: Mapping[str, str] = field(default_factory=dict)
     errors: tuple[FieldError, ...] = ()
@@ -45,7 +53,9 @@ class ExpirationDecision:
 
 
 def end_of_life(began: datetime, days: int) -> datetime:
-    """Returns the latest expiration that a lifetime allows, in whole seconds and at most the year 9999."""
+    """Returns the latest expiration that a lifetime of `days` allows. It is in whole seconds, and capped at
+    the year 9999.
+    """
     try:
         return began + timedelta(days, 0, -began.microsecond)
     except OverflowError:
@@ -55,9 +65,10 @@ def end_of_life(began: datetime, days: int) -> datetime:
 def on_create(
     annotations: Mapping[str, str], *, created: datetime, lifetimes: Sequence[QuotaLifetime]
 ) -> ExpirationDecision:
-    """Decides about a new shoot. If it has no expiration, it gets the latest that its quotas allow.
+    """Checks the expiration of a new shoot. If it has none, it gets the latest one that its quotas allow.
 
-    An annotated creation time counts if it is earlier: a cluster that is recreated keeps its age.
+    If the creation time annotation is earlier than `created`, the lifetime starts then, so that a recreated
+    cluster keeps its age.
     """
     errors: list[FieldError] = []
     expires = _parsed(EXPIRATION, annotations, errors)
@@ -79,11 +90,12 @@ def on_update(
     created: datetime,
     lifetimes: Sequence[QuotaLifetime],
 ) -> ExpirationDecision:
-    """Decides about an update. Lifetimes count from the creation.
+    """Checks the expiration in an update of a shoot. Lifetimes are counted from the shoot's creation.
 
-    An earlier expiration is always allowed. An annotation that an update leaves out is kept, and a
-    creation time cannot move forward, since either would extend the life. Unchanged values are not
-    checked, so an unreadable or late one blocks nothing. Without a lifetime there are no rules.
+    An earlier expiration is always allowed. An annotation that the update omits is kept, and the creation
+    time cannot be moved later, because either change would extend the shoot's life. Unchanged values are not
+    checked, so one that is invalid or too late doesn't block other updates. These rules don't apply if no
+    quota sets a lifetime.
     """
     errors: list[FieldError] = []
     given = annotations.get(EXPIRATION)
@@ -115,7 +127,7 @@ def on_update(
 def on_terminating_update(
     annotations: Mapping[str, str], old_annotations: Mapping[str, str]
 ) -> ExpirationDecision:
-    """Decides about an update of a shoot that is being deleted. Nobody can postpone its expiration."""
+    """Checks the expiration in an update of a shoot that is being deleted. Nobody may postpone it."""
     before = _parsed(EXPIRATION, old_annotations, [])
     if before is None:
         return ExpirationDecision()
@@ -132,10 +144,11 @@ def on_terminating_update(
 def with_deadlines(
     annotations: Annotations, old_annotations: Annotations
 ) -> tuple[dict[str, str], tuple[ExceededLifetime, ...]]:
-    """Returns a client's annotations with the deadlines that spent budgets have set, and those that it postpones.
+    """Merges the deadlines that spent budgets have set into a client's annotations.
 
-    Clients can neither set nor remove a deadline. A changed expiration must be readable. If it postpones
-    no deadline, it is the client's own choice, and stays after the budget has renewed.
+    Returns the merged annotations, and the deadlines that the client is trying to postpone. Clients can
+    neither add nor remove a deadline. If the expiration has changed, it must be a valid time. If it postpones
+    no deadline, it counts as the client's own choice, and remains after the budget has renewed.
     """
     deadlines = deadlines_of(old_annotations)
     given = annotations.get(EXPIRATION)
@@ -158,9 +171,10 @@ def with_deadlines(
 
 
 def earlier_expiration(shoot: Object, lifetime: QuotaLifetime, not_before: datetime) -> str | None:
-    """Returns a new regular expiration for a stored shoot that outlives `lifetime`, or None if it keeps its own.
+    """Returns a new regular expiration for a stored shoot that would outlive `lifetime`, or None if it needs
+    no change.
 
-    The result is never before `not_before`. A shoot that is being deleted keeps its expiration.
+    The result is never earlier than `not_before`. A shoot that is being deleted keeps its expiration.
     """
     metadata = shoot["metadata"]
     if "deletionTimestamp" in metadata:
@@ -174,12 +188,14 @@ def earlier_expiration(shoot: Object, lifetime: QuotaLifetime, not_before: datet
 
 
 def expiration_of(shoot: Object) -> datetime | None:
-    """Returns the expiration of a stored shoot, or None if it is absent or unreadable."""
+    """Returns the expiration time of a stored shoot, or None if the annotation is missing or invalid."""
     return _parsed(EXPIRATION, shoot["metadata"].get("annotations") or {}, [])
 
 
 def regular_expiration_of(shoot: Object) -> datetime | None:
-    """Returns the expiration that a stored shoot has regardless of budgets, or None if it is absent or unreadable."""
+    """Returns the expiration that a stored shoot would have if no budget were spent, or None if it is missing
+    or invalid.
+    """
     regular = regular_expiration(annotations_of(shoot))
     return None if regular is None else _parsed(EXPIRATION, {EXPIRATION: regular}, [])
 
@@ -227,9 +243,9 @@ def _budget_spent(value: str, deadline: datetime, quota: tuple[str, str]) -> Fie
 def _parsed(
     annotation: str, annotations: Mapping[str, str], errors: list[FieldError]
 ) -> datetime | None:
-    """Returns the time in an annotation, or None if it is absent or unreadable.
+    """Parses the time in an annotation. Returns None if the annotation is missing or invalid.
 
-    The latter adds an error.
+    If it is invalid, an error is also appended to `errors`.
     """
     value = annotations.get(annotation)
     if value is None:

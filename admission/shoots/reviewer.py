@@ -1,4 +1,4 @@
-"""Judges writes of shoots and claims without carrying them out, for QuotaReviews."""
+"""Checks whether a shoot or claim would be admitted, without storing anything. This implements QuotaReviews."""
 
 from contextlib import suppress
 
@@ -21,12 +21,14 @@ from apis.meta.storage.transactor import Transactor
 from apis.meta.values import Object, valueclass
 
 ATTEMPTS = 5
-"""The number of reads, each of which may show that further keys are needed."""
+"""The maximum number of attempts to read the records for a review. Each read may show that more keys are needed."""
 
 
 @valueclass
 class Reviewed:
-    """The verdict on a write at `revision`. `judgement` is None if the shoot cannot be charged."""
+    """The result of reviewing a request at the etcd `revision`. `judgement` is None if the shoot's charge
+    cannot be computed.
+    """
 
     revision: int
     change: ChargedChange
@@ -36,9 +38,9 @@ class Reviewed:
 
 
 class ShootReviewer:
-    """Reads everything that a decision rests on at one revision, and decides as `QuotaEvaluator` does.
+    """Makes the same admission decision as `QuotaEvaluator`, from records that are all read at one revision.
 
-    It neither waits for other writes nor locks anything, since it writes nothing.
+    It writes nothing, so it neither takes locks nor waits for other requests.
     """
 
     def __init__(
@@ -55,7 +57,10 @@ class ShootReviewer:
         self._max_object_bytes = max_object_bytes
 
     async def review(self, write: ObjectWrite, kind: ChargedKind = SHOOT_KIND) -> Reviewed:
-        """Judges a write. Raises like `QuotaAdmission.admit`, but returns refusals."""
+        """Checks a request against the quotas without committing it.
+
+        A refusal is returned as part of the result. Other errors are raised, as in `QuotaAdmission.admit`.
+        """
         change = ChargedChange(write, kind, self._views)
         check_size(write, change.size_bytes, self._max_object_bytes)
         path = change.path

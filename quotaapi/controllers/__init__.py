@@ -1,1 +1,1 @@
-"""The controllers, which run in the replica that is the leader."""
+"""The server's controllers, which run only in the replica that is currently the leader."""

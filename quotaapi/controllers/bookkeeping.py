@@ -1,8 +1,10 @@
-"""Moves the days that have ended from the ledgers to the history, and takes unneeded idle records out of memory.
+"""Moves completed days of spending from the ledgers to the history, and removes unneeded idle spending
+records from memory.
 
-Neither task is urgent. The bill reads days from the ledgers as well, and no decision depends on where they are stored.
-But once a ledger's last day is recorded, the ledger of a deleted namespace can be removed, so that a server's memory
-depends only on the namespaces that exist. A round runs just after midnight (UTC), and then once a minute.
+Neither task is urgent. The bill also reads days from the ledgers, and no admission decision depends on where
+they are stored. But once the last day of a deleted namespace has been recorded, its ledger can be removed, so
+that a server's memory use depends only on the namespaces that exist. The controller runs just after midnight
+(UTC), and then once a minute.
 """
 
 import asyncio
@@ -33,7 +35,11 @@ from quotaapi.kube.controller_loop import Again
 
 _INTERVAL: Final = timedelta(minutes=1)
 _WORKERS: Final = 2
-"""Fewer than the workers of quota admission, so that clients' requests don't wait behind thousands of ledgers."""
+"""The number of records that are written concurrently.
+
+It is lower than the number of quota admission workers, so that client requests don't wait behind thousands of
+ledgers.
+"""
 
 
 def bookkeeping(context: ControllerContext) -> Controller:
@@ -50,7 +56,7 @@ def bookkeeping(context: ControllerContext) -> Controller:
 
 
 async def record_days(context: ControllerContext, now_millis: int) -> None:
-    """Records all days that have ended by the time `now_millis`, in Unix milliseconds."""
+    """Moves all days that have ended by `now_millis` (Unix milliseconds) from the ledgers to the history."""
     due: list[str] = []
     for prefix in (NAMESPACE_LEDGERS, resource_prefix(QUOTA_USAGE.plural), IDLE_SPENDING):
         async for ledgers in in_parts(context.cached(prefix)):
@@ -59,7 +65,7 @@ async def record_days(context: ControllerContext, now_millis: int) -> None:
 
 
 async def _record_ledger(context: ControllerContext, now_millis: int, key: str) -> None:
-    """Records the days of one ledger, which takes several transactions after a long outage."""
+    """Moves one ledger's completed days to the history. After a long outage, this takes several transactions."""
     while committed := await context.write_ledgers(DayRecording(key, now_millis)):
         ledger = committed.records.get(key)
         if ledger is None or not has_ended_days(ledger, now_millis):
@@ -67,8 +73,9 @@ async def _record_ledger(context: ControllerContext, now_millis: int, key: str) 
 
 
 async def dispose_of_idle_records(context: ControllerContext) -> None:
-    """Retires or deletes the idle records that no decision needs any more."""
-    # The records are taken before the quotas. So if a record's quota is missing here, it has really been deleted.
+    """Retires or deletes the idle spending records that admission no longer needs."""
+    # Read the records before the quotas, so that if a record's quota is missing here, it has really been
+    # deleted.
     idle_records = context.cached(IDLE_SPENDING)
     quotas = {
         usage_name(*split_object_key(record.key)[1:]): record

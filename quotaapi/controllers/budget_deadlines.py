@@ -1,10 +1,12 @@
-"""Carries out `whenSpent: Expire`: gives shoots a deadline while a budget is spent, and withdraws it afterwards.
+"""Implements `whenSpent: Expire`, by giving shoots a deletion deadline while a budget is spent and
+withdrawing it afterwards.
 
-The controller compares the spent budgets with the shoots that have deadlines, both from indexes of the watch cache.
-While there are any of either, it does so every few seconds: shoots come and change, and time alone can renew a
-budget. The grace period counts from the write to the shoot, so its users get all of it also after downtime.
+The controller compares the spent budgets with the shoots that have deadlines, and finds both through watch
+cache indexes. As long as there are any of either, it repeats the comparison every few seconds, because shoots
+are created and changed, and a budget can renew just through the passing of time. The grace period starts when
+the shoot is updated, so its users get the full period even after downtime.
 
-The expiration controller deletes the shoot, after it has checked that the deadline still holds.
+The expiration controller deletes the shoot, after checking that the deadline still applies.
 """
 
 from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
@@ -52,7 +54,7 @@ _CHANGED = metrics.counter(
 
 
 def budget_deadlines(context: ControllerContext, grace: timedelta) -> Controller:
-    """Returns the controller. A shoot stays for at least `grace` after it has got a deadline."""
+    """Returns the controller for budget deadlines. After getting a deadline, a shoot is kept for at least `grace`."""
 
     def concerned(event: Event) -> Sequence[str]:
         return (ALL,) if indexes_changed(event) else ()
@@ -76,9 +78,9 @@ async def update_deadlines(
     quotas: Collection[tuple[str, str]] = (),
     grace: timedelta = timedelta(),
 ) -> bool:
-    """Withdraws the deadlines of a shoot that no longer hold, and reports whether the shoot was written.
+    """Withdraws a shoot's budget deadlines that no longer apply, and returns whether the shoot was updated.
 
-    It also adds a deadline, `grace` from now, for each of `quotas` (namespace and name) whose budget is spent.
+    It also adds a deadline, `grace` from now, for each (namespace, name) in `quotas` whose budget is spent.
     """
 
     async def propose(record: Record, shoot: Object) -> Proposal:
@@ -110,13 +112,13 @@ async def _reconcile(context: ControllerContext, grace: timedelta, _key: str) ->
 async def _shoots_to_expire(
     context: ControllerContext, ledgers: Sequence[Record]
 ) -> AsyncIterator[tuple[QuotaView, Record]]:
-    """Yields the shoots that have to expire because one of the ledgers has spent its budget, each with the quota."""
+    """Yields (quota, shoot) for each shoot that has to expire because the budget in one of `ledgers` is spent."""
     now_millis = millis_of(context.clock())
     users: dict[str, Mapping[str, Sequence[Record]]] = {}
     async for some in in_parts(ledgers):
-        for key in (each.key for each in some):
+        for key in (record.key for record in some):
             found = None
-            with suppress(InconsistentRecord):  # The budget refresh reports it.
+            with suppress(InconsistentRecord):  # The budget refresh controller reports this error.
                 found = await ledger_and_quota(context, key)
             if found is None:
                 continue

@@ -1,8 +1,9 @@
-"""Writes a Quota or QuotaUsage when time alone has changed the state of its budget.
+"""Updates a Quota or QuotaUsage when the state of its budget has changed just through the passing of time.
 
-That happens when a metric reaches `warnAtPercent` or runs out, and when its period ends. These moments follow from the
-stored ledger, so a new leader also finds those that have passed without one. Each costs one write, which changes the
-condition NearLimit and so causes its event. In between, nothing is written.
+That happens when a metric reaches `warnAtPercent` or runs out, and when the period ends. These times can be
+computed from the stored ledger, so a new leader also finds any that passed while there was no leader. Each
+one costs a single write, which changes the NearLimit condition and so triggers its event. Nothing is written
+in between.
 """
 
 from functools import partial
@@ -19,7 +20,7 @@ from quotaapi.controllers.usage_refresh import ledger_and_quota, usages_of_chang
 from quotaapi.kube.controller_loop import Again
 
 _SETTLE_SECONDS: Final = 0.5
-"""Every charged write changes the ledger, and with it the moment."""
+"""The delay that batches watch events. Every charge changes the ledger, and with it the time of the next refresh."""
 
 
 def budget_refresh(context: ControllerContext) -> Controller:
@@ -41,5 +42,5 @@ async def _refresh(context: ControllerContext, key: str) -> Again:
         return None
     if due_millis <= millis_of(context.clock()):
         await context.write_ledgers(BudgetRefresh(key, quota.key))
-    # Also after the write, which does nothing if the clock has just been set back.
+    # Requeue even after the write, because the write does nothing if the clock has just been set back.
     return moment_of(due_millis)

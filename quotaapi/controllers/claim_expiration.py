@@ -41,6 +41,6 @@ async def _expire(context: ControllerContext, claim: Record) -> Again:
 
 
 def _expires_at(claim: Object) -> datetime | None:
-    """Returns a claim's expiration; None if it has none, or is being deleted already."""
+    """Returns a claim's expiration time, or None if it has none or is already being deleted."""
     time = text_at(claim, "spec", "expirationTime")
     return parse_rfc3339(time) if time and "deletionTimestamp" not in claim["metadata"] else None

@@ -1,15 +1,18 @@
-"""Releases the claims whose Meter or Shoot is gone, and removes such a Shoot from the status of Meters.
+"""Releases claims whose Meter or Shoot no longer exists, and removes deleted Shoots from the status of
+Meters.
 
-A meter's claims have a finalizer, so that a terminating namespace frees nothing that still exists. The meter cannot be
-relied on to remove it, since it may be gone with its cluster. An ownerReference would not do either: the garbage
-collector removes no finalizers. And a finalizer on the Meter or Shoot would make every write of a claim guard an object
+A meter's claims have a finalizer, so that a terminating namespace doesn't release quota for objects that
+still exist. The meter cannot be relied on to remove that finalizer, because it may have disappeared along
+with its cluster. An ownerReference would not work either, because the garbage collector doesn't remove
+finalizers. And a finalizer on the Meter or Shoot would make every write of a claim conditional on an object
 whose status changes often.
 
-A key is an `Owner`. It is reconciled when the owner is deleted, and when a claim names it, since a meter may not have
-seen the deletion yet. Admission refuses new claims for what is gone, so meter and server do not undo each other's work.
+Each key of this controller is an `Owner`. It is reconciled when the owner is deleted, and also when a claim
+refers to it, because a meter may not have seen the deletion yet. Admission refuses new claims for a missing
+owner, so the meter and the server do not undo each other's work.
 
-A claim names its Meter only by name. If the Meter is created again, its claims are in use again. So a claim is released
-only in the version that it had before etcd confirmed that its owner was absent.
+A claim refers to its Meter only by name, so if the Meter is recreated, its claims are in use again. For that
+reason, a claim is only released if it hasn't changed since before etcd confirmed that its owner was missing.
 """
 
 from collections.abc import Iterable, Iterator
@@ -30,7 +33,7 @@ from storage.interface import Event
 USER: Final = controller_user("claim-release")
 
 _SETTLE_SECONDS: Final = 0.5
-"""Every write of a metered claim names its owners."""
+"""The delay that batches watch events, because every write of a metered claim queues its owners."""
 
 _CLAIMS_RELEASED = metrics.counter(
     "quotaapi_claims_released_total",
@@ -93,6 +96,6 @@ async def _release(context: ControllerContext, claim: Record) -> None:
 
 
 def _without_cluster(shoot: Owner, meter: Object) -> Object:
-    kept = [each for each in clusters_of(meter) if shoot_of_cluster(each) != shoot]
+    kept = [cluster for cluster in clusters_of(meter) if shoot_of_cluster(cluster) != shoot]
     meter["status"]["clusters"] = kept
     return meter

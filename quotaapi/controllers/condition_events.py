@@ -1,9 +1,10 @@
-"""Creates events in the cluster when a condition changes: NearLimit of a quota, or Granted of a request.
+"""Creates events in the cluster when a quota's NearLimit condition or a QuotaRequest's Granted condition
+changes.
 
-The condition changes in the same transaction as its cause. Every version that a watch shows is checked at once, so
-that a brief change gets its event, too. A new leader checks all objects. So a change is missed only if there was no
-leader, and the condition changed again before the next one took over. A project that is charged nothing may have no
-QuotaUsage, so the removal of its last charge is not reported.
+A condition changes in the same transaction as its cause. Every version that the watch delivers is checked
+immediately, so even a brief change gets an event. A new leader checks all objects. So a change is only missed
+if there was no leader, and the condition changed again before the next one took over. A namespace with no
+usage may have no QuotaUsage, so the removal of its last charge is not reported.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,10 +25,12 @@ def condition_events(
     due: Callable[[Object, datetime], ClusterEvent | None],
     recorder: EventRecorder,
 ) -> Controller:
-    """Returns the controller for one resource. `due` returns an object's event, if one is due."""
+    """Returns a controller that creates events for one resource. `due` returns the event to create for an
+    object, if any.
+    """
 
     def report(record: Record) -> bool:
-        """Queues the event that is due. Returns False if the recorder has no room for it."""
+        """Queues the object's event, if one is due. Returns False if the recorder's queue is full."""
         event = due(record.object(), context.clock())
         return event is None or recorder.offer(event)
 

@@ -1,4 +1,4 @@
-"""What all controllers read from and write through."""
+"""The context through which all controllers read and write objects."""
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
@@ -29,22 +29,23 @@ WRITE_OPTIONS: Final = WriteOptions(field_manager="quotaapi")
 
 
 class WriteRunner(Protocol):
-    """Runs a write to its end, even if the caller is cancelled."""
+    """Runs a write to completion, even if the caller is cancelled."""
 
     async def __call__(self, write: Coroutine[Any, Any, T]) -> T: ...
 
 
 def controller_user(name: str) -> UserInfo:
-    """Returns the user under which admission sees a controller's writes."""
+    """Returns the user identity that admission sees for a controller's requests."""
     return UserInfo(f"system:quotaapi:{name}", ("system:authenticated",))
 
 
 @dataclass(frozen=True, slots=True)
 class ControllerContext:
-    """The leader's access to storage. Every write is guarded by the leader's fencing token.
+    """Gives controllers access to storage. Every write uses a fencing token, so it fails if this replica is
+    no longer the leader.
 
-    `stores` has the verbs of each stored kind, by plural; they add the token themselves. `fencing_token` raises
-    StatusError if this replica is no longer the leader.
+    `stores` contains the REST storage of each stored kind, by plural resource name. These stores add the
+    token themselves. `fencing_token` raises StatusError if this replica is no longer the leader.
     """
 
     backend: Backend
@@ -67,16 +68,20 @@ class ControllerContext:
         return records
 
     async def delete(self, user: UserInfo, key: str, options: DeleteOptions) -> Written:
-        """Deletes an object as a client would: admission and finalizers apply. Raises StatusError."""
+        """Deletes an object in the same way as a client would, so admission and finalizers apply. Raises
+        StatusError.
+        """
         plural, namespace, name = split_object_key(key)
         return await self.run_write(self.stores[plural].delete(user, namespace, name, options))
 
     async def delete_if_due(
         self, user: UserInfo, record: Record, due_at: Callable[[Object], datetime | None]
     ) -> None:
-        """Deletes an object if `due_at` of its newest version has come. Raises a Conflict as StatusError otherwise.
+        """Deletes an object if the time that `due_at` returns for its latest version has passed, and
+        otherwise raises a Conflict.
 
-        A precondition on the resourceVersion would instead spare an object that its users write all the time.
+        The conflict is raised as a StatusError. A precondition on the resourceVersion would not work here,
+        because an object that is updated all the time would never be deleted.
         """
 
         def is_due(newest: Object) -> bool:
@@ -97,7 +102,7 @@ class ControllerContext:
         )
 
     async def write_ledgers(self, change: Change) -> Committed | None:
-        """Commits a change that passes no admission plugin. Returns None if there was nothing to write."""
+        """Commits a change, bypassing the admission plugins. Returns None if there was nothing to write."""
         token = self.fencing_token()
         return await self.run_write(
             self.evaluator.admit_change(change, seen=None, fencing_token=token)

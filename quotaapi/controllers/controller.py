@@ -1,11 +1,13 @@
-"""Connects a controller of the server to the watch cache and to the loop (`quotaapi.kube.controller_loop`).
+"""Connects the server's controllers to the watch cache and to the reconcile loop
+(`quotaapi.kube.controller_loop`).
 
-A controller names the keys that it has to reconcile when a term begins, and the keys that each event of a watch
-concerns. The watches are opened before the keys are listed, so no change is missed. If a watch ends, as it does when
-the cache is rebuilt, all of this starts again. A controller stores nothing, so a change of leader loses nothing.
+A controller lists the keys to reconcile when this replica becomes the leader, and maps each watch event to
+the keys that it affects. The watches are opened before the keys are listed, so no change is missed. If a
+watch ends, for example because the cache is rebuilt, all of this starts again. A controller stores no state,
+so nothing is lost when the leader changes.
 
-Keys are reconciled side by side. So a webhook that hangs for one project delays no other, unless `WORKERS` writes of
-one controller wait for it.
+Keys are reconciled concurrently. So a webhook that hangs for one namespace doesn't delay the others, unless
+all `WORKERS` of a controller are waiting for it.
 """
 
 import asyncio
@@ -28,13 +30,15 @@ from storage.interface import Event, Facts, ListOptions, StorageError, Subscript
 T = TypeVar("T")
 
 EXPECTED: Final = (StatusError, TransactionError, StorageError, InconsistentRecord)
-"""The errors that are no bug of a controller: an outage, a refusal, another leader, or a record that cannot be used."""
+"""The errors that don't indicate a bug in a controller: an outage, a refusal, a change of leader, or an
+unusable record.
+"""
 
 WORKERS: Final = 128
-"""The most writes of a controller at a time. They share transactions."""
+"""The maximum number of concurrent writes by one controller. These writes are batched into shared transactions."""
 
 ALL: Final = "all"
-"""The only key of a controller that looks at everything at once."""
+"""The single key that is used by controllers that reconcile everything at once."""
 
 _RACE_SECONDS: Final = 1.0
 _IDLE_SECONDS: Final = 3600.0
@@ -42,9 +46,10 @@ _IDLE_SECONDS: Final = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class Watch:
-    """A watch of one resource. `keys` returns the keys that an event concerns; by default that of its object.
+    """Specifies a resource for a controller to watch.
 
-    With an `index`, only objects that have or had a value in this index of the watch cache are watched.
+    `keys` maps an event to the keys to reconcile, and by default returns the key of the event's object. If
+    `index` is set, only objects that have or had a value in that watch cache index are watched.
     """
 
     plural: str
@@ -56,14 +61,14 @@ class Watch:
 
 
 def indexes_changed(event: Event) -> bool:
-    """Reports whether an event creates or removes its object, or changes a value by which the cache indexes it."""
+    """Returns whether a watch event creates or removes its object, or changes any of the object's index values."""
     before = event.previous_facts
     after = event.facts
     return before is None or after is None or before.indexes != after.indexes
 
 
 def indexed(facts: Facts | None, index: str) -> Sequence[str]:
-    """Returns an object's values in an index of the watch cache; none if the object does not exist."""
+    """Returns an object's values in a watch cache index. The result is empty if the object does not exist."""
     return () if facts is None else facts.indexes.get(index, ())
 
 
@@ -73,11 +78,11 @@ async def _all() -> Iterable[str]:
 
 @dataclass(frozen=True, slots=True)
 class Controller:
-    """A reconcile function, and what causes it to be called.
+    """A reconcile function, together with the triggers that cause it to be called.
 
-    `keys` lists all keys: at the start, and every `resync_seconds` if those are given. `subscribe` connects a source
-    other than the watch cache: it receives the function that reports a key. A key is reconciled `settle_seconds`
-    after an event, so that a burst of events costs one call.
+    `keys` lists all keys. It is called at the start, and then every `resync_seconds` if that is set.
+    `subscribe` connects an event source other than the watch cache, and is passed a function that queues a
+    key. A key is reconciled `settle_seconds` after an event, so that a burst of events causes only one call.
     """
 
     name: str
@@ -91,7 +96,7 @@ class Controller:
     expected: tuple[type[Exception], ...] = EXPECTED
 
     async def run(self, context: ControllerContext) -> None:
-        """Runs for one term of the leader, until cancelled."""
+        """Runs the controller until it is cancelled, which happens when this replica stops being the leader."""
         loop: ControllerLoop[str] = ControllerLoop(
             self.name,
             self._reconcile,
@@ -100,7 +105,8 @@ class Controller:
             longest_retry_seconds=self.longest_retry_seconds,
             clock=context.clock,
         )
-        # Following the watches fails and is retried like any other work.
+        # The watches run in a loop of their own, so that they are retried after a failure like any other
+        # work.
         feed: ControllerLoop[str] = ControllerLoop(
             self.name, partial(self._follow, context, loop), expected=EXPECTED
         )
@@ -114,15 +120,16 @@ class Controller:
         try:
             return await self.reconcile(key)
         except StatusError as error:
-            # A missing namespace or a webhook's refusal can have these reasons too, but it lasts.
+            # A missing namespace or a webhook's refusal can have these reasons too, but those errors are not
+            # transient.
             if error.reason not in ("NotFound", "Conflict") or at(error.details, "group") != GROUP:
                 raise
-            return _RACE_SECONDS  # Somebody else was faster, and the cache will soon show it.
+            return _RACE_SECONDS  # Someone else was faster, and the cache will soon show it.
 
     async def _follow(
         self, context: ControllerContext, loop: ControllerLoop[str], _key: str
     ) -> Again:
-        """Adds all keys to the loop, and then those of each event, until a watch ends."""
+        """Queues all keys, and then queues the keys affected by each watch event until a watch ends."""
         async with AsyncExitStack() as stack:
             subscriptions = [
                 await stack.enter_async_context(
@@ -139,7 +146,7 @@ class Controller:
                         await asyncio.sleep(self.resync_seconds)
                         await self._add_all(loop)
             except* (StorageError, TransactionError):
-                pass  # If the cause lasts, opening the watches again will raise it.
+                pass  # If the problem persists, reopening the watches will raise it.
         return FIRST_RETRY_SECONDS if self.watches or self.resync_seconds else None
 
     async def _add_all(self, loop: ControllerLoop[str]) -> None:
@@ -171,7 +178,9 @@ def object_controller(
     watch: Watch,
     reconcile: Callable[[Record], Awaitable[Again]],
 ) -> Controller:
-    """Returns a controller that passes each watched object to `reconcile`: at the start, and after each change."""
+    """Returns a controller that calls `reconcile` for each watched object, once at the start and again after
+    each change.
+    """
 
     async def reconcile_key(key: str) -> Again:
         record = await context.get(key)
@@ -183,7 +192,10 @@ def object_controller(
 async def for_each(
     items: Collection[T], work: Callable[[T], Awaitable[object]], workers: int = WORKERS
 ) -> None:
-    """Does `work` for all items, several at a time, whatever happens to the others. Then raises one of the errors."""
+    """Calls `work` for every item, with up to `workers` calls running concurrently.
+
+    A failure doesn't stop the other calls. If any of them fail, one of the errors is raised at the end.
+    """
     waiting = iter(items)
     failure: Exception | None = None
 

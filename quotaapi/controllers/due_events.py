@@ -1,9 +1,11 @@
-"""Computes which events are due from a stored object and the time. Pure.
+"""Computes which Kubernetes events should be created for a stored object at a given time. It has no side
+effects.
 
-An event is due for `RECENT` after what it reports. A new leader therefore repeats those that its predecessor may not
-have created, and the cluster recognises the duplicates by their names (`quotaapi.kube.events`). So no leader has to
-store what it has reported. But the time of every change must be stored: that is why the condition `NearLimit` has a
-`lastUpdateTime`, which also moves when its status stays True.
+An event is *due* for the duration `RECENT` after the change that it reports. A new leader therefore repeats
+any events that its predecessor may not have created, and the cluster recognises duplicates by their names
+(`quotaapi.kube.events`). So no leader has to store which events it has created. But the time of every change
+must be stored. That is why the `NearLimit` condition has a `lastUpdateTime`, which also advances while its
+status stays True.
 """
 
 from dataclasses import replace
@@ -22,16 +24,21 @@ from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
 
 RECENT: Final = timedelta(minutes=50)
-"""Less than the hour for which kube-apiserver keeps an event (`--event-ttl`), and so can recognise a duplicate."""
+"""How long after a change its event may still be created.
+
+This is less than the hour for which kube-apiserver keeps an event (`--event-ttl`), so duplicates are always
+recognised.
+"""
 
 NOTICE_HOURS: Final = (72, 24, 1)
-"""How long before its expiration the users of a shoot are warned."""
+"""The numbers of hours before a shoot's expiration at which its users are warned."""
 
 
 def limit_event(obj: Object, now: datetime) -> ClusterEvent | None:
-    """Returns the event for a recent change of the NearLimit condition of a Quota or QuotaUsage.
+    """Returns the event for a recent change to the NearLimit condition of a Quota or QuotaUsage, or None.
 
-    A Quota of scope `project` has no event. The server does not set its condition, so any that it has is a client's.
+    A Quota with `scope: project` gets no event. The server does not set its condition, so any such condition
+    came from a client.
     """
     if obj["kind"] == QUOTA.kind and at(obj, "spec", "scope") == Scope.PROJECT:
         return None
@@ -41,12 +48,12 @@ def limit_event(obj: Object, now: datetime) -> ClusterEvent | None:
     event = _change_event(obj, found, now, warning=found["status"] == "True")
     if event is None or not (budgets := reached_budgets(obj["status"])):
         return event
-    # A limit or another budget may have caused an event with the same reason in this hour.
+    # A limit or another budget may already have caused an event with the same reason during this hour.
     return replace(event, occurrence=f"{event.happened:%Y-%m-%dT%H} {budgets}")
 
 
 def request_event(request: Object, now: datetime) -> ClusterEvent | None:
-    """Returns the event for a recent decision about a QuotaRequest, or for its expiration."""
+    """Returns the event for a QuotaRequest that was recently approved or denied, or that recently expired."""
     found = find_condition(request.get("status"), GRANTED)
     if found is None or found["reason"] == PENDING:
         return None
@@ -81,7 +88,7 @@ def next_notice(expires: datetime, now: datetime) -> datetime | None:
 
 
 def _due_notice(expires: datetime, now: datetime) -> int:
-    """Returns the entry of NOTICE_HOURS that is due for a future expiration, or 0."""
+    """Returns the entry of NOTICE_HOURS whose warning is currently due for a future expiration, or 0 if none is."""
     for hours in NOTICE_HOURS:
         if timedelta() <= now - (expires - timedelta(hours=hours)) < RECENT:
             return hours
@@ -89,7 +96,9 @@ def _due_notice(expires: datetime, now: datetime) -> int:
 
 
 def expiration_notice(shoot: Object, now: datetime) -> ClusterEvent | None:
-    """Returns the warning that is due, if any. The shoot must have an expiration in the future."""
+    """Returns the event that warns about a shoot's upcoming expiration, if one is due. The expiration must be
+    in the future.
+    """
     expires = parse_rfc3339(shoot["metadata"]["annotations"][EXPIRATION])
     hours = _due_notice(expires, now)
     if not hours or "deletionTimestamp" in shoot["metadata"]:
@@ -125,7 +134,9 @@ def expired_event(shoot: Object, expires: datetime, now: datetime) -> ClusterEve
 
 
 def _spent_budget(shoot: Object) -> str:
-    """Names the budget that has set a shoot's expiration; "" if none has."""
+    """Describes the spent budget that has set a shoot's expiration, for a message. Returns an empty string if
+    there is none.
+    """
     annotations = annotations_of(shoot)
     if not (expires_by_budget(annotations) and (deadlines := deadlines_of(annotations))):
         return ""

@@ -1,7 +1,8 @@
-"""Deletes shoots at the end of their lifetime, or at the deadline of a spent budget.
+"""Deletes shoots at the end of their lifetime, or at the deadline set by a spent budget.
 
-Behind a kube-apiserver, events announce the expiration. Another reports the deletion, but only once that has
-succeeded, since a webhook may refuse it. A leader that crashes between the two leaves the deletion unreported.
+When the server runs behind a kube-apiserver, it announces the expiration with events. Another event reports
+the deletion, but only after the deletion has succeeded, because a webhook may refuse it. If the leader
+crashes between these two steps, the deletion is not reported.
 """
 
 import logging
@@ -48,7 +49,8 @@ async def _expire(
         if (notice := expiration_notice(shoot, now)) and not recorder.offer(notice):
             return min(FULL_QUEUE_SECONDS, (expires - now).total_seconds())
         return next_notice(expires, now) or expires
-    # The budget may have renewed while there was no leader. If so, the withdrawal is an event for this controller.
+    # The budget may have renewed while there was no leader. If so, withdrawing the deadline triggers this
+    # controller again.
     if expires_by_budget(annotations_of(shoot)) and await update_deadlines(context, record.key):
         return None
     await context.delete_if_due(LIFETIME_USER, record, _expires_at)
@@ -60,5 +62,5 @@ async def _expire(
 
 
 def _expires_at(shoot: Object) -> datetime | None:
-    """Returns a shoot's expiration; None if it has none, or is being deleted already."""
+    """Returns a shoot's expiration time, or None if it has none or is already being deleted."""
     return None if "deletionTimestamp" in shoot["metadata"] else expiration_of(shoot)

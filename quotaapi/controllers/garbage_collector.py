@@ -1,15 +1,16 @@
-"""The garbage collector of a stand-alone server.
+"""The garbage collector for a stand-alone server.
 
-It does for this API group what kube-controller-manager does in a cluster:
+It does the same for this API group as kube-controller-manager does in a cluster:
 
-* Delete objects whose owners are all absent. If only some are absent, remove the references to those.
-* Foreground deletion: delete the dependents, then the owner once no dependent blocks it.
-* Orphaning: remove the references to the owner from its dependents, then delete the owner.
+* It deletes objects whose owners are all gone. If only some are gone, it removes the references to those.
+* For foreground deletion, it deletes the dependents, and then deletes the owner once no dependent blocks it.
+* For orphaning, it removes the references to the owner from its dependents, and then deletes the owner.
 
-Before a deletion, the owners are read from etcd. Owners of kinds that this server does not serve are
+Before deleting an object, it reads the owners from etcd. Owners of kinds that this server does not serve are
 assumed to exist.
 
-Without this controller, a stand-alone server would leave dependents behind, or with a reference to nothing.
+Without this controller, a stand-alone server would leave dependents behind, or leave them with dangling
+references.
 """
 
 import logging
@@ -53,7 +54,7 @@ class _OwnerState(Enum):
 
 
 def garbage_collector(context: ControllerContext) -> Controller:
-    """Returns the controller, whose keys are the uids of objects."""
+    """Returns the garbage collection controller. Its keys are the uids of objects."""
     collector = _GarbageCollector(context)
     watches = [Watch(plural, collector.observe) for plural in collector.plurals]
     return Controller("garbage-collector", collector.reconcile, watches, collector.load)
@@ -64,15 +65,19 @@ class _GarbageCollector:
         self._context = context
         self._graph = OwnerGraph()
         stores = context.stores.values()
-        self._by_kind = {(each.resource.api_version, each.resource.kind): each for each in stores}
-        self.plurals = [each.resource.plural for each in stores if "delete" in each.resource.verbs]
+        self._by_kind = {
+            (store.resource.api_version, store.resource.kind): store for store in stores
+        }
+        self.plurals = [
+            store.resource.plural for store in stores if "delete" in store.resource.verbs
+        ]
 
     async def load(self) -> Iterable[str]:
-        """Builds the graph anew from one state of the watch cache, and returns the uids of all its nodes."""
+        """Rebuilds the owner graph from one snapshot of the watch cache, and returns the uids of all its nodes."""
         graph = OwnerGraph()
         cached = self._context.cached
         records = [record for plural in self.plurals for record in cached(resource_prefix(plural))]
-        self._graph = OwnerGraph()  # Nothing is decided from an outdated or incomplete graph.
+        self._graph = OwnerGraph()  # Avoid acting on an outdated or incomplete graph.
         async for some in in_parts(records):
             for record in some:
                 graph.observe(record)
@@ -112,15 +117,16 @@ class _GarbageCollector:
         ):
             policy = "Foreground"
             if any(dependent.waits for dependent in dependents):
-                # Owners in a circle would wait for each other.
+                # Owners in a cycle would wait for each other forever.
                 await self._change(node, _without_blocking(node.uid))
         await self._context.delete(USER, node.key, DeleteOptions(uid=node.uid, propagation=policy))
         _COLLECTED.inc()
         _log.info("deleted %s, whose owners no longer exist", node.key)
 
     async def _owner_states(self, node: GraphNode) -> dict[str, _OwnerState]:
-        """Returns the owners' states by uid. Each name is read once: thousands of references may name one large
-        object.
+        """Returns the state of each of an object's owners, by uid.
+
+        Each name is read only once, because thousands of references may point to the same large object.
         """
         states: dict[str, _OwnerState] = {}
         read: dict[tuple[str, str], dict[str, _OwnerState]] = {}
@@ -149,7 +155,9 @@ class _GarbageCollector:
 
 
 async def _read_owner(rest: Rest, namespace: str, name: str) -> dict[str, _OwnerState]:
-    """Returns the object's uid with its state, or an empty dict if it does not exist."""
+    """Reads an owner, and returns a dict that maps its uid to its state. The dict is empty if the owner does
+    not exist.
+    """
     try:
         record = await rest.get(namespace if rest.resource.namespaced else "", name)
     except StatusError as error:
@@ -175,7 +183,7 @@ def _without_finalizer(uid: str, finalizer: str) -> Transform:
 def _without_owners(uid: str, owners: Collection[str]) -> Transform:
     def change(metadata: Object) -> None:
         references = metadata.get("ownerReferences", ())
-        metadata["ownerReferences"] = [each for each in references if each["uid"] not in owners]
+        metadata["ownerReferences"] = [ref for ref in references if ref["uid"] not in owners]
 
     return _changing(uid, change)
 

@@ -1,7 +1,7 @@
-"""Expires QuotaRequests at their `until`. The same write removes their grants from the limits.
+"""Expires QuotaRequests at their `until` time. The same write removes their grants from the limits.
 
-A granted request that a finalizer keeps after its deletion expires, too. Its grant has ended already, and its status
-must not say otherwise.
+A granted request also expires if it has been deleted but is kept by a finalizer. Its grant has already ended,
+and its status must not say otherwise.
 """
 
 import logging
@@ -39,7 +39,9 @@ async def _expire(context: ControllerContext, request: Record) -> Again:
 
 
 async def end_request(context: ControllerContext, record: Record) -> None:
-    """Sets a request's phase to `Expired`, unless its decision or its end has changed since `record`."""
+    """Sets a QuotaRequest's phase to `Expired`, unless its decision or its end time has changed since
+    `record` was read.
+    """
     seen = _terms(record.object())
 
     def ended(request: Object) -> Object:
@@ -56,7 +58,7 @@ def _terms(request: Object) -> object:
 
 
 def _ends_at(request: Object) -> datetime | None:
-    """Returns when a granted or pending request expires, or None for never."""
+    """Returns the time at which a granted or pending QuotaRequest expires, or None if it never does."""
     phase = text_at(request, "status", "phase")
     if phase == GRANTED and "deletionTimestamp" in request["metadata"]:
         return datetime.min.replace(tzinfo=UTC)

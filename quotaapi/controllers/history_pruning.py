@@ -1,13 +1,16 @@
-"""Removes the history after `KEPT_DAYS` (`admission.quota.history`), together with its Corrections.
+"""Removes spending history that is older than `KEPT_DAYS` (`admission.quota.history`), together with its
+Corrections.
 
-Finance bills from the history, and removed days are gone for good. So a leader whose clock is far ahead must not be able
-to remove all of it. It removes only the oldest few dates each day, and none when it starts, because a wrong clock is
-usually set right soon after a start. Whichever replica leads at midnight (UTC) prunes, however short its term.
+Finance bills from the history, and removed days are gone for good. So a leader whose clock is far ahead must
+not be able to remove all of it. The leader removes only the oldest few dates each day, and none when it
+starts, because a wrong clock is usually corrected soon after startup. Whichever replica is the leader at
+midnight (UTC) does the pruning, however briefly it leads.
 
-Retired spending (`admission.quota.spending_ledgers`) is removed only after the history of its last day is gone, so it is
-protected from a wrong clock too.
+Retired spending records (`admission.quota.spending_ledgers`) are only removed after the history of their last
+day is gone, so they are protected from a wrong clock too.
 
-Old refusals (`admission.quota.refusal_records`) are removed at the same time. They are only statistics, so they all go at once.
+Old refusals (`admission.quota.refusal_records`) are removed at the same time. They are only statistics, so
+they are all removed at once.
 """
 
 from collections.abc import Sequence
@@ -80,7 +83,9 @@ class _HistoryPruning:
         return parse_day_key(page.records[0].key)[0] if page.records else None
 
     async def _remove_date(self, day: date) -> None:
-        """Removes everything of one date. The days go last, because a retry finds an unfinished date by its days."""
+        """Removes all records for one date. The daily records go last, because a retry uses them to find an
+        unfinished date.
+        """
         reader = self._context.reader
         await reader.current_version()
         await self._remove(reader.by_index(CORRECTION.plural, DATE_INDEX, day.isoformat()))

@@ -1,16 +1,16 @@
-"""Leader election: the replica that holds a key under an etcd lease runs the controllers.
+"""Leader election, in which the replica that holds a key under an etcd lease runs the controllers.
 
-    candidate   polls whether the key is free; then grants itself a lease and tries to take the key
-    leader      runs the controllers, renews the lease every third of its TTL, and checks that it still
-                holds the key
+    a candidate   polls until the key is free, then obtains a lease and tries to take the key
+    the leader    runs the controllers, renews the lease every third of its TTL, and checks that it still
+                  holds the key
 
-*A paused leader* may resume after its lease has expired, without noticing. It cannot do damage: every
-transaction of a controller has the leader's *fencing token* as a guard, which is the key at the revision
-at which it was taken. In addition the leader compares the clock with the lease's expiry, so that it steps
-down if it cannot reach etcd. Safety does not depend on that clock.
+*A paused leader* may resume after its lease has expired, without noticing. It cannot do any damage, because
+every transaction by a controller is conditional on the leader's *fencing token*, which is the key at the
+revision at which it was taken. In addition, the leader compares its clock with the lease's expiry time, so
+that it steps down if it cannot reach etcd. Safety does not depend on that clock.
 
-*On shutdown* the leader cancels the controllers and revokes the lease, and another replica takes over
-within `POLL_SECONDS`. Writes that are in flight at that moment either commit or are refused.
+*On shutdown,* the leader cancels the controllers and revokes the lease, and another replica takes over within
+`POLL_SECONDS`. Writes that are in flight at that moment are either committed or refused.
 """
 
 import asyncio
@@ -31,15 +31,15 @@ _log = logging.getLogger(__name__)
 KEY: Final = INTERNAL + "leader"
 TTL_SECONDS: Final = 15
 POLL_SECONDS: Final = 2.0
-"""The mean interval between two attempts of a candidate, with a jitter of 50 %."""
+"""The average interval between a candidate's attempts to become the leader. It has a jitter of 50%."""
 REVOKE_SECONDS: Final = 2.0
 RESTART_SECONDS: Final = 10.0
-"""Pause before a failed controller is restarted."""
+"""The delay before a failed controller is restarted."""
 
 FAILURES = (TransactionError, StorageError)
 
 LeaderTask = Callable[[], Coroutine[Any, Any, None]]
-"""Work for one term, such as a controller. It runs until it is cancelled."""
+"""A task, such as a controller, that runs while this replica is the leader. It runs until it is cancelled."""
 
 _LEADER_TERMS = metrics.counter(
     "quotaapi_leader_terms_total", "Number of times that this replica became the leader."
@@ -66,12 +66,14 @@ class LeaseStore(Protocol):
 
 
 class LeaderElector:
-    """Takes part in elections while `run` runs.
+    """Takes part in leader election for as long as `run` is running.
 
-    `confirm` asks etcd whether keys are at the given revisions. It also updates this process's view of
-    them: transactions with a fencing token that the watch cache does not have yet would fail otherwise.
-    `unfit` returns why this replica must not lead, or an empty string. A replica that cannot read the
-    records of a newer release would do nothing as leader, and keep others from working.
+    `confirm` asks etcd whether keys are at the given revisions. It also updates this process's view of those
+    keys. Otherwise, transactions would fail if their fencing token had not yet reached the watch cache.
+
+    `unfit` returns the reason why this replica must not be the leader, or an empty string. For example, a
+    replica that cannot read the records of a newer release would do nothing as the leader, and would keep
+    others from doing the work.
     """
 
     def __init__(
@@ -100,13 +102,15 @@ class LeaderElector:
         return self._fencing_token is not None and self._monotonic() < self._lease_expires
 
     def fencing_token(self) -> FencingToken:
-        """Returns the guard for a controller's write. Raises StatusError if this replica is not the leader."""
+        """Returns the fencing token for a controller's write. Raises StatusError if this replica is not the leader."""
         if self._fencing_token is None or not self.is_leader:
             raise errors.service_unavailable("this replica is no longer the leader", 1)
         return self._fencing_token
 
     async def run(self, controllers: Sequence[LeaderTask]) -> None:
-        """Campaigns, and runs the controllers while this replica leads, until it is cancelled."""
+        """Keeps trying to become the leader, and runs the controllers whenever this replica is. Runs until it
+        is cancelled.
+        """
         while True:
             lease = await self._campaign()
             if lease is None:
@@ -165,7 +169,7 @@ class LeaderElector:
             await self._sleep(RESTART_SECONDS)
 
     async def _hold(self, lease: str) -> None:
-        """Renews the lease. Returns when the lease or the key is lost."""
+        """Keeps renewing the lease, and returns when the lease or the leader key is lost."""
         pause_seconds = TTL_SECONDS / 3
         while True:
             await self._sleep(pause_seconds * (0.8 + 0.2 * self._jitter()))
@@ -190,7 +194,9 @@ class LeaderElector:
                 pause_seconds = TTL_SECONDS / 3
 
     async def _revoke(self, lease: str) -> None:
-        """Lets others take over at once. If etcd cannot be reached, they wait until the lease expires."""
+        """Revokes the lease so that another replica can take over at once. If etcd is unreachable, the lease
+        is left to expire.
+        """
         if lease:
             with suppress(TimeoutError, *FAILURES):
                 async with asyncio.timeout(REVOKE_SECONDS):

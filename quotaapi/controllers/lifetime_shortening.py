@@ -1,18 +1,20 @@
-"""Applies the lifetime of a quota to the clusters that exist when it is set or shortened.
+"""Applies a quota's lifetime to existing clusters when the lifetime is added or shortened.
 
-A quota can have more shoots than fit into a transaction. So the transaction that shortens a lifetime stores a work item
-(`admission.quota.write_rules.quota_change`), as does one that gives a quota with a lifetime to a binding with shoots.
-This controller gives every shoot of a work item that lives too long an earlier expiration, and then removes the item.
-Without work items it could not tell a shoot that a sponsor has extended from one that is left over.
+A quota can have more shoots than fit into a transaction. So the transaction that shortens a lifetime stores a
+*work item* (`admission.quota.write_rules.quota_change`). So does a transaction that adds a quota with a
+lifetime to a binding that has shoots. For each work item, this controller gives every shoot that would live
+too long an earlier expiration, and then removes the item. Without work items, it could not distinguish a
+shoot that a sponsor has extended from one that has yet to be shortened.
 
-* Shoots that are created or updated later get their expiration from admission, which guards the quotas.
-* If a user has set a later expiration since the lifetime was shortened, it stays: a sponsor wants it. etcd's
-  history shows what it was at the revision of the work item. If that revision is compacted, which takes at
-  least five minutes, the shoot is treated like the others. An earlier expiration protects no shoot, since any
-  member may set one.
-* If admission refuses to shorten some shoots, the item stays, and this leader tries only those again.
-* The item is removed only at the revision at which it was read. If the lifetime has been shortened again,
-  everything starts over.
+* Shoots that are created or updated later get their expiration from admission, which checks that the quotas
+  are unchanged.
+* If a user has set a later expiration since the lifetime was shortened, it is kept, because only a sponsor
+  can have done that. etcd's history shows the expiration at the revision of the work item. If that revision
+  has been compacted, which takes at least five minutes, the shoot is treated like the others. Setting an
+  earlier expiration doesn't protect a shoot, because any project member may do that.
+* If admission refuses to shorten some shoots, the item remains, and this leader retries only those shoots.
+* The item is only removed if it is still at the revision at which it was read. If the lifetime has been
+  shortened again, everything starts over.
 """
 
 import logging
@@ -62,7 +64,10 @@ _SHORTENED = metrics.counter(
 
 
 def lifetime_shortening(context: ControllerContext, grace: timedelta) -> Controller:
-    """Returns the controller, whose keys are those of work items. Every affected shoot stays for at least `grace`."""
+    """Returns the controller that applies shortened lifetimes. Its keys are the storage keys of work items.
+
+    Every affected shoot is kept for at least `grace`.
+    """
 
     async def work_items() -> Iterable[str]:
         return (work.key for work in context.cached(PENDING_LIFETIMES))
@@ -86,7 +91,9 @@ class _Shortening:
         self._context = context
         self._grace = grace
         self._left: dict[str, tuple[int, set[str]]] = {}
-        """For each unfinished work item, its version and the keys of the shoots that are still to be written."""
+        """For each unfinished work item, its resourceVersion and the keys of the shoots that still have to be
+        updated.
+        """
 
     async def reconcile(self, key: str) -> None:
         context = self._context
@@ -102,7 +109,7 @@ class _Shortening:
         self._left.pop(key, None)
 
     async def _bindings(self, quota_key: str, work: Record) -> set[str]:
-        """Returns the keys of the bindings that name the quota."""
+        """Returns the keys of the bindings that refer to the quota."""
         path = quota_key.removeprefix(resource_prefix("quotas"))
         found: set[str] = set()
         for plural in BINDING_PLURALS.values():
@@ -113,7 +120,7 @@ class _Shortening:
     async def _outliving(
         self, bindings: set[str], lifetime: QuotaLifetime, work: Record
     ) -> Sequence[Record]:
-        """Returns the shoots of these bindings that outlive `lifetime`, including those whose grants allow it."""
+        """Returns the shoots of these bindings that would outlive `lifetime`, even if a grant allows them to."""
         paths = {key.removeprefix(f"{GROUP}/") for key in bindings}
         not_before = self._context.clock() + self._grace
         found: list[Record] = []
@@ -142,7 +149,7 @@ class _Shortening:
         async def shorten(key: str) -> None:
             try:
                 _SHORTENED.inc(await update_shoot(self._context, LIFETIME_USER, key, propose))
-            except TooLarge as error:  # Another attempt would fail, too.
+            except TooLarge as error:  # Retrying would fail too.
                 _log.error("cannot shorten the lifetime of %s: %s", key, error)
             left.remove(key)
 

@@ -1,4 +1,4 @@
-"""Wires the controllers to a server, and runs them while its replica is the leader."""
+"""Connects the controllers to a server, and runs them while this replica is the leader."""
 
 import random
 import time
@@ -41,7 +41,7 @@ from storage.etcd.leases import EtcdLeases
 
 @dataclass(frozen=True, slots=True)
 class FencedAdmission:
-    """Quota admission in which every write proves that this replica is still the leader."""
+    """Wraps quota admission, so that a write only succeeds while this replica is still the leader."""
 
     admission: FinalAdmission
     fencing_token: Callable[[], FencingToken]
@@ -52,7 +52,9 @@ class FencedAdmission:
 
 
 async def run_controllers(server: QuotaServer) -> None:
-    """Takes part in leader election, and runs the controllers during each term, until cancelled."""
+    """Takes part in leader election, and runs the controllers whenever this replica is the leader. Runs until
+    cancelled.
+    """
     stack = server.generic.storage.stack
     leader = LeaderElector(
         EtcdLeases(server.generic.storage.store),
@@ -70,7 +72,9 @@ async def run_controllers(server: QuotaServer) -> None:
         namespaces = server.generic.serving.access.namespaces
         seconds = server.config.resync_interval_seconds
         tasks += recorder.run, partial(report_orphaned_objects, context, namespaces, seconds)
-    tasks += (partial(each.run, context) for each in _controllers(server, context, recorder))
+    tasks += (
+        partial(controller.run, context) for controller in _controllers(server, context, recorder)
+    )
     await leader.run(tasks)
 
 

@@ -1,14 +1,17 @@
-"""Makes the selections of all namespaces follow labels and selectors; see `admission.quota.selection`.
+"""Keeps each namespace's stored selection of quotas in sync with labels and selectors. See
+`admission.quota.selection`.
 
-A round compares each namespace's ledger with the cached labels, resolves those that differ, and then sets
-the conditions `Ready` and `Enforced` of the quotas. The controller remembers only which comparisons it need not repeat.
+Each round compares every namespace's ledger with the cached labels, updates the ledgers that differ, and then
+sets the quotas' `Ready` and `Enforced` conditions. The controller's only state is a record of the comparisons
+that it doesn't need to repeat.
 
-A change of a quota, a namespace, a Meter or a CloudProfile causes a round. The ledgers cannot be watched, so there is also
-a round every few seconds, even without any quota, because the billing labels must be followed. The periodic round finds:
+A change to a quota, a namespace, a Meter or a CloudProfile triggers a round. The ledgers cannot be watched,
+so there is also a round every few seconds. It runs even if there are no quotas, because the billing labels
+must be kept up to date. The periodic round finds:
 
-* labels that changed just after a namespace's first write had stored them,
+* labels that changed just after a namespace's first request had stored them,
 * ledgers of deleted namespaces that are no longer needed, and
-* Meters that have not been ready for too long.
+* Meters that have been unready for too long.
 """
 
 import asyncio
@@ -51,14 +54,15 @@ _SETTLE_SECONDS: Final = 0.25
 _SWEEP_SECONDS: Final = 5.0
 
 CONCURRENT_NAMESPACES: Final = 32
-"""About as many as fit into one transaction."""
+"""The number of namespaces that are updated concurrently, which is about as many as fit into one transaction."""
 
 
 class _Seen(NamedTuple):
-    """Everything about a namespace that its comparison depends on, besides the selectors.
+    """The state of a namespace that, together with the selectors, determines whether its stored selection is
+    up to date.
 
-    `selection` is the body of its ledger, which is decoded only if something has changed. A namespace `is_used`
-    while it has charged objects, bindings, or days that are not in the history yet.
+    `selection` is the body of its ledger, which is only decoded if something has changed. `is_used` is true
+    while the namespace has charged objects, bindings, or days that are not in the history yet.
     """
 
     namespace: Object | None
@@ -90,7 +94,9 @@ def namespace_selection(
 
 
 class _Selections:
-    """Moves the sums of namespaces between quotas, and removes the ledgers of namespaces that are gone."""
+    """Moves a namespace's usage between quotas when its selection changes, and removes the ledgers of deleted
+    namespaces.
+    """
 
     def __init__(
         self, context: ControllerContext, resolver: SelectionResolver, namespaces: NamespaceSource
@@ -102,17 +108,22 @@ class _Selections:
         self._metered = MeteredClusterReader(context.reader, resolver, namespaces, context.clock)
         self._selectors = Selectors(None, ())
         self._right: dict[str, _Seen] = {}
-        """The namespaces that were found to follow `_selectors`."""
+        """The namespaces whose stored selection is known to match `_selectors`."""
         self._left_out: dict[str, Sequence[str]] = {}
-        """By namespace, the keys of the quotas that select it beyond `MAX_QUOTAS`."""
+        """For each namespace, the keys of the quotas that select it but are left out because they exceed
+        `MAX_QUOTAS`.
+        """
         self._selected: dict[str, Selection] = {}
-        """The selection that each namespace should have."""
+        """The selection of quotas that each namespace should have."""
         self._compared: dict[str, Object | None] = {}
-        """The Namespace that each of those selections follows from. It may have been looked up, and not be in the cache."""
+        """The Namespace object that each selection was computed from. It may have been fetched directly
+        rather than cached.
+        """
 
     async def reconcile(self, _key: str) -> Again:
-        """Updates the selections, and then the conditions."""
-        # In this order: the selectors are not older than the quotas, nor the ledgers than the selectors.
+        """Updates the namespaces' selections, and then the quotas' conditions."""
+        # The order of these reads ensures that the selectors are at least as new as the quotas, and the
+        # ledgers at least as new as the selectors.
         quotas = [
             quota
             for state in (NOT_READY, READY)
@@ -145,11 +156,13 @@ class _Selections:
             raise
         has_reported = await self._report(quotas, seen, behind, selectors)
         is_settled = len(self._right) == len(seen)
-        # The next round confirms what this one has written.
+        # The next round confirms the changes that this one has written.
         return _SWEEP_SECONDS if is_settled and not has_reported else _SETTLE_SECONDS
 
     def _forget_affected(self, selectors: Selectors) -> None:
-        """Switches to new selectors. Only the namespaces that the difference can affect are compared again."""
+        """Switches to new selectors, and marks only the namespaces that the changes can affect for another
+        comparison.
+        """
         changes = selectors.changed_since(self._selectors)
         self._selectors = selectors
         self._right = {
@@ -159,7 +172,9 @@ class _Selections:
         }
 
     def _look(self, selectors: Selectors) -> Mapping[str, _Seen] | None:
-        """Returns all namespaces that exist, have a ledger or have a binding; None if a cache is behind."""
+        """Returns the state of every namespace that exists or has a ledger or a binding, or None if a cache
+        is not up to date.
+        """
         version = selectors.marker.resource_version if selectors.marker is not None else 0
         records = self._reader.cached(NAMESPACE_LEDGERS, not_older_than=version)
         known = self._namespaces.known_namespaces()
@@ -210,7 +225,9 @@ class _Selections:
         behind: set[str],
         selectors: Selectors,
     ) -> bool:
-        """Sets the conditions of the quotas for which they have changed, and returns whether there were any."""
+        """Updates the `Ready` and `Enforced` conditions of the quotas where needed, and returns whether any
+        were updated.
+        """
         has_reported = False
         crowded: dict[str, list[str]] = {}
         for namespace, keys in self._left_out.items():
@@ -238,7 +255,7 @@ class _Selections:
         return has_reported
 
     def _members(self, seen: Mapping[str, _Seen]) -> Mapping[str, Mapping[str, Object]]:
-        """Returns, by the key of each quota, those of its Namespaces whose labels are known."""
+        """Maps the key of each quota to the Namespaces that it selects, omitting any whose labels are unknown."""
         members: dict[str, dict[str, Object]] = {}
         for name, selection in self._selected.items():
             if (namespace := seen[name].namespace) is not None:

@@ -1,7 +1,8 @@
-"""Reports objects whose namespace no longer exists, as after a restore of etcd.
+"""Reports objects whose namespace no longer exists, which can happen after an etcd restore.
 
-Kubernetes empties a namespace only while it deletes it, so such objects stay, and stay charged. They are not deleted
-here: the machines of a Shoot may still run, and it may be the cluster that has lost data.
+Kubernetes only empties a namespace while it is deleting it, so such objects remain and continue to be
+charged. This controller doesn't delete them, because a Shoot's machines may still be running, and it may be
+the cluster that has lost data.
 """
 
 import logging
@@ -20,7 +21,7 @@ from quotaapi.kube.controller_loop import Again
 
 _log = logging.getLogger(__name__)
 
-_PLURALS: Final = tuple(each.plural for each in RESOURCES if each.namespaced and each.is_stored)
+_PLURALS: Final = tuple(kind.plural for kind in RESOURCES if kind.namespaced and kind.is_stored)
 
 _ORPHANED = metrics.gauge(
     "quotaapi_orphaned_objects",
@@ -31,7 +32,9 @@ _ORPHANED = metrics.gauge(
 async def report_orphaned_objects(
     context: ControllerContext, namespaces: NamespaceLookup, interval_seconds: float
 ) -> None:
-    """Compares the watch cache with the cluster's namespaces periodically, for one term of the leader."""
+    """Periodically checks the watch cache for objects in namespaces that don't exist, while this replica is
+    the leader.
+    """
 
     async def reconcile(_key: str) -> Again:
         await _report(context, namespaces)
@@ -44,7 +47,7 @@ async def report_orphaned_objects(
 
 
 async def _report(context: ControllerContext, namespaces: NamespaceLookup) -> None:
-    """Logs each missing namespace that has objects, and exports the number of all these objects."""
+    """Logs each missing namespace that still has objects, and exports the total number of those objects as a metric."""
     occupied = _count_by_namespace(context)
     missing = [name for name in occupied if await namespaces.phase(name) is None]
     # A namespace may have been emptied and deleted during the lookups.

@@ -1,6 +1,7 @@
 """The graph of owners and dependents that the garbage collector works on. It does no I/O.
 
-It holds only objects that have owner references or wait for their dependents. Most objects do neither.
+It contains only objects that have owner references or are waiting for their dependents. Most objects are in
+neither group.
 """
 
 from collections.abc import Iterator
@@ -16,7 +17,7 @@ ORPHAN: Final = "orphan"
 
 @dataclass(frozen=True, slots=True)
 class OwnerReference:
-    """A reference to an owner. If it `blocks`, foreground deletion of the owner waits for this dependent."""
+    """A reference to an owner. If `blocks` is set, foreground deletion of the owner waits for this dependent."""
 
     api_version: str
     kind: str
@@ -43,15 +44,18 @@ class GraphNode:
 
 
 class OwnerGraph:
-    """Objects and their owners. `nodes` has the objects by uid."""
+    """A graph of objects and their owners. `nodes` contains the objects by uid."""
 
     def __init__(self) -> None:
         self.nodes: dict[str, GraphNode] = {}
         self._dependents: dict[str, dict[str, None]] = {}
-        """The uids of dependents, by the uid of their owner, which may be absent."""
+        """Maps the uid of each owner to the uids of its dependents. The owner itself may not exist."""
 
     def observe(self, record: Record, *, gone: bool = False) -> list[str]:
-        """Takes in an object's new state or, if it is `gone`, its last state. Returns the uids to look at again."""
+        """Updates the graph with an object's new state, or with its last state if it is `gone`.
+
+        Returns the uids of the objects that need to be reconciled as a result.
+        """
         node = _node(record.key, record.object()["metadata"])
         is_waiting = node.terminating and not {FOREGROUND, ORPHAN}.isdisjoint(node.finalizers)
         is_kept = not gone and (bool(node.owners) or is_waiting)
@@ -72,7 +76,7 @@ class OwnerGraph:
             yield self.nodes[dependent]
 
     def blocking(self, uid: str) -> list[GraphNode]:
-        """Returns the dependents for which foreground deletion of an owner waits."""
+        """Returns the dependents that block the foreground deletion of an owner."""
         return [
             node
             for node in self.dependents(uid)

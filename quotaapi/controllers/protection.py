@@ -1,6 +1,8 @@
-"""Removes terminating quotas and bindings after their last user; see `admission.quota.write_rules.protection`.
+"""Removes terminating quotas and bindings once nothing uses them any more. See
+`admission.quota.write_rules.protection`.
 
-The controller reads only the watch cache. Quota admission has the last word on a removal.
+The controller only reads the watch cache. Quota admission makes the final decision on whether an object can
+be removed.
 """
 
 from collections.abc import Iterator
@@ -43,7 +45,11 @@ def protection(context: ControllerContext) -> Controller:
 
 
 def _watch_users(plural: str, index: str, prefix: str) -> Watch:
-    """Returns a watch for the objects that may have lost a user. Their keys are `prefix` and a value of `index`."""
+    """Returns a watch that queues a quota or binding whenever an object of the resource `plural` may have
+    stopped using it.
+
+    The key to queue is `prefix` followed by the object's previous value in `index`.
+    """
 
     def formerly_used(event: Event) -> Iterator[str]:
         if indexes_changed(event):

@@ -1,17 +1,18 @@
 """Updates the charges of shoots when the prices in their CloudProfile have changed.
 
-A shoot is checked when its profile changes, when this replica becomes the leader, and every few minutes. It is written
-only if its charge or its price list differs. Limits do not apply, since a price is the operator's decision. A shoot
-whose machine type or profile is gone keeps its charge.
+A shoot is checked when its profile changes, when this replica becomes the leader, and every few minutes. It
+is only written if its charge or its price list has changed. Limits do not apply, because prices are the
+operator's decision. A shoot whose machine type or profile no longer exists keeps its charge.
 
-The writes go through quota admission, like those of clients. Shoots that share a ledger are written in
-one transaction, which changes the ledgers by the difference. So at every revision each shoot is charged
-by either the old or the new prices, and the ledgers match.
+The writes go through quota admission, like client requests. Shoots that share a ledger are written in one
+transaction, which changes the ledgers by the difference. So at every revision, each shoot is charged at
+either the old or the new prices, and the ledgers match.
 
-Validating admission sees an update that changes no field. A shoot keeps its charge as long as that is refused.
+Validating admission sees an update that changes no field. As long as it refuses that update, the shoot keeps
+its charge.
 
-Shoots that are created in the meantime are not missed. Their transactions are guarded by the profile's
-revision, so they either have the new prices or are stored before the check.
+Shoots that are created in the meantime are not missed. Their transactions are conditional on the profile's
+revision, so they either use the new prices or are stored before the check.
 """
 
 from collections.abc import Iterable

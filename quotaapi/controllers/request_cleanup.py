@@ -32,7 +32,9 @@ async def _clean_up(context: ControllerContext, request: Record) -> Again:
 
 
 def _kept_until(request: Object) -> datetime | None:
-    """Returns when a request is to be deleted; None if it has not ended, or is being deleted already."""
+    """Returns the time at which a QuotaRequest should be deleted, or None if it has not ended or is already
+    being deleted.
+    """
     metadata = request["metadata"]
     phase = text_at(request, "status", "phase")
     if phase not in (DENIED, EXPIRED) or "deletionTimestamp" in metadata:
@@ -40,6 +42,9 @@ def _kept_until(request: Object) -> datetime | None:
     times = (
         metadata["creationTimestamp"],
         text_at(request, "status", "decidedAt"),
-        *(text_at(each, "lastTransitionTime") for each in list_at(request, "status", "conditions")),
+        *(
+            text_at(condition, "lastTransitionTime")
+            for condition in list_at(request, "status", "conditions")
+        ),
     )
     return max(parse_rfc3339(time) for time in times if time) + RETENTION

@@ -1,8 +1,9 @@
 """Keeps the object counts in `status.used` of the cluster's ResourceQuotas up to date.
 
-kube-controller-manager counts after a deletion and every five minutes, but leaves creates to admission. No decision
-rests on these numbers: they are for `kubectl describe quota`. A key is a namespace. It is reconciled when an object
-comes or goes, and every few seconds, since kube-controller-manager may write a count from an outdated cache.
+kube-controller-manager recounts after a deletion and every five minutes, but leaves creates to admission. No
+admission decision depends on these numbers, which are only for `kubectl describe quota`. Each key of this
+controller is a namespace. It is reconciled when an object is created or removed, and also every few seconds,
+because kube-controller-manager may write a count from an outdated cache.
 """
 
 from collections.abc import Iterable
@@ -71,12 +72,12 @@ async def _reconcile(
 
 
 def _counted_by(quota: Object) -> set[str]:
-    """Returns the names of this group's object counts that a ResourceQuota limits."""
+    """Returns the `count/...` names in a ResourceQuota's limits that refer to this API group's resources."""
     return _COUNTED.keys() & dict_at(quota, "status", "hard").keys()
 
 
 def _corrections(context: ControllerContext, quota: Object) -> dict[str, str]:
-    """Returns the right values for the wrong counts in a ResourceQuota's `status.used`."""
+    """Returns the correct values for any object counts that are wrong in a ResourceQuota's `status.used`."""
     used = {}
     for name in _counted_by(quota):
         resource = _COUNTED[name]

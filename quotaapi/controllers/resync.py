@@ -1,15 +1,16 @@
-"""Recomputes every ledger from the charged objects and bindings, and repairs those that are wrong.
+"""Recomputes every ledger from the charged objects and bindings, and repairs the ledgers that are wrong.
 
-Every write updates its ledgers in the same transaction, so there should be no difference. One that is
-found is *drift*: the server has a bug, or something else has written to etcd. It is counted in a metric
-and logged as an error.
+Every write updates its ledgers in the same transaction, so there should be no difference. Any difference is
+called *drift*, and means that the server has a bug or that something else has written to etcd. It is counted
+in a metric and logged as an error.
 
-A round reads everything at one revision, in pages, and keeps only the ledgers and a sum per binding.
-`admission.quota.recount` explains what is compared, and in which order.
+Each round reads everything at one revision, page by page, and keeps only the ledgers and one sum per binding
+in memory. `admission.quota.recount` explains what is compared, and in which order.
 
-Charges continue between the recount and a repair. So a repair is guarded by the revision of its ledger: every change
-of a sum writes the ledger, and one that has not moved is still described by the recount. One that has moved is compared
-again. If it moves every time, it stays wrong until there is a pause, and the metric keeps reporting it.
+Requests continue to be charged between the recount and a repair, so a repair is conditional on the revision
+of its ledger. Every change to a sum writes the ledger, so the recount is still valid for a ledger whose
+revision is unchanged. A ledger that has changed is compared again. If it changes every time, it stays wrong
+until there is a quiet moment, and the metric keeps reporting it.
 """
 
 import asyncio
@@ -41,7 +42,7 @@ _log = logging.getLogger(__name__)
 COMPARED_LEDGERS: Final = 100
 """A round yields to the event loop after it has compared this many ledgers."""
 PASSES: Final = 5
-"""Maximum number of comparisons in one round, while there is something to repair."""
+"""The maximum number of recounts in one round. The recount is only repeated while there is something to repair."""
 
 _LEDGER_DRIFT = metrics.counter(
     "quotaapi_ledger_drift_total",
@@ -65,9 +66,10 @@ def resync(context: ControllerContext, interval_seconds: float) -> Controller:
 
 
 async def recount_and_repair(context: ControllerContext) -> bool:
-    """Recounts and repairs, and reports whether all ledgers are right at the end.
+    """Recounts all ledgers and repairs the wrong ones. Returns whether all ledgers are correct at the end.
 
-    Raises InconsistentRecord, and repairs nothing, if a newer release has stored charges that this one cannot count.
+    Raises InconsistentRecord, and repairs nothing, if a newer release has stored charges that this one cannot
+    count.
     """
     reported: set[str] = set()
     for _ in range(PASSES):
@@ -116,7 +118,7 @@ async def _repair(context: ControllerContext, finding: LedgerDiscrepancy) -> Non
     try:
         committed = await context.write_ledgers(LedgerRepair(finding))
     except InconsistentRecord as error:
-        # A balance that cannot be right, such as a negative one. It has been reported as drift.
+        # The balance is impossible, for example negative. It has already been reported as drift.
         _log.error("cannot repair %s: %s", finding.key, error)
         return
     if committed is None:

@@ -1,6 +1,7 @@
 """Updates a shoot with a change that quota admission computes, such as a new charge or expiration.
 
-These are not ordinary writes, but they also pass validating admission, before any lock is taken.
+These are not ordinary updates, but they still go through validating admission, which happens before any lock
+is taken.
 """
 
 from collections.abc import Awaitable, Callable
@@ -19,8 +20,10 @@ from quotaapi.controllers.context import WRITE_OPTIONS, ControllerContext, contr
 LIFETIME_USER: Final = controller_user("lifetime")
 
 Proposal = tuple[Object | None, Commit[bool]]
-"""The shoot as it would be stored (None if no write is expected), and a function that commits the change and reports
-whether it wrote."""
+"""A proposed update of a shoot, consisting of the new shoot and a function that commits the change.
+
+The shoot is None if no write is expected. The function returns whether it wrote anything.
+"""
 
 
 async def update_shoot(
@@ -29,7 +32,10 @@ async def update_shoot(
     key: str,
     propose: Callable[[Record, Object], Awaitable[Proposal]],
 ) -> bool:
-    """Updates a shoot, and reports whether it was written. `propose` gets its newest record, and the decoded shoot."""
+    """Updates a shoot, and returns whether anything was written.
+
+    `propose` is called with the shoot's latest record and its decoded object, and returns the update to make.
+    """
     plural, namespace, name = split_object_key(key)
     shoots = context.stores[plural].options
 
@@ -47,7 +53,7 @@ async def update_shoot(
 
 
 async def propose_expiration(context: ControllerContext, change: ExpirationChange) -> Proposal:
-    """Reads the records that a change of an expiration depends on, and computes its result."""
+    """Reads the records that an expiration change depends on, and returns the proposed update of the shoot."""
     known: dict[str, Snapshot] = {}
     while missing := change.required_keys(known).missing:
         known |= await context.transactor.newest(missing)

@@ -1,7 +1,8 @@
-"""Makes all QuotaUsages show the present limits of their quota.
+"""Updates QuotaUsages so that they show the current limits of their quota.
 
-The transaction that changes a quota has room for only some of them (`admission.quota.write_rules.quota_change`).
-No decision rests on what the others show meanwhile.
+The transaction that changes a quota can only include a limited number of them
+(`admission.quota.write_rules.quota_change`). The others show outdated limits in the meantime, but no
+admission decision depends on that.
 """
 
 from collections.abc import Iterable
@@ -44,7 +45,9 @@ def usages_of_changed_quota(context: ControllerContext, event: Event) -> Iterabl
 
 
 async def ledger_and_quota(context: ControllerContext, key: str) -> tuple[Record, QuotaView] | None:
-    """Returns a cached Quota or QuotaUsage, and the quota whose limits apply to it; None if either is gone."""
+    """Returns a Quota or QuotaUsage from the cache together with the quota that it belongs to, or None if
+    either is missing.
+    """
     ledger = quota = await context.get(key)
     if ledger is not None and not key.startswith(_QUOTAS):
         quota = await context.get(object_key(QUOTA.plural, *quota_of(ledger.object())))

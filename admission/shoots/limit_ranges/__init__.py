@@ -1,1 +1,3 @@
-"""LimitRanger's semantics for shoots: defaults and limits of the ShootLimitRanges of a namespace."""
+"""Applies the defaults and limits of a namespace's ShootLimitRanges to shoots, with the semantics of
+Kubernetes' LimitRanger.
+"""

@@ -1,15 +1,17 @@
-"""The defaults of ShootLimitRanges, in the order that LimitRange documents.
+"""Applies the defaults of ShootLimitRanges to a shoot, in the order of precedence that is documented for
+LimitRange.
 
-    limit (autoScalerMax)      given, else `default`, else `max`
-    request (autoScalerMin)    given, else a limit that was given, else `defaultRequest`, else
+    limit (autoScalerMax)      the shoot's value, else `default`, else `max`
+    request (autoScalerMin)    the shoot's value, else the shoot's limit, else `defaultRequest`, else
                                `default`, else `max`, else `min`
 
-The size of a volume is both request and limit: `default`, `defaultRequest`, `max`, `min`. The first range
-by name that has a default counts. If none has one, the tightest bound of all ranges is used, which
-satisfies every other bound of its kind.
+The size of a volume is both a request and a limit, and its order is `default`, `defaultRequest`, `max`,
+`min`. If several ranges have a default, the first one by name wins. If none has one, the strictest bound
+among all ranges is used, because it satisfies every other bound of the same kind.
 
-Unlike a LimitRange, a range is stored as it was written, and the defaults are derived for each Shoot. A `default` that
-was copied from `max` would outlive its source, and refuse a later, lower `max`.
+Unlike a LimitRange, a ShootLimitRange is stored as it was written, and the defaults are derived for each
+Shoot. If `default` were copied from `max`, it would outlive its source, and lowering `max` later would be
+refused.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -22,16 +24,17 @@ from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 
 ClassOf = Callable[[str, str], str | None]
-"""(provider, volume type) -> the volume's class, None for an unknown type."""
+"""A function that returns the volume class for a provider and volume type, or None if the type is unknown."""
 
 Found = tuple[Any, str]
-"""A default value, and the name of its range."""
+"""A default value, and the name of the ShootLimitRange that it comes from."""
 
 
 def fill_in(shoot: Object, ranges: Iterable[LimitRange], class_of: ClassOf) -> Mapping[str, str]:
-    """Fills in missing values of workers, in place. Returns field path -> name of the range.
+    """Fills in the missing fields of a shoot's worker groups, in place.
 
-    The shoot has not been validated: validation refuses values of the wrong type later.
+    Returns a map from the path of each filled field to the name of the range that supplied its value. The
+    shoot has not been validated yet, and values of the wrong type are left for validation to refuse.
     """
     ordered = by_name(ranges)
     cloud = dict_at(shoot, "spec", "cloud")
@@ -48,7 +51,9 @@ def fill_in(shoot: Object, ranges: Iterable[LimitRange], class_of: ClassOf) -> M
 def _fill_worker(
     worker: dict[str, Any], ranges: list[LimitRange], provider: str, class_of: ClassOf
 ) -> list[tuple[str, str]]:
-    """Fills in one worker. Returns the field and the name of the range for each value."""
+    """Fills in the missing fields of one worker group. Returns the name of each filled field and the range
+    that supplied it.
+    """
     filled: list[tuple[str, str]] = []
 
     def fill(field: str, found: Sequence[Found]) -> None:
@@ -60,7 +65,7 @@ def _fill_worker(
         fill("machineType", _types((item.default_machine_type, item.name) for item in ranges))
         if provider not in OWN_VOLUMES:
             fill("volumeType", _types((item.default_volume_type, item.name) for item in ranges))
-            # The class follows from the type, so the size comes after it.
+            # The volume class depends on the type, so the size is filled in after the type.
             volume_class = class_of(provider, text_at(worker, "volumeType"))
             if volume_class:
                 fill("volumeSize", _sizes(ranges, f"storage.{volume_class}"))
@@ -87,7 +92,7 @@ def _sizes(ranges: list[LimitRange], metric: str) -> list[Found]:
 
 
 def _machines(ranges: list[LimitRange]) -> tuple[list[Found], list[Found]]:
-    """Returns the defaults for autoScalerMax and for autoScalerMin."""
+    """Returns the candidate defaults for autoScalerMax and for autoScalerMin, each in order of precedence."""
 
     def found(name: str) -> list[Found]:
         return _amounts(ranges, "Worker", name, "machines", whole_machines)
@@ -104,7 +109,9 @@ def _amounts(
     metric: str,
     whole: Callable[[int], int | None],
 ) -> list[Found]:
-    """Returns the amounts that are valid for a worker, in the order of the ranges."""
+    """Returns the value of one setting from each range, in order, skipping values that are invalid for a
+    worker group.
+    """
     amounts = ((item.amount(limit_type, name, metric), item.name) for item in ranges)
     return [
         (value, of)

@@ -10,12 +10,15 @@ from apis.garden.v1beta1.shootlimitrange import AMOUNTS, ORDER
 from apis.meta.values import Object
 
 Amounts = Mapping[str, int]
-"""Metric -> nanos, sorted by metric, so that the order of messages does not depend on the object."""
+"""Maps metrics to amounts in nanos (10^-9). It is sorted by metric, so that messages always come in the same order."""
 
 
 @dataclass(frozen=True, slots=True)
 class LimitRangeItem:
-    """One entry of `spec.limits`: min, max, default, defaultRequest, maxLimitRequestRatio by name."""
+    """One entry of a ShootLimitRange's `spec.limits`.
+
+    The keys of `amounts` are `min`, `max`, `default`, `defaultRequest` and `maxLimitRequestRatio`.
+    """
 
     type: str
     amounts: Mapping[str, Amounts]
@@ -31,7 +34,9 @@ class LimitRange:
     limits: tuple[LimitRangeItem, ...]
 
     def amount(self, limit_type: str, name: str, metric: str) -> int | None:
-        """Returns an amount in nanos, or None if there is none. `name` is, for example, `min`."""
+        """Returns a metric's `min`, `max` or other setting given by `name`, in nanos (10^-9), or None if it
+        isn't set.
+        """
         for limit in self.limits:
             if limit.type == limit_type and metric in limit.amounts[name]:
                 return limit.amounts[name][metric]
@@ -39,7 +44,7 @@ class LimitRange:
 
 
 def parse_limit_range(obj: Object) -> LimitRange:
-    """Reads a valid ShootLimitRange."""
+    """Parses a ShootLimitRange that has already been validated."""
     spec = obj.get("spec") or {}
     metadata = obj["metadata"]
     return LimitRange(
@@ -54,14 +59,14 @@ def parse_limit_range(obj: Object) -> LimitRange:
 
 
 def by_name(ranges: Iterable[LimitRange]) -> list[LimitRange]:
-    """Returns the ranges of a namespace in their order of precedence, which messages follow too."""
+    """Sorts a namespace's ranges by name, which is their order of precedence and also their order in messages."""
     return sorted(ranges, key=lambda item: item.name)
 
 
 def contradictions(own: LimitRange, others: Iterable[LimitRange]) -> Iterator[str]:
-    """Yields a text for each conflict between `own` and another range of its namespace.
+    """Yields a message for each conflict between `own` and another range in its namespace.
 
-    Amounts that must be in order within one range (`ORDER`) must also be in order between the two.
+    Amounts that must be in order within one range (`ORDER`) must also be in order across the two ranges.
     """
     for other in by_name(others):
         for mine in own.limits:

@@ -1,10 +1,10 @@
-"""The limits of ShootLimitRanges: LimitRanger's semantics for shoots.
+"""Checks a shoot against the limits of ShootLimitRanges, with the semantics of Kubernetes' LimitRanger.
 
-A worker's request of a resource is its usage at autoScalerMin machines, its limit the usage at
-autoScalerMax. All comparisons are exact: a ratio is checked as `limit > request * ratio`.
+A worker group's *request* for a resource is its usage at autoScalerMin machines, and its *limit* is its usage
+at autoScalerMax. All comparisons are exact. For example, a ratio is checked as `limit > request * ratio`.
 
-Only the changes of an update are checked, as for quotas: a value beyond a bound may stay or come nearer
-to it. Old and new values are compared at the same prices.
+As with quotas, an update is only checked for what it changes, so a value that is out of bounds may stay the
+same or move closer to the bound. Old and new values are compared at the same prices.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -25,9 +25,9 @@ _MICROS = 10**6
 
 @dataclass(frozen=True, slots=True)
 class LimitViolation:
-    """A violated limit, with all `ranges` that have it.
+    """A limit that a shoot violates. `ranges` lists the names of all ShootLimitRanges that set this limit.
 
-    `worker` is the index of the first worker concerned, or None for the shoot as a whole.
+    `worker` is the index of the first affected worker group, or None if the limit applies to the whole shoot.
     """
 
     worker: int | None
@@ -40,10 +40,10 @@ def violations(
     old: ShootUsage | None = None,
     old_workers: Sequence[int | None] = (),
 ) -> dict[str, LimitViolation]:
-    """Returns everything that the ranges forbid, keyed by a message in Kubernetes' words.
+    """Returns all of a shoot's violations of the ranges, keyed by an error message in Kubernetes' wording.
 
-    For an update, `old` is the usage before it, and `old_workers` has the old index of each worker,
-    or None for a new one.
+    For an update, `old` is the previous usage, and `old_workers` gives the previous index of each worker
+    group, or None for a new group.
     """
     subjects = _subjects(usage, old, old_workers)
     found: dict[str, LimitViolation] = {}
@@ -58,7 +58,8 @@ def violations(
 
 
 def same_bounds(new: Object, old: Object) -> bool:
-    """Returns whether `new` and `old` are the same to every range, at the same prices.
+    """Returns whether two versions of a shoot are equal in everything that ShootLimitRanges check, given the
+    same prices.
 
     Both must be valid.
     """
@@ -66,7 +67,11 @@ def same_bounds(new: Object, old: Object) -> bool:
 
 
 def same_workers(new: Demand, old: Demand) -> list[int | None]:
-    """Returns the index in `old` of each worker of `new`, by name, or by content if it was only renamed."""
+    """Matches each worker group in `new` to one in `old`, and returns the old indexes, with None for a new
+    group.
+
+    Groups are matched by name, or by content if they were only renamed.
+    """
     by_names = {pool.name: index for index, pool in enumerate(old.pools)}
     found = [by_names.pop(pool.name, None) for pool in new.pools]
     renamed = {_pool_key(old.pools[index]): index for index in by_names.values()}
@@ -77,7 +82,9 @@ def same_workers(new: Demand, old: Demand) -> list[int | None]:
 
 
 Subject = tuple[int | None, ResourceUsage, ResourceUsage | None]
-"""(index of the worker, what it uses, what it used before)."""
+"""One thing to check against a limit: the worker group's index (None for the shoot), its usage, and its
+previous usage.
+"""
 
 
 def _subjects(
@@ -100,9 +107,9 @@ def _subjects(
 def _violations(
     limit: LimitRangeItem, usage: ResourceUsage, old: ResourceUsage | None
 ) -> Iterator[str]:
-    """Yields the messages of one limit.
+    """Yields an error message for each way in which the usage violates one entry of `spec.limits`.
 
-    Metrics that do not apply, such as unused classes, are skipped.
+    Metrics that do not apply, such as unused volume classes, are skipped.
     """
     before = old or ResourceUsage({}, {})
     for metric, amount in limit.amounts["min"].items():
@@ -122,7 +129,7 @@ def _violations(
     for metric, amount in limit.amounts["maxLimitRequestRatio"].items():
         request = usage.requests.get(metric)
         used = usage.limits.get(metric)
-        # Both sides in nanos squared: nothing is divided, nothing rounded.
+        # Both sides are in nanos squared, so no division or rounding is needed.
         if (
             request is not None
             and used is not None
@@ -136,7 +143,9 @@ def _violations(
 
 
 def _is_steeper(metric: str, usage: ResourceUsage, before: ResourceUsage) -> bool:
-    """Returns whether the ratio of limit to request has grown; without requests, whether the limit has."""
+    """Returns whether the ratio of limit to request has increased. If both requests are zero, it compares the
+    limits instead.
+    """
     old_request = before.requests.get(metric)
     old_limit = before.limits.get(metric)
     if old_request is None or old_limit is None:
@@ -155,7 +164,7 @@ def _provided(limit: int, request: int) -> str:
 
 
 def _decimal(numerator: int, denominator: int) -> str:
-    """Returns a ratio with up to six decimals, rounded up so that an excessive one never looks allowed."""
+    """Formats a ratio with up to six decimals. It rounds up, so that an excessive ratio never looks allowed."""
     micros = -(-numerator * _MICROS // denominator)
     whole, fraction = divmod(micros, _MICROS)
     return f"{whole}.{fraction:06d}".rstrip("0").rstrip(".")
@@ -167,21 +176,25 @@ def _bounded(shoot: Object) -> tuple[object, ...]:
 
 
 def _pool_key(pool: WorkerPool) -> tuple[str, str, int, int, int]:
-    """Returns everything about a worker that ranges check, which excludes its name."""
+    """Returns the properties of a worker group that ShootLimitRanges check, which don't include its name."""
     size = pool.volume_size or 0
     return pool.machine_type, pool.volume_type, size, pool.minimum, pool.maximum
 
 
 @valueclass
 class ShootBounds:
-    """The ranges of a shoot's namespace, and its prices: the profile's, and those stored with it."""
+    """Checks a shoot against its namespace's ShootLimitRanges, using the profile's prices and the ones stored
+    with the shoot.
+    """
 
     ranges: Sequence[LimitRange]
     profile: Record | None
     stored_prices: Mapping[str, Any] | None
 
     def violations(self, shoot: Object, old: Object | None) -> Mapping[str, LimitViolation]:
-        """Returns the violations of a create or update. Raises TypesNotOffered."""
+        """Returns the limits that a create or update violates. Raises TypesNotOffered if the shoot uses an
+        unavailable type.
+        """
         usage = requests_and_limits(shoot, self.profile, self.stored_prices)
         if old is None:
             return violations(self.ranges, usage)
@@ -202,10 +215,13 @@ class ShootBounds:
             return False
 
     def without(self, *names: str) -> "ShootBounds":
-        """Returns the bounds without some kinds of amounts, such as `min`."""
+        """Returns a copy that ignores the given settings of each range, such as `min`."""
 
         def reduced(item: LimitRangeItem) -> LimitRangeItem:
             return replace(item, amounts={**item.amounts, **{name: {} for name in names}})
 
-        ranges = [replace(each, limits=tuple(map(reduced, each.limits))) for each in self.ranges]
+        ranges = [
+            replace(limit_range, limits=tuple(map(reduced, limit_range.limits)))
+            for limit_range in self.ranges
+        ]
         return replace(self, ranges=ranges)

@@ -1,1 +1,1 @@
-"""Computes what a shoot is charged, from objects and price lists."""
+"""Computes the amounts that a shoot is charged, from its spec and its CloudProfile's price lists."""

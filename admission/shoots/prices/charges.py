@@ -1,4 +1,5 @@
-"""Computes the charge of a shoot: the most that it may grow to, by the table in `metric_evaluators.py`.
+"""Computes the charge of a shoot at the maximum size that it may scale to, using the table in
+`metric_evaluators.py`.
 
 All functions expect valid objects.
 """
@@ -22,11 +23,12 @@ from apis.meta.values import Object, valueclass
 
 @valueclass
 class ShootCharge:
-    """The charge of a shoot, without zeros: as canonical quantities in `charge`, as numbers in `nanos`.
+    """The charge of a shoot, as canonical quantities in `charge` and as integers in `nanos`. Zero amounts are
+    omitted.
 
-    `prices` is the part of the price list that was used; it is stored with the shoot and must not be
-    changed. `machines` has one machine of each worker, in their order. `unknown_cost` has the types
-    for which the price list states no cost.
+    `prices` contains the entries of the price list that were used. It is stored with the shoot, and must not
+    be modified. `machines` describes one machine from each worker group, in order. `unknown_cost` contains
+    the types that have no cost in the price list.
     """
 
     charge: dict[str, str]
@@ -38,7 +40,9 @@ class ShootCharge:
 
 @valueclass
 class ResourceUsage:
-    """Nanos by metric: `requests` at autoScalerMin machines, and `limits` at autoScalerMax."""
+    """Usage by metric in nanos (10^-9). `requests` is the usage at autoScalerMin machines, and `limits` at
+    autoScalerMax.
+    """
 
     requests: Mapping[str, int]
     limits: Mapping[str, int]
@@ -46,7 +50,7 @@ class ResourceUsage:
 
 @valueclass
 class ShootUsage:
-    """The usage of a shoot, of each worker, and of one machine of each worker, in the workers' order."""
+    """The usage of a whole shoot, of each of its worker groups, and of a single machine in each group."""
 
     shoot: ResourceUsage
     workers: tuple[ResourceUsage, ...]
@@ -60,12 +64,12 @@ def charge(
     *,
     as_admitted: bool = False,
 ) -> ShootCharge:
-    """Returns the charge of a shoot. Raises TypesNotOffered, which names all unknown types.
+    """Returns the charge of a shoot. Raises TypesNotOffered, which lists all unknown types.
 
-    A usable type has the price in the profile. A type that the profile lists as not usable, or no
-    longer lists (None: the profile is gone), is accepted only if `stored_prices` shows that the shoot
-    was admitted with it; if it is no longer listed, the stored price counts. With `as_admitted`, stored
-    prices take precedence over the profile.
+    A usable type is priced according to the profile. If the profile marks a type as not usable or no longer
+    lists it, or if `profile` is None because it was deleted, the type is only accepted if `stored_prices`
+    shows that the shoot was admitted with it. A type that is no longer listed keeps its stored price. With
+    `as_admitted`, stored prices take precedence over the profile.
     """
     demand = demand_of(shoot)
     pricing = Pricing(demand, _lists(profile), stored_prices, as_admitted=as_admitted)
@@ -79,7 +83,9 @@ def charge(
 
 
 def has_new_prices(prices: Mapping[str, Any], stored_prices: Mapping[str, Any] | None) -> bool:
-    """Returns whether the price of a type in `prices` (as in `ShootCharge`) differs from the stored one."""
+    """Returns whether any type has a different price in `prices` (see `ShootCharge`) than in the shoot's
+    stored prices.
+    """
     return any(
         stored.get(name, price) != price
         for kind, stored in (stored_prices or {}).items()
@@ -90,9 +96,10 @@ def has_new_prices(prices: Mapping[str, Any], stored_prices: Mapping[str, Any] |
 def requests_and_limits(
     shoot: Object, profile: Record | None, stored_prices: Mapping[str, Any] | None = None
 ) -> ShootUsage:
-    """Returns the usage that ShootLimitRanges check. Prices and errors are as in `charge`.
+    """Returns the usage that ShootLimitRanges check. Prices and errors are handled as in `charge`.
 
-    A machine's request equals its limit. Zero amounts are included, since a minimum applies to them.
+    For a single machine, the request equals the limit. Zero amounts are included, because a minimum also
+    applies to them.
     """
     demand = demand_of(shoot)
     pricing = Pricing(demand, _lists(profile), stored_prices)

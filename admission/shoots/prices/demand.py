@@ -1,7 +1,8 @@
-"""Reads what a shoot demands, before prices: its worker pools and load balancers.
+"""Extracts a shoot's *demand*, which is the worker pools and load balancers that it asks for, before any
+prices apply.
 
-A pool is identified by what it demands. Renaming a pool is the same as replacing it. Its autoScalerMin,
-labels, annotations and position do not matter to quotas.
+A pool is identified by the resources that it asks for, so renaming a pool is the same as replacing it. Its
+autoScalerMin, labels, annotations and position do not matter to quotas.
 """
 
 from collections.abc import Collection, Mapping
@@ -13,15 +14,18 @@ from apis.meta.field_errors import MAX_ERRORS, FieldError, not_supported
 from apis.meta.values import Object, valueclass
 
 TypeName = tuple[str, str]
-"""The field of a worker that names a type (`machineType` or `volumeType`), and the name."""
+"""A machine or volume type, as the name of the worker's field (`machineType` or `volumeType`) and the name of
+the type.
+"""
 
 
 @valueclass
 class WorkerPool:
-    """A worker pool at the field `path`. Absent strings are empty.
+    """A shoot's worker pool, found at the field path `path`. String fields that aren't set are empty.
 
-    `volume_size` is in nanos; it is None if it is not given, or if the machine type includes the
-    volume. `charged` is the number of machines that quotas count: `maximum` and the charged surge.
+    `volume_size` is in nanos (10^-9) of bytes. It is None if it isn't set, or if the machine type includes
+    the volume. `charged` is the number of machines that count against quotas, which is `maximum` plus the
+    surge that isn't free.
     """
 
     path: str
@@ -45,7 +49,7 @@ class Demand:
 
 
 def demand_of(shoot: Object) -> Demand:
-    """Reads a valid shoot."""
+    """Extracts the fields that determine the charge from a valid shoot."""
     cloud = shoot["spec"]["cloud"]
     provider = provider_of(cloud)
     workers = (cloud[provider] or {}).get("workers") or () if provider else ()
@@ -81,7 +85,7 @@ def nginx_enabled(shoot: Object) -> bool:
 
 
 def same_demand(new: Object, old: Object) -> bool:
-    """Returns whether both are charged the same at the same prices. Both must be valid."""
+    """Returns whether two versions of a shoot have the same charge, given the same prices. Both must be valid."""
     if _charged_fields(new) == _charged_fields(old):
         return True
     a = demand_of(new)
@@ -92,10 +96,10 @@ def same_demand(new: Object, old: Object) -> bool:
 
 
 def is_reduction(new: Object, old: Object) -> bool:
-    """Returns whether `new` demands no more of anything than `old`, at any prices.
+    """Returns whether the shoot `new` asks for no more of anything than `old` does, regardless of prices.
 
-    A charge is linear in the number of machines per machine type and the storage per volume type, so
-    if none of these grows, no metric does. A type that `old` does not use is never a reduction.
+    A charge is linear in the number of machines of each machine type and in the storage of each volume type.
+    So if none of these increases, no metric does. Using a type that `old` does not use is never a reduction.
     """
     a = demand_of(new)
     b = demand_of(old)
@@ -109,9 +113,11 @@ def is_reduction(new: Object, old: Object) -> bool:
 def forbidden_machine_types(
     shoot: Object, old: Object | None, allowed: Collection[str]
 ) -> list[FieldError]:
-    """Returns the machine types that a quota does not allow, in pools that are new or have grown.
+    """Returns an error for each new or enlarged worker pool whose machine type is not in a quota's `allowed`
+    list.
 
-    A pool whose name and type stay may keep its size or shrink, even if the list was tightened since.
+    A pool that keeps its name and type may stay the same size or shrink, even if its type has since been
+    removed from the list.
     """
     kept: dict[tuple[str, str], int] = {}
     if old is not None:
@@ -145,9 +151,11 @@ def grown_types(shoot: Object, old: Object | None) -> set[TypeName]:
 
 
 def _charged_machines(worker: Mapping[str, Any]) -> int:
-    """Returns the most machines that a pool has during a rolling update, less the one that is free.
+    """Returns the maximum number of machines in a pool during a rolling update, not counting the first surge
+    machine.
 
-    As for a Deployment, a percentage is rounded up, and an update adds no more machines than it replaces.
+    That machine is free. As for a Deployment, a percentage is rounded up, and an update adds no more machines
+    than it replaces.
     """
     maximum: int = worker.get("autoScalerMax") or 0
     given = worker.get("maxSurge") or 0
@@ -171,7 +179,7 @@ def _by_type(demand: Demand) -> dict[tuple[str, str, int | None], int]:
     for pool in demand.pools:
         key = (pool.machine_type, pool.volume_type, pool.volume_size)
         totals[key] = totals.get(key, 0) + pool.charged
-    # A pool without machines demands nothing, but its types must be known, so it is included.
+    # A pool without machines uses nothing, but it is included because its types must still be valid.
     return totals
 
 

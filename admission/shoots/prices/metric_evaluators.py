@@ -1,4 +1,4 @@
-"""Computes the metrics of `apis.garden.v1beta1.metric_names` for a shoot, with one entry per metric.
+"""Computes a shoot's usage, with one evaluator for each Shoot metric in `apis.garden.v1beta1.metric_names`.
 
 Amounts are integers in nanos (value * 10**9), so nothing is ever rounded.
 """
@@ -15,7 +15,7 @@ _CLASS = "<class>"
 
 @valueclass
 class Machine:
-    """One machine of a pool with its volume, amounts in nanos. `cost` is the price of both for an hour."""
+    """The resources of one machine and its volume, in nanos (10^-9). `cost` is the hourly price of both together."""
 
     cpu: int
     gpu: int
@@ -27,10 +27,11 @@ class Machine:
 
 @valueclass
 class MetricEvaluator:
-    """Computes one metric, in nanos.
+    """Defines how to compute a shoot's usage of one metric, in nanos (10^-9).
 
-    `per_machine` is multiplied by the number of machines in a pool; `per_shoot` counts once. A metric
-    with `<class>` in its name counts for the class of the machine's volume, if there is one.
+    `per_machine` is multiplied by the number of machines in a pool, and `per_shoot` counts once. In a
+    metric's name, `<class>` is replaced by the class of the machine's volume. Such a metric is skipped if the
+    machine has no volume.
     """
 
     metric: str
@@ -50,22 +51,24 @@ EVALUATORS: tuple[MetricEvaluator, ...] = (
 )
 
 UNCHARGED = frozenset({"pvc.<class>"})
-"""Metrics that only limit the use inside one cluster; shoots are not charged for them."""
+"""The metrics that only limit usage inside a cluster. Shoots themselves are not charged for them."""
 
 if {e.metric for e in EVALUATORS} | UNCHARGED != {metric.name for metric in METRICS}:
     raise AssertionError("every metric has an evaluator or is declared as uncharged")
 
 
 def add_machines(totals: dict[str, int], machine: Machine, count: int) -> None:
-    """Adds the usage of `count` machines."""
-    for each in EVALUATORS:
-        if each.per_machine is not None and (machine.volume_class or _CLASS not in each.metric):
-            name = each.metric.replace(_CLASS, machine.volume_class)
-            totals[name] = totals.get(name, 0) + each.per_machine(machine) * count
+    """Adds the usage of `count` machines to `totals`."""
+    for evaluator in EVALUATORS:
+        if evaluator.per_machine is not None and (
+            machine.volume_class or _CLASS not in evaluator.metric
+        ):
+            name = evaluator.metric.replace(_CLASS, machine.volume_class)
+            totals[name] = totals.get(name, 0) + evaluator.per_machine(machine) * count
 
 
 def add_shoot(totals: dict[str, int], demand: Demand) -> None:
-    """Adds the usage that does not depend on machines."""
-    for each in EVALUATORS:
-        if each.per_shoot is not None:
-            totals[each.metric] = totals.get(each.metric, 0) + each.per_shoot(demand)
+    """Adds the usage that counts once per shoot, such as load balancers, to `totals`."""
+    for evaluator in EVALUATORS:
+        if evaluator.per_shoot is not None:
+            totals[evaluator.metric] = totals.get(evaluator.metric, 0) + evaluator.per_shoot(demand)

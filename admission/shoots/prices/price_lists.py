@@ -1,13 +1,15 @@
-"""The price lists of CloudProfiles: the resources of machine types, the classes of volume types, and their cost.
+"""Parses the price lists of CloudProfiles, which give each machine type's resources, each volume type's
+class, and their cost.
 
-A shoot is charged by its profile's list. The prices under which it was admitted are stored with it
-(`Header.prices`). They count if the profile no longer lists a type:
+A shoot is charged according to its profile's list. The prices at which it was admitted are stored with it
+(`Header.prices`), and are used if the profile no longer lists a type:
 
     {"machines": {"m4.large": {"cpu": "2", "gpu": "0", "memory": "8Gi"}},
      "volumes": {"gp2": "standard"}}
 
-A machine type that includes a volume (OpenStack) also has `volumeType` and `volumeSize`. One
-that costs money has `pricePerHour`; such a volume type is `{"class": "standard", "pricePerGiHour": "110u"}`.
+A machine type that includes a volume (on OpenStack) also has `volumeType` and `volumeSize`, and one that
+costs money has `pricePerHour`. A volume type that costs money is stored as `{"class": "standard",
+"pricePerGiHour": "110u"}`.
 """
 
 from collections.abc import Mapping
@@ -26,9 +28,10 @@ _QUANTITIES = ("cpu", "gpu", "memory", "volumeSize")
 
 @dataclass(frozen=True, slots=True)
 class MachinePrice:
-    """The resources of one machine, in nanos. `listed` is stored with a shoot that uses the type.
+    """The resources and price of one machine type, in nanos (10^-9).
 
-    `per_hour` is money, or None if the profile does not say what the type costs.
+    `listed` is the form that is stored with a shoot that uses the type. `per_hour` is the price in money, or
+    None if the profile doesn't give one.
     """
 
     cpu: int
@@ -43,7 +46,9 @@ class MachinePrice:
 
 @dataclass(frozen=True, slots=True)
 class VolumePrice:
-    """A volume type. `per_gibi_hour` is money in nanos, or None if the profile does not say what it costs."""
+    """The class and price of a volume type. `per_gibi_hour` is money in nanos (10^-9), or None if the profile
+    gives no price.
+    """
 
     storage_class: str
     usable: bool = True
@@ -59,7 +64,9 @@ class VolumePrice:
 
 @dataclass(frozen=True, slots=True)
 class PriceList:
-    """The types of one provider: volumes by the name of their type, and by their class."""
+    """The machine and volume types of one provider. Volume types are indexed by name in `volumes`, and by
+    class in `classes`.
+    """
 
     machines: Mapping[str, MachinePrice] = field(default_factory=dict)
     volumes: Mapping[str, VolumePrice] = field(default_factory=dict)
@@ -79,11 +86,11 @@ class PriceList:
 NOTHING_LISTED = PriceList()
 
 ProfilePrices = Mapping[str, PriceList]
-"""Provider -> its list."""
+"""Maps each provider in a CloudProfile to its price list."""
 
 
 def of_record(profile: Record) -> ProfilePrices:
-    """Returns the price lists of a stored profile, cached."""
+    """Returns the price lists of a stored CloudProfile. The result is cached."""
     return _profiles.of_record(profile)
 
 
@@ -100,9 +107,9 @@ def of_stored(stored: Mapping[str, Any] | None) -> PriceList:
 
 
 def nanos(value: object) -> int:
-    """Returns the amount of a quantity field in nanos, or 0 if it is absent.
+    """Converts a quantity field to nanos (10^-9). A missing field counts as 0.
 
-    Fields have been validated. Raises ValueError for anything but a quantity.
+    The field is expected to have been validated. Raises ValueError if it is not a quantity.
     """
     if value is None:
         return 0
@@ -126,10 +133,10 @@ def _list(provider: Mapping[str, Any] | None) -> PriceList:
 
 
 def _precedence(price: VolumePrice) -> tuple[bool, bool, int]:
-    """Orders the types of a class. The last one stands for the class.
+    """Returns a sort key for the volume types of a class. The type that sorts last represents the class.
 
-    A class is usable as long as one of its types is. It costs as much as the most expensive of these,
-    and has no price if one of them has none: naming the class is never cheaper than naming a type.
+    A class is usable as long as one of its types is. It costs as much as the most expensive usable type, and
+    has no price if one of those has none. So naming the class is never cheaper than naming a type.
     """
     return price.usable, price.per_gibi_hour is None, price.per_gibi_hour or 0
 

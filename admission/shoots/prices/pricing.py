@@ -1,4 +1,4 @@
-"""Finds the prices of a shoot's machines and volumes, or all fields that have none."""
+"""Looks up the prices of a shoot's machines and volumes, or reports all fields whose type is not offered."""
 
 from collections.abc import Mapping
 from typing import Any, TypeVar
@@ -24,7 +24,10 @@ _GIBI = 2**30 * NANOS
 
 
 class TypesNotOffered(Exception):
-    """A shoot has types that its profile does not offer. `errors` names their fields, about MAX_ERRORS at most."""
+    """Raised when a shoot uses machine or volume types that its profile does not offer.
+
+    `errors` identifies the fields, and is limited to about MAX_ERRORS entries.
+    """
 
     def __init__(self, errors: list[FieldError]) -> None:
         super().__init__("; ".join(map(str, errors)))
@@ -32,9 +35,10 @@ class TypesNotOffered(Exception):
 
 
 class Pricing:
-    """Prices one machine of each pool. `machines` has the results, in the order of the pools.
+    """Looks up the resources and price of one machine in each of a shoot's worker pools.
 
-    A type whose cost the profile does not state counts as free, and is in `unknown_cost`.
+    The results are in `machines`, in the order of the pools. A type that has no cost in the profile counts as
+    free, and is listed in `unknown_cost`.
     """
 
     def __init__(
@@ -45,7 +49,9 @@ class Pricing:
         *,
         as_admitted: bool = False,
     ) -> None:
-        """Prices the pools, or raises TypesNotOffered. With `as_admitted`, stored prices come first."""
+        """Prices the pools, or raises TypesNotOffered. With `as_admitted`, stored prices take precedence over
+        the profile.
+        """
         if profile is not None and demand.provider not in profile:
             detail = f"the profile has no {demand.provider} section"
             raise TypesNotOffered([invalid("spec.cloud.profile", demand.profile, detail)])
@@ -67,7 +73,9 @@ class Pricing:
 
     @property
     def used(self) -> dict[str, Any]:
-        """The part of the price list that was used, as it is stored with the shoot; see `price_lists`."""
+        """The entries of the price list that were used, in the form that is stored with the shoot. See
+        `price_lists`.
+        """
         used: dict[str, Any] = {}
         if self._used_machines:
             used["machines"] = self._used_machines
@@ -129,7 +137,11 @@ def _as_admitted(listed: Price | None, kept: Price | None) -> Price | None:
 
 
 def _current(listed: Price | None, kept: Price | None) -> Price | None:
-    """Returns the listed price if the type is usable or in use, and the kept one if it is not listed."""
+    """Chooses between the profile's price (`listed`) and the one stored with the shoot (`kept`).
+
+    The profile's price applies if the type is usable or the shoot already uses it. The stored price applies
+    if the profile doesn't list the type. Otherwise the result is None.
+    """
     if listed is None:
         return kept
     return listed if listed.usable or kept is not None else None
