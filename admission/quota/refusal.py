@@ -83,7 +83,7 @@ def refusal(
     attributes: Attributes, shortages: Sequence[Shortage], objections: Sequence[str] = ()
 ) -> errors.StatusError:
     """Builds the 403 error for a refused request, with a cause for each exceeded limit or budget and each objection."""
-    causes = [shortage.cause() for shortage in sorted(shortages, key=lambda each: each.quota)]
+    causes = [shortage.cause() for shortage in sorted(shortages, key=lambda found: found.quota)]
     causes += [errors.Cause(OBJECTION, "", text) for text in objections]
     why = refusal_message(shortages, objections, with_advice=True)
     return errors.forbidden(attributes.resource, attributes.name, why, causes=causes)

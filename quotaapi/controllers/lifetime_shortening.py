@@ -8,8 +8,8 @@ shoot that a sponsor has extended from one that has yet to be shortened.
 
 * Shoots that are created or updated later get their expiration from admission, which checks that the quotas
   are unchanged.
-* If a user has set a later expiration since the lifetime was shortened, it is kept, because only a sponsor
-  can have done that. etcd's history shows the expiration at the revision of the work item. If that revision
+* If a user has set a later expiration since the lifetime was shortened, it is kept, because a sponsor has
+  asked for it. etcd's history shows the expiration at the revision of the work item. If that revision
   has been compacted, which takes at least five minutes, the shoot is treated like the others. Setting an
   earlier expiration doesn't protect a shoot, because any project member may do that.
 * If admission refuses to shorten some shoots, the item remains, and this leader retries only those shoots.
