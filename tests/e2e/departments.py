@@ -64,9 +64,11 @@ class Departments:
             selects={"team": team},
         )
         if team in BUDGET_LASTS:
-            period, hours = "Once", (AGE + BUDGET_LASTS[team]) // timedelta(hours=1)
+            period = "Once"
+            hours = (AGE + BUDGET_LASTS[team]) // timedelta(hours=1)
         else:
-            period, hours = "Month", 2000
+            period = "Month"
+            hours = 2000
         amount = str(self.hourly_cost(team) * hours)
         quota["spec"]["budget"] = {"metrics": {"cost": amount}, "period": period}
         quota["spec"]["action"] = "Warn" if team == WARNED_TEAM else "Deny"

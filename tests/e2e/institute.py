@@ -111,7 +111,8 @@ def _add_pods(cluster: RealCluster) -> None:
         name = f"{workload}-{number}"
         ref = {"cluster": "east", "resource": "pods", "namespace": "shop-prod", "name": name}
         ref |= {"workload": f"Deployment/{workload}"}
-        metrics, labelled = {"requests.cpu": cpus}, {**ref, "labels": {"owner": owner}}
+        metrics = {"requests.cpu": cpus}
+        labelled = {**ref, "labels": {"owner": owner}}
         cluster.apply(
             a_claim(name, metrics, namespace="shop-prod", binding=None, objectRef=labelled)
         )

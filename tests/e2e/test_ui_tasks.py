@@ -232,7 +232,8 @@ def test_a_sponsor_exports_the_last_quarter(sponsor) -> None:
 
     rows = csv.DictReader(sponsor.download("Export CSV").splitlines())
     (climate,) = (row for row in rows if row["namespace"] == "climate")
-    first, last = date.fromisoformat(climate["from"]), date.fromisoformat(climate["to"])
+    first = date.fromisoformat(climate["from"])
+    last = date.fromisoformat(climate["to"])
     days = (last - first).days + 1
     assert (first.day, first.month % 3, days // 10) == (1, 1, 9)
     assert last < datetime.now(UTC).date()
