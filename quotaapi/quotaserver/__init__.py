@@ -1,1 +1,4 @@
-"""The server of garden.sapcloud.io: what it hands to the generic server in `quotaapi.apiserver`."""
+"""The parts of the API server that are specific to the group garden.sapcloud.io.
+
+They plug into the generic server in `quotaapi.apiserver`.
+"""

@@ -1,6 +1,7 @@
-"""Wires the admission plugins, in their order. Quota admission follows them, since it commits the write.
+"""Assembles the chains of admission plugins in the order in which they run.
 
-A plugin's name is that of its class; `quotaapi.quotaserver.config` lists the names for the command line.
+Quota admission runs after all of them, because it also stores the object. A plugin is named after its class,
+and `quotaapi.quotaserver.config` lists the names that the command line accepts.
 """
 
 import logging
@@ -61,7 +62,7 @@ _log = logging.getLogger(__name__)
 
 _MAX_CONTROLLERS: Final = 100
 _QUIET_SECONDS: Final = 60.0
-"""The time between two warnings for one controller, which may retry thousands of objects."""
+"""The minimum time between two warnings about the same controller, which may be retrying thousands of objects."""
 
 _REFUSALS = metrics.counter(
     "quotaapi_controller_admission_refusals_total",
@@ -71,7 +72,7 @@ _REFUSALS = metrics.counter(
 
 
 class ControllerRefusals:
-    """Reports that admission has refused a controller's write, since there is no client that would notice."""
+    """Logs and counts the controllers' changes that admission refuses, because there is no client that would notice."""
 
     def __init__(self) -> None:
         self._warned: TTLCache[str, None] = TTLCache(_MAX_CONTROLLERS, _QUIET_SECONDS)
@@ -96,7 +97,11 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class AdmissionPlugins:
-    """The two chains. Controllers need not confirm a deletion, and may end grants that only sponsors can give."""
+    """The admission chains for API clients and for the built-in controllers.
+
+    The controllers' chain has fewer checks. For example, controllers don't have to confirm a deletion, and
+    they may end grants that only administrators can approve.
+    """
 
     for_clients: Chain
     for_controllers: Chain
@@ -109,7 +114,7 @@ def build_plugins(
     metered: MeteredClusters,
     resource_quotas: ClusterResourceQuotas | None,
 ) -> AdmissionPlugins:
-    """Returns the chains of the plugins that `config` enables."""
+    """Builds the admission chains from the plugins that `config` enables."""
     access = server.serving.access
     sources = server.sources
     caller = server.registry.webhooks
@@ -138,7 +143,7 @@ def build_plugins(
             webhooks.append(MutatingAdmissionWebhook(configured, caller, mutating))
     if resource_quotas is not None:
         validating.append(ResourceQuota(resource_quotas, newest.count))
-    # It follows ResourceQuota, to whose limits it adds its own.
+    # StorageLimits runs after ResourceQuota, and adds further limits of its own.
     limits = StorageLimits(
         access.references, newest, newest.count, max_objects=config.max_objects_per_namespace
     )
@@ -179,7 +184,7 @@ def _clients_only(
 def _configured(
     config: QuotaConfig, runtime: Runtime, sources: Sources, caller: WebhookCaller
 ) -> Iterator[ValidatingPlugin]:
-    """Yields the validating plugins that operators configure. Each starts to watch its configuration."""
+    """Yields the validating plugins that operators configure. Each of them starts watching its configuration."""
     if config.enables("ValidatingAdmissionPolicy"):
         yield ValidatingAdmissionPolicy(GROUP, sources.configuration, sources.namespaces, runtime)
     if config.enables("ValidatingAdmissionWebhook"):

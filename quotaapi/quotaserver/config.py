@@ -1,4 +1,4 @@
-"""The options that `quotaapi serve` adds to those of the generic server, and the names of its admission plugins."""
+"""The options that `quotaapi serve` adds to the generic server's options, and the names of its admission plugins."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -43,7 +43,7 @@ REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class QuotaConfig(Config):
-    """Everything that an operator can choose. `quotaapi serve --help` explains each option."""
+    """The server's configuration. `quotaapi serve --help` explains each option."""
 
     resync_interval_seconds: float = 300.0
     lifetime_grace_seconds: float = 24 * 3600.0
@@ -59,7 +59,7 @@ class QuotaConfig(Config):
 
 
 def validate_plugins(config: QuotaConfig) -> None:
-    """Raises ConfigError if options name an unknown plugin, or disable one that is needed."""
+    """Raises ConfigError if the configuration names an unknown plugin, or disables a plugin that is required."""
     known = sorted((*OPTIONAL_PLUGINS, *REQUIRED_PLUGINS))
     enabled = list(config.enable_admission_plugins)
     for name in (*enabled, *config.disable_admission_plugins):

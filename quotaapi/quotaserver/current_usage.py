@@ -1,4 +1,4 @@
-"""Finds the usage that a quota's limits would apply to, before the quota is stored."""
+"""Finds the current usage that a new or changed quota's limits would apply to, before the quota is stored."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -45,7 +45,8 @@ class CurrentUsageReader:
         if not quota.selects:
             namespaces = [""] if quota.scope.has_total else self._bound_namespaces(quota)
             return [self._usage(quota, namespace) for namespace in namespaces]
-        # Every namespace's ledger sums all of its charges, also for a quota that doesn't select it yet.
+        # A namespace's ledger contains all of its charges, so it also works for a quota that doesn't select
+        # the namespace yet.
         selected = await self._selected(quota, obj)
         charges = {
             name: decode(self._header(namespace_ledger_key(name)).charge) for name in selected
@@ -61,14 +62,17 @@ class CurrentUsageReader:
         ]
 
     async def _selected(self, quota: QuotaView, obj: Object) -> Collection[str]:
-        """Returns the namespaces that a version of a quota selects: by their labels or, if those are unknown, by their ledgers."""
+        """Returns the namespaces that one version of a quota selects.
+
+        It matches the namespaces' labels if they are known, and otherwise relies on the ledgers.
+        """
         if (by_labels := await self.clusters.selected_by(obj)) is not None:
             return by_labels.keys()
         ledgers = selected_ledgers(self.reader, self.views, quota)
         return {namespace_of_ledger(ledger.key) for ledger in ledgers}
 
     def _bound_namespaces(self, quota: QuotaView) -> Collection[str]:
-        """Returns the namespaces that use a quota with bindings, or that have spent of its budget."""
+        """Returns the namespaces that use a quota through bindings, or that have spent some of its budget."""
         usages = self.reader.by_index(
             QUOTA_USAGE.plural, "quota", f"{quota.namespace}/{quota.name}"
         )
@@ -82,7 +86,10 @@ class CurrentUsageReader:
         used: Usage | None = None,
         joining: Collection[str] = (),
     ) -> LimitedUsage:
-        """Returns the ledger of a namespace, or the total if `namespace` is empty. `used` replaces the stored usage."""
+        """Returns a quota's usage in one namespace, or its total if `namespace` is empty.
+
+        If `used` is given, it replaces the stored usage.
+        """
         if namespace:
             key = usage_key(namespace, quota.namespace, quota.name)
             header = self._header(key, idle_spending_key(key))
@@ -97,7 +104,7 @@ class CurrentUsageReader:
         )
 
     def _header(self, *keys: str) -> Header:
-        """Returns the header of the first of the records that exists."""
+        """Returns the header of the first record that exists under one of the keys."""
         for key in keys:
             known = self.transactor.known(key)
             if known is not None and known.record is not None:

@@ -1,4 +1,4 @@
-"""Looks up stored objects for admission plugins and for the messages of quota admission."""
+"""Looks up stored objects for admission plugins, and for quota admission's error messages."""
 
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
@@ -38,17 +38,18 @@ from quotaapi.quotaserver.computed.shares import read_share
 from storage.interface import ListOptions, Reader, StorageError
 
 _SAMPLED_BINDINGS = 100
-"""The most bindings of one kind that `bindings_of_secret` returns."""
+"""The maximum number of bindings of each kind that `bindings_of_secret` returns."""
 
 
 class NewestRecords:
-    """Implements the protocols of `admission.plugins.lookups` with the newest records that this replica knows.
+    """Implements the protocols in `admission.plugins.lookups`, using the newest records that this replica
+    knows.
 
-    An object's absence is confirmed with etcd. Otherwise a binding that another replica has just created would count as
-    one whose quotas set no lifetime.
+    If an object is missing from the cache, its absence is confirmed with etcd. Otherwise, a binding that
+    another replica has just created would be treated as if its quotas set no lifetime.
 
-    Limit ranges are listed from the watch cache, once it has caught up with this replica's own writes. So a range
-    applies to the request that follows its creation.
+    Limit ranges are listed from the watch cache, once it has caught up with this replica's own writes. So a
+    limit range applies to the very next request after its creation.
     """
 
     def __init__(self, reader: Reader, transactor: Transactor) -> None:
@@ -92,7 +93,9 @@ class NewestRecords:
 
     async def quotas(self, keys: Collection[str]) -> Sequence[QuotaView]:
         found = await self._transactor.newest(keys)
-        return [self._views.quota(each.record) for each in found.values() if each.record]
+        return [
+            self._views.quota(snapshot.record) for snapshot in found.values() if snapshot.record
+        ]
 
     async def children(self, namespace: str, name: str) -> Sequence[QuotaView]:
         await CacheReferenceIndex(self._reader).catch_up()
@@ -186,7 +189,7 @@ class NewestRecords:
 
 
 class LimitRangeTracker:
-    """Quota admission that tells `NewestRecords` which limit ranges this server has written."""
+    """Wraps quota admission, and tells `NewestRecords` whenever this server has written a limit range."""
 
     def __init__(self, admission: FinalAdmission, newest: NewestRecords) -> None:
         self._admission = admission
@@ -200,7 +203,10 @@ class LimitRangeTracker:
 
 
 class CacheReferenceIndex:
-    """Finds the objects that refer to a binding or quota in the watch cache's indexes. No decision rests on it."""
+    """Finds the objects that refer to a binding or a quota, using the watch cache's indexes.
+
+    No admission decision depends on the results.
+    """
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
@@ -233,7 +239,7 @@ class CacheReferenceIndex:
 
 
 class PricedMetrics:
-    """Finds out from the watch cache which metrics have a price in some Meter."""
+    """Uses the watch cache to find out which metrics have a price in at least one Meter."""
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader

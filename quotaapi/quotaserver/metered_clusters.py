@@ -1,4 +1,4 @@
-"""Reads what the condition `Enforced` is judged by (`admission.enforcement`): Meters, profiles and namespaces."""
+"""Reads the Meters, profiles and namespaces that determine the `Enforced` condition (see `admission.enforcement`)."""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
@@ -26,7 +26,7 @@ if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library
     from quotaapi.kube.api_client import KubeClient
 
 _DISCOVERY_SECONDS: Final = 2.0
-"""The longest that a write waits for the sake of a warning."""
+"""The maximum time that an API request waits for discovery, which is only needed for a warning."""
 
 
 class MeteredClusterReader:
@@ -48,7 +48,9 @@ class MeteredClusterReader:
         self.known_namespaces = namespaces.known_namespaces
 
     async def metering(self, *, cached: bool = False) -> Metering:
-        """Returns the present Meters; with `cached` as the watch cache has them. Raises the reader's errors."""
+        """Returns the state of all Meters, from the watch cache if `cached` is set. The reader's errors pass
+        through.
+        """
         page = await self._reader.list(
             resource_prefix(METER.plural), ListOptions(0 if cached else None)
         )
@@ -66,7 +68,14 @@ class MeteredClusterReader:
         if (parent := parent_of(quota)) is not None:
             wanted = object_key(QUOTA.plural, *parent), Scope.SHARED
             quotas = (await self._resolver.selectors()).quotas
-            inherited = next((quotas[it] for it in quotas if (it.key, it.scope) == wanted), None)
+            inherited = next(
+                (
+                    quotas[candidate]
+                    for candidate in quotas
+                    if (candidate.key, candidate.scope) == wanted
+                ),
+                None,
+            )
             if inherited is None:
                 return {}
             selector = inherited.intersection(selector)

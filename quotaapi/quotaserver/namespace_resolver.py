@@ -1,4 +1,7 @@
-"""Reads the labels and selectors from which a namespace's selection follows (`admission.quota.selection`)."""
+"""Determines which quotas select a namespace, from the namespace's labels and the quotas' selectors.
+
+The result is called the namespace's *selection* (see `admission.quota.selection`).
+"""
 
 from collections.abc import Sequence
 
@@ -44,21 +47,24 @@ class SelectionResolver:
         resolution = await self._resolve(namespace, stored)
         if resolution.selection.uid not in ("", stored.uid):
             return resolution
-        # The ledger is right, but may go with its last object before this write is decided.
+        # The ledger is up to date, but it may be deleted along with its last object before this request is
+        # decided.
         return Resolution(resolution.selection, None, resolution.marker)
 
     async def resolve(self, namespace: str) -> Resolution:
-        """Returns the selection that a namespace should have now."""
+        """Determines which quotas should currently select a namespace."""
         return await self._resolve(namespace, await self._stored(namespace))
 
     async def expected(self, namespace: str) -> Selection:
-        """Returns the selection that the first write in a namespace would bring along, judging by cached labels."""
+        """Returns the quotas that would select a namespace when its first object is created, based on cached labels."""
         selectors = await self.selectors()
         found = await self._namespaces.namespace(namespace) if selectors.quotas else None
         return selectors.select(namespace, found, None)
 
     async def selectors(self) -> Selectors:
-        """Returns the newest selectors that this replica knows. The quotas are listed once per change."""
+        """Returns the newest quota selectors that this replica knows. The quotas are only listed again after
+        a change.
+        """
         marker = (await self._transactor.newest((SELECTORS,)))[SELECTORS].record
         if marker != self._selectors.marker:
             version = marker.resource_version if marker is not None else None
@@ -73,7 +79,7 @@ class SelectionResolver:
         return None if record is None else self._views.selection(record)
 
     async def _is_replaced(self, stored: Selection) -> bool:
-        """Returns whether the selection seems to be that of an earlier namespace of the same name."""
+        """Reports whether the stored selection seems to belong to an earlier namespace with the same name."""
         cached = await self._namespaces.namespace(stored.namespace)
         return cached is not None and cached["metadata"].get("uid", "") not in ("", stored.uid)
 

@@ -1,4 +1,4 @@
-"""Reports the usage and limits of quotas from the watch cache."""
+"""Exports the usage and limits of quotas as Prometheus metrics, using the watch cache."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -110,9 +110,10 @@ _LEFT_OUT = metrics.sampled(
 def quota_metrics(
     reader: Reader, max_project_quotas: int, clock: Callable[[], datetime]
 ) -> Iterator[Metric]:
-    """Returns the metrics of the quotas that are cached now. The iterator decodes them, and may run in a thread.
+    """Returns the Prometheus metrics for the quotas that are currently cached.
 
-    Of the quotas with scope `project`, only the first `max_project_quotas` by namespace and name report their usage.
+    The iterator decodes the quotas lazily, and may be consumed in another thread. Among the quotas with
+    `scope: project`, only the first `max_project_quotas` report their usage, in order of namespace and name.
     """
     quotas = reader.cached(resource_prefix(QUOTA.plural)) or ()
     usages = reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ()

@@ -41,10 +41,10 @@ PAUSE_SECONDS: Final = 2.0
 """The pause after each round of writes."""
 
 MAX_PENDING_RECORDS: Final = 2000
-"""The maximum number of namespaces whose refusals wait in memory, for example while etcd is full."""
+"""The maximum number of namespaces whose refusals are kept in memory until they can be stored, as when etcd is full."""
 
 _ATTEMPTS: Final = 3
-"""How often one round tries to write a record that other replicas are writing too."""
+"""The number of attempts per round to write a record that other replicas are also writing."""
 
 _KINDS: Final = {
     "pods": "Pod",
@@ -52,7 +52,10 @@ _KINDS: Final = {
     "resourceclaims": "ResourceClaim",
     "services": "Service",
 }
-"""A claim names only its object's resource. Other resources appear as they are, which kubectl accepts too."""
+"""Maps resources to kinds, because a claim only names its object's resource.
+
+Other resources are shown unchanged, which is a form that kubectl accepts too.
+"""
 
 _REFUSALS = metrics.sampled(
     "quotaapi_quota_refusals_total",
@@ -83,7 +86,7 @@ class RefusalRecorder:
         self._closed = asyncio.Event()
 
     def record(self, attributes: Attributes, excess: Excess) -> None:
-        """Counts a request that quota admission has refused, or admitted with a warning. It never waits."""
+        """Counts a request that quota admission has refused, or admitted with a warning. This never blocks."""
         is_admitted = not excess.refused or self._meter_only_warns(attributes)
         subject = excess.subject(_workload(attributes), is_admitted=is_admitted)
         quotas = {cause.lineage[-1].name for cause in subject.causes}
@@ -94,7 +97,10 @@ class RefusalRecorder:
         self._keep(refusals_key(now.date(), attributes.namespace), refusals)
 
     def _meter_only_warns(self, attributes: Attributes) -> bool:
-        """Reports whether the object is a meter's claim, and the meter will admit the request although we refuse the claim."""
+        """Reports whether this is a claim of a Meter with the action `Warn`.
+
+        In that case, the meter admits the original request even though the server refuses the claim.
+        """
         ref = _object_ref(attributes)
         if not (attributes.obj and ref.get("cluster")):
             return False
@@ -144,7 +150,7 @@ class RefusalRecorder:
                 _count_dropped(refusals)
 
     async def _store(self, key: str, refusals: DayRefusals) -> bool:
-        """Adds refusals to their record. Returns False if other replicas were faster each time."""
+        """Adds refusals to their stored record. Returns False if every attempt conflicted with another replica."""
         for _ in range(_ATTEMPTS):
             stored = (await self._transactor.newest([key]))[key]
             merged = DayRefusals.of_record(stored.record)
@@ -162,7 +168,7 @@ class RefusalRecorder:
                 del self._by_quota[quota, action]
 
     def metrics(self) -> Iterator[Metric]:
-        """Returns the counter of each cached quota. The iterator may run in a thread."""
+        """Returns the refusal counters of all cached quotas. The iterator may be consumed in another thread."""
         quotas = self._reader.cached(resource_prefix(QUOTA.plural)) or ()
         return _counters(quotas, dict(self._by_quota))
 
@@ -170,7 +176,10 @@ class RefusalRecorder:
 def _counters(
     quotas: Sequence[Record], counts: Mapping[tuple[str, Action], int]
 ) -> Iterator[Metric]:
-    """Yields zeros too, because Prometheus' `increase` misses the first refusal of a series that begins at 1."""
+    """Yields the refusal counters of the given quotas.
+
+    Zeros are included, because Prometheus' `increase` misses the first refusal in a series that starts at 1.
+    """
     names = [split_object_key(record.key)[1:] for record in quotas]
     yield _REFUSALS.by(
         {
@@ -191,7 +200,11 @@ def _object_ref(attributes: Attributes) -> Object:
 
 
 def _workload(attributes: Attributes) -> str:
-    """Returns the workload that a claim names, or else the object that it stands for, or else the written object."""
+    """Returns the workload under which to count a refusal.
+
+    For a claim, this is its workload or, failing that, the object that it is for. Otherwise it's the refused
+    object itself.
+    """
     ref = _object_ref(attributes)
     if workload := text_at(ref, "workload"):
         return workload

@@ -1,4 +1,4 @@
-"""Reads the cluster's ResourceQuotas, which may limit the number of this group's objects."""
+"""Reads the cluster's ResourceQuotas, which can limit the number of objects in this API group."""
 
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
@@ -16,7 +16,8 @@ RESOURCE_QUOTAS: Final = "/api/v1/resourcequotas"
 class ClusterResourceQuotas:
     """Provides the object count limits of the cluster's ResourceQuotas to the ResourceQuota plugin.
 
-    `cluster_fault` returns why other requests to kube-apiserver fail, if they do: a watch is slow to notice an outage.
+    `cluster_fault` returns the reason why other requests to kube-apiserver are failing, if they are. It is
+    needed because a watch is slow to notice an outage.
     """
 
     def __init__(self, quotas: "ClusterCollection", cluster_fault: Callable[[], str]) -> None:

@@ -24,9 +24,10 @@ from apis.meta import errors
 from apis.meta.values import Object
 
 GUARD_SECONDS: Final = 15.0
-"""How long a replica refuses reservations after a reload.
+"""How long a replica refuses reservations after it has reloaded its cache.
 
-The other replicas try to reach etcd every two seconds, but an attempt that is under way may have to time out first.
+The other replicas try to reach etcd every two seconds, but an attempt that is in progress may have to time
+out first.
 """
 
 
@@ -52,7 +53,7 @@ class GuardedClaimKind(ClaimKind):
 
 
 def _reserves(claim: Object, old: Object | None) -> bool:
-    """Reports whether a write raises the charge of a meter's claim."""
+    """Reports whether a create or update raises the charge of a meter's claim."""
     before = decode(charged_of(old)) if old else {}
     after = decode(charged_of(claim))
     return is_metered(claim) and any(after[metric] > before.get(metric, 0) for metric in after)

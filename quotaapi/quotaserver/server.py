@@ -1,4 +1,6 @@
-"""Builds quota admission, the plugins, the computed kinds and the subresources, and hands them to the generic server."""
+"""Assembles the quota server by adding quota admission, plugins, computed kinds and subresources to the
+generic server.
+"""
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Mapping
@@ -65,7 +67,7 @@ _VIEWS_PER_QUOTA = 10
 """The number of decoded bindings and charge targets that are cached for each cached quota."""
 
 _REPORT_VIEWS = 10_000
-"""The number of decoded quotas and selections that are cached for reports: twice as many as a large cluster has."""
+"""The number of decoded quotas and selections to cache for reports. This is twice as many as a large cluster has."""
 
 _QUEUE_DEPTH = metrics.sampled(
     "workqueue_depth",
@@ -84,13 +86,16 @@ class QuotaServer:
     evaluator: QuotaEvaluator
     resolver: SelectionResolver
     for_controllers: Mapping[str, StoreOptions]
-    """Keyed by plural. The controllers add their fencing token to these, and make their own stores."""
+    """The store options for the controllers, keyed by plural.
+
+    The controllers add their fencing token to these, and create their own stores.
+    """
     resource_quotas: ClusterResourceQuotas | None
-    """None without a cluster, or if the plugin is disabled."""
+    """The cluster's ResourceQuotas, or None if there is no cluster or the ResourceQuota plugin is disabled."""
 
 
 PostStartHook = Callable[[QuotaServer, int], Coroutine[Any, Any, None]]
-"""A task that starts once the port is open, and gets its number. A shutdown cancels it first."""
+"""A task that starts once the server is listening, and receives the port number. It is cancelled first on shutdown."""
 
 
 async def serve(
@@ -99,7 +104,9 @@ async def serve(
     post_start: PostStartHook,
     clock: Callable[[], datetime],
 ) -> None:
-    """Serves until `stop` is set, or until one of the server's tasks fails. `clock` is the time of objects and ledgers."""
+    """Runs the server until `stop` is set or one of its tasks fails. `clock` supplies the time for objects
+    and ledgers.
+    """
     group = api_group(config.currency)
     await lifecycle.serve(config, group, partial(_implement, config, post_start), stop, clock)
 
@@ -191,7 +198,7 @@ def _biller(
         backend=server.storage.store,
         namespaces=server.sources.namespaces,
         metered=metered,
-        # Not those of admission: a report on all namespaces would replace everything in that cache.
+        # Don't share admission's cache, because a report on all namespaces would evict everything from it.
         views=ViewCache(_REPORT_VIEWS),
         dependencies=dependencies,
         currency=config.currency,
@@ -235,7 +242,10 @@ def computed_kinds(
     max_object_bytes: int,
     limit_ranges: bool = True,
 ) -> Mapping[str, Rest]:
-    """Returns the kinds that are computed for each request. The arguments are those with which Shoots are written."""
+    """Returns the REST handlers for the computed kinds, keyed by plural.
+
+    Pass the same objects and settings that are used for writing Shoots.
+    """
     reviewer = ShootReviewer(
         shoots.transactor, dependencies, views, max_object_bytes=max_object_bytes
     )

@@ -1,1 +1,1 @@
-"""The kinds that are computed for each request instead of being stored."""
+"""The API kinds that are computed for each request instead of being stored."""

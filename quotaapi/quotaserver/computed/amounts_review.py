@@ -1,7 +1,9 @@
-"""Answers a QuotaReview with `spec.metrics`, with the code that would judge a new claim for those amounts.
+"""Answers a QuotaReview that has `spec.metrics`, using the same code that would check a new claim for those
+amounts.
 
-The plugin and the web UI ask this instead of comparing amounts with limits themselves, so that they cannot overlook a
-rule, such as a spent budget. Admission plugins are not run, because the amounts stand for objects of any kind.
+The kubectl plugin and the web UI use this instead of comparing amounts with limits themselves, so that they
+can't overlook a rule, such as a spent budget. Admission plugins aren't run, because the amounts could belong
+to objects of any kind.
 """
 
 from admission.attributes import Attributes, CreateAttributes
@@ -16,18 +18,21 @@ from apis.meta.values import Object
 from quotaapi.quotaserver.computed.shoot_review import review_status
 
 _UNUSED_NAME = "~review"
-"""No claim can have this name, so the review is always that of a create."""
+"""No real claim can have this name, so the review is always treated as a create."""
 
 
 class _AmountsKind(ClaimKind):
-    """Charges exactly the given amounts. Unlike a real claim, a review adds nothing to `quotaclaims` by itself."""
+    """Charges exactly the given amounts. Unlike a real claim, a review doesn't count towards `quotaclaims`."""
 
     def cost(self, _attributes: Attributes, claim: Object, _stored: Header, _read: Read) -> Cost:
         return Cost(Header(charge=charged_of(claim)), {}, exempt=False)
 
 
 async def review_amounts(reviewer: ShootReviewer, review: CreateAttributes) -> Object:
-    """Returns the status of a valid QuotaReview. Raises StatusError and the transactor's errors if it cannot be judged."""
+    """Checks a valid QuotaReview against the quotas, and returns its status.
+
+    Raises StatusError or one of the transactor's errors if the check can't be completed.
+    """
     key = object_key(QUOTA_CLAIM.plural, review.namespace, _UNUSED_NAME)
     reviewed = await reviewer.review(ObjectWrite(review, key, None), _AmountsKind())
     status = review_status(reviewed.refusal, reviewed.revision)

@@ -1,10 +1,11 @@
-"""Gets and lists AppliedQuotas: computed from lists of bindings, ledgers and quotas at one version.
+"""Serves AppliedQuotas, which are computed from the bindings, ledgers and quotas at a single resourceVersion.
 
-The first list is read as the client asks for it, and determines the version. The others are lists at exactly this
-version. Usually the watch cache answers all of them, and no other task runs in between.
+The first of these lists is read with the client's options, which determines the version. The others are read
+at exactly that version. Usually the watch cache serves all of them, and no other task runs in between.
 
-A namespace may be selected before it has a ledger: the leader has not got to it, or a stand-alone server has never heard
-of it. A request for that namespace shows the quotas that its first write would be charged on.
+A quota can select a namespace that has no ledger yet, either because the leader hasn't processed the
+namespace, or because a stand-alone server has never seen it. A request for such a namespace shows the quotas
+that its first object would be charged to.
 """
 
 import asyncio
@@ -44,15 +45,16 @@ from storage.versioner import position_of, revision_of
 _EXACT: Final = "Exact"
 
 _STEP: Final = 25
-"""How many records are processed before other tasks get to run: about a millisecond's work."""
+"""The number of records to process before yielding to other tasks. This is about a millisecond's work."""
 
 
 @valueclass
 class _State:
-    """The stored objects at one version. `records` are the bindings and ledgers, ordered by namespace.
+    """A snapshot of the stored objects from which AppliedQuotas are computed.
 
-    `expected` is the selection of the requested namespace, if that has no ledger. `metering` and `namespaces` are
-    those of the present.
+    `records` contains the bindings and ledgers, ordered by namespace. If the requested namespace has no
+    ledger, `expected` contains the quotas that would select it. Unlike the stored objects, `metering` and
+    `namespaces` are current rather than taken at `version`.
     """
 
     version: int
@@ -76,7 +78,7 @@ class AppliedQuotaRest(ComputedRest):
         self._dependencies = dependencies
         self._resolver = resolver
         self._metered = metered
-        # Not that of admission: a list of all namespaces would replace everything in it.
+        # Don't share admission's cache, because listing all namespaces would evict everything from it.
         self._views = ViewCache()
 
     async def get(
@@ -121,7 +123,7 @@ class AppliedQuotaRest(ComputedRest):
         return Page(found, state.version)
 
     async def _read(self, namespace: str, options: ListOptions) -> _State:
-        """Reads the state of one namespace, or of all if it is empty. Raises the reader's errors untranslated."""
+        """Reads a snapshot of one namespace, or of all if `namespace` is empty. The reader's errors pass through."""
         pages = {}
         plurals = (*BINDING_PLURALS.values(), QUOTA_USAGE.plural)
         prefixes = [resource_prefix(plural, namespace) for plural in plurals]
@@ -145,7 +147,7 @@ class AppliedQuotaRest(ComputedRest):
         )
 
     async def _objects(self, state: _State, start_after: str = "") -> AsyncIterator[Object]:
-        """Yields the AppliedQuotas in key order, beginning with the namespace of the key `start_after`."""
+        """Yields the AppliedQuotas in key order, starting at the namespace that the key `start_after` belongs to."""
         first = start_after[: start_after.rfind("/") + 1]
         steps = count(1)
         groups: Iterable[tuple[str, Iterable[Record]]] = groupby(state.records, key=_namespace_of)
@@ -169,7 +171,10 @@ class AppliedQuotaRest(ComputedRest):
 
 
 def _enforced(applied: Object, state: _State) -> Object:
-    """Returns the condition of an AppliedQuota whose quota has a selector. It judges only its own namespace."""
+    """Returns the `Enforced` condition for the AppliedQuota of a quota with a selector.
+
+    Only the AppliedQuota's own namespace is taken into account.
+    """
     name = applied["metadata"]["namespace"]
     own = state.namespaces
     if own is not None:
@@ -180,16 +185,17 @@ def _enforced(applied: Object, state: _State) -> Object:
 
 
 def _list_options(query: ListQuery) -> ListOptions:
-    """Returns the query's options without limit and selectors, which apply to the result.
+    """Returns the options for reading from storage. The query's limit and selectors are applied later, to the
+    result.
 
-    A limit with a version means exactly this version.
+    A query that has both a limit and a resourceVersion asks for exactly that version.
     """
     version = query.resource_version
     return ListOptions(version, query.match or (_EXACT if version and query.limit else ""))
 
 
 def _path(record: Record) -> str:
-    """Returns `namespace/name`."""
+    """Returns the `namespace/name` part of a record's key."""
     return record.key.split("/", 2)[2]
 
 

@@ -1,6 +1,7 @@
-"""Computes the field `outlook` of a bill: the forecast for the month, and the previous month. It does no I/O.
+"""Computes a bill's `outlook` field, which contains this month's forecast and the previous month's cost.
 
-The forecast assumes that what is running now keeps running, as a budget's `runsOutAt` does. Amounts are nanos of money.
+The forecast assumes that everything that is running now keeps running, just as a budget's `runsOutAt` does.
+Amounts of money are in nanos (billionths of the currency unit). This module does no I/O.
 """
 
 from collections.abc import Mapping
@@ -18,7 +19,11 @@ def outlook(
     hourly: Mapping[str, int],
     previous: Mapping[date, int],
 ) -> Object:
-    """Returns the field, given each group's cost so far and per hour, and the cost of each day of the previous month."""
+    """Returns a bill's `outlook` field.
+
+    `spent` is each group's cost so far, `hourly` is its current cost per hour, and `previous` is the total
+    cost of each day in the previous month.
+    """
     end = next_month(now)
     names = sorted({*spent, *hourly})
     so_far = [spent.get(name, 0) for name in names]

@@ -1,4 +1,4 @@
-"""Decodes the parameters of a request for a bill (`apis.garden.v1beta1.bill.PARAMETERS`)."""
+"""Parses the query parameters of a request for a bill (see `apis.garden.v1beta1.bill.PARAMETERS`)."""
 
 import re
 from collections.abc import Collection, Iterable, Sequence
@@ -44,9 +44,10 @@ _STANDARD_PARAMETERS: Final = frozenset({
 
 @valueclass
 class ParsedGrouping:
-    """A request for the first `limit` groups of objects. `sort_by` is a metric, or empty to sort by name.
+    """The parameters for grouping a bill's objects, for example by workload.
 
-    Unless `within` is empty, only the objects of that group are added up.
+    Only the first `limit` groups are returned. `sort_by` is a metric, or empty to sort by name. If `within`
+    names a group, only the objects in that group are included.
     """
 
     by: str
@@ -57,7 +58,7 @@ class ParsedGrouping:
 
 @valueclass
 class ProposedPrices:
-    """A request for the effect of valid `prices`, if they replaced those of the Meter with the name `meter`."""
+    """A validated price list to preview, as if it replaced the current prices of the Meter named `meter`."""
 
     meter: str
     prices: Sequence[Object]
@@ -65,11 +66,12 @@ class ProposedPrices:
 
 @valueclass
 class ParsedBillQuery:
-    """One page of a bill, as it was asked for. It covers the days from `first` to `last` inclusive.
+    """The parsed request for one page of a bill, which covers the days from `first` to `last` inclusive.
 
-    `namespace`, `quota`, `quota_uid` and `metrics` are filters, which are off when they are empty. `quota` has the form
-    `namespace/name`. If `quota_uid` is set, other quotas that had this name do not count. `label` is a further filter,
-    with the key and the value of a billing label. `teams` is not a parameter: the biller fills it in for a bill by team.
+    `namespace`, `quota`, `quota_uid` and `metrics` are filters, and are ignored if they are empty. `quota`
+    has the form `namespace/name`. If `quota_uid` is set, other quotas that once had the same name are
+    excluded. `label` filters by the key and value of a billing label. `teams` is not a query parameter: the
+    biller fills it in when grouping by team.
     """
 
     now: datetime
@@ -92,9 +94,9 @@ class ParsedBillQuery:
 
 
 def bill_query(given: Query, now: datetime, continue_token: str = "") -> ParsedBillQuery:
-    """Decodes the parameters of a bill. Raises a 400 that names the wrong one.
+    """Parses the query parameters of a bill. Raises a 400 error that names the invalid parameter.
 
-    `continue_token` is that of the previous page, which is the first day of the next one.
+    `continue_token` comes from the previous page, and is the first date of the page to return.
     """
     last = date_parameter(given, "to") or now.date()
     first = date_parameter(given, "from") or last.replace(day=1)
@@ -132,7 +134,7 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> ParsedB
 
 
 def _check_outlook(asked: ParsedBillQuery) -> None:
-    """Raises 400 unless the bill has the sums from which the forecast is computed."""
+    """Raises a 400 error unless the requested bill contains the sums that the forecast needs."""
     today = asked.now.date()
     if (asked.first, asked.last) != (today.replace(day=1), today):
         raise invalid("outlook", "true", "omitted unless from and to have their defaults")
@@ -142,14 +144,16 @@ def _check_outlook(asked: ParsedBillQuery) -> None:
 
 
 def refuse_unknown(given: Iterable[str], known: Collection[str]) -> None:
-    """Raises 400 for a parameter that is not `known`. Ignoring a typo would return a plausible but wrong bill."""
+    """Raises a 400 error if a parameter isn't in `known`. Ignoring a typo would return a plausible but wrong bill."""
     if unknown := set(given).difference(known, _STANDARD_PARAMETERS):
         name = go_quote(min(unknown)[:64])
         raise errors.bad_request(f"unknown parameter {name}: use {', '.join(known)}")
 
 
 def namespace_parameter(given: Query, parameter: str) -> str:
-    """Returns the namespace that a parameter names, or an empty string. Raises 400."""
+    """Returns the value of a parameter that names a namespace, or an empty string. Raises a 400 error if it's
+    invalid.
+    """
     name = query.first(given, parameter)
     if name and dns1123_label(name):
         raise invalid(parameter, name, "the name of a namespace")
@@ -157,14 +161,16 @@ def namespace_parameter(given: Query, parameter: str) -> str:
 
 
 def metric_parameter(parameter: str, name: str) -> str:
-    """Returns the canonical name of a metric that a parameter names. Raises 400."""
+    """Returns the canonical name of the metric given in a parameter. Raises a 400 error if it's invalid."""
     if (metric := canonical_metric(name)) is None:
         raise invalid(parameter, name, "the name of a metric, such as gpu or cost")
     return metric
 
 
 def within_parameter(given: Query) -> str:
-    """Returns the group of objects that the parameter `within` names, or an empty string. Raises 400."""
+    """Returns the group of objects named by the `within` parameter, or an empty string. Raises a 400 error if
+    invalid.
+    """
     group = query.first(given, "within")
     if group and not is_group(group):
         raise invalid("within", group, "a grouping and a group's name, such as label:owner=ada")
@@ -172,7 +178,7 @@ def within_parameter(given: Query) -> str:
 
 
 def invalid(parameter: str, value: str, expected: str) -> StatusError:
-    """Returns the 400 for a parameter's value."""
+    """Builds the 400 error for an invalid parameter value."""
     return errors.bad_request(f"invalid {parameter} {go_quote(value[:64])}: must be {expected}")
 
 
@@ -218,7 +224,7 @@ def _proposed_prices(given: Query) -> ProposedPrices | None:
 
 
 def quota_parameter(given: Query) -> str:
-    """Returns the parameter `quota` as `namespace/name`, or an empty string. Raises 400."""
+    """Returns the `quota` parameter as `namespace/name`, or an empty string. Raises a 400 error if it's invalid."""
     text = query.first(given, "quota")
     namespace, _, name = text.partition("/")
     if text and (dns1123_label(namespace) or dns1123_subdomain(name)):
@@ -234,7 +240,7 @@ def _label(text: str) -> tuple[str, str] | None:
 
 
 def date_parameter(given: Query, parameter: str) -> date | None:
-    """Returns the day that a parameter names, or None if it is absent. Raises 400."""
+    """Returns the date given in a parameter, or None if it's absent. Raises a 400 error if it's invalid."""
     text = query.first(given, parameter)
     parsed = parsed_date(text)
     if text and parsed is None:
@@ -243,7 +249,7 @@ def date_parameter(given: Query, parameter: str) -> date | None:
 
 
 def parsed_date(text: str) -> date | None:
-    """Returns a day such as 2026-11-09, or None if the text is not one."""
+    """Parses a date such as 2026-11-09. Returns None if the text isn't a valid date."""
     with suppress(ValueError):
         if _DATE.fullmatch(text):
             return date.fromisoformat(text)

@@ -1,7 +1,8 @@
-"""Lists Bills. The list always has one Bill, which answers the query parameters.
+"""Serves the list of Bills, which contains a single Bill that is computed from the query parameters.
 
-The path determines which right the authorizer has checked. If it has no namespace, the Bill may show anything. If it has
-one, the Bill shows only that namespace, from the day on which it was created.
+The URL determines which permission the authorizer has checked. For a cluster-wide request, the Bill may show
+everything. For a request in a namespace, it shows only that namespace, starting on the day the namespace was
+created.
 """
 
 from collections.abc import Callable
@@ -35,7 +36,8 @@ class BillRest(ComputedRest):
             )
         try:
             version = await self._biller.reader.current_version()
-            # Tools look for a label in every kind. A Bill has no labels, so there is no need to compute it.
+            # Some tools search every kind for a label. A Bill has no labels, so don't compute it in that
+            # case.
             if not query.labels.matches({}):
                 return Page([], version)
             if namespace:

@@ -1,17 +1,19 @@
-"""Decides which accounts a bill includes, in which rows, and which quotas it may name. It does no I/O.
+"""Decides which accounts a bill includes, in which rows they appear, and which quotas the bill may name.
 
-An *account* is a set of books (`admission.quota.books`). Each namespace has one, with everything that is charged in it.
-A quota with bindings has another in each namespace, with only the objects that are charged through those bindings.
-The second kind repeats a part of the first, so it counts only if the bill is about that quota or has a row for it.
+An *account* is the unit for which spending is recorded (see `admission.quota.books`). Each namespace has one,
+which covers everything that is charged in it. A quota that is applied through bindings has an additional
+account in each namespace, which covers only the objects that are charged through those bindings. This second
+kind duplicates part of the first, so it only counts if the bill is about that quota or has a row for it.
 
-On the day on which a quota with bindings is replaced by a quota with a selector of the same name, or the other way round,
-both accounts can belong to that name. Only the namespace's own account counts then.
+On a day when a quota with bindings is replaced by a quota of the same name with a selector, or the other way
+round, both accounts can belong to that name. In that case, only the namespace's own account counts.
 
-Every decision is made from the owners that were recorded with the day, and never from the present quotas. That is why
-deleting, renaming or moving a quota changes no past bill. It is also what keeps departments apart: a bill for one
-quota names only that quota and what was below it on that day, and a quota that reuses a name has another uid.
+Each day is recorded with its *owners*: the quotas and billing labels that applied at the time. All decisions
+are based on these owners, and never on the current quotas. That is why deleting, renaming or moving a quota
+doesn't change past bills. It also keeps departments apart: a bill for one quota names only that quota and its
+descendants on that day, and a quota that reuses a name has a different uid.
 
-The present usage is treated like one more day, so the same rules apply to it.
+Current usage is treated like one more day, so the same rules apply to it. This module does no I/O.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,7 +26,11 @@ from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
 
 @valueclass
 class BilledAccount:
-    """An account that a bill includes. `groups` has the names of its rows, and `quotas` has the owners that the bill may name."""
+    """An account that is included in a bill.
+
+    `groups` contains the names of the rows that it contributes to. `quotas` contains the account's quotas
+    that the bill is allowed to name.
+    """
 
     account: str
     groups: Sequence[str]
@@ -54,12 +60,16 @@ def shares(query: ParsedBillQuery, owners: Mapping[str, Owners]) -> Iterator[Bil
 
 
 def is_about_quotas(query: ParsedBillQuery) -> bool:
-    """Reports whether a bill is about quotas. Only then can the accounts of quotas with bindings count."""
+    """Reports whether a bill is filtered or grouped by quota. Only then do accounts of quotas with bindings count."""
     return bool(query.quota) or query.group_by == BY_QUOTA
 
 
 def visible_quotas(query: ParsedBillQuery, owners: Owners) -> Sequence[OwningQuota]:
-    """Returns the owners that a bill may name: all of them, or only the bill's quota and its descendants."""
+    """Returns the quotas in `owners` that a bill may name.
+
+    If the bill is for one quota, these are only that quota and its descendants. Otherwise, it may name all of
+    them.
+    """
     if not query.quota:
         return owners.quotas
     visible = [

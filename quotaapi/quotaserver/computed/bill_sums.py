@@ -1,8 +1,9 @@
-"""Adds days and corrections up to the rows and totals of a bill. It does no I/O.
+"""Adds up daily spending and corrections into the rows and totals of a bill. This module does no I/O.
 
-Amounts are integers, in nanos of a metric times hours, and each day was rounded once when it was recorded. So every sum
-here is exact: the rows add up to the total in any grouping, and the bills of adjacent ranges add up to the bill of the
-whole range. Only `roundedCost` is rounded again, and in such a way that a column of cents still adds up to its total.
+Amounts are integers, in nanos (billionths) of a metric multiplied by hours, and each day was rounded once
+when it was recorded. So every sum here is exact: the rows add up to the total in any grouping, and the bills
+for adjacent date ranges add up to the bill for the whole range. Only `roundedCost` is rounded again, in such
+a way that a column of cents still adds up to its total.
 """
 
 from collections import defaultdict
@@ -28,7 +29,7 @@ Amounts = dict[str, int]
 
 @valueclass
 class CorrectionLine:
-    """A Correction. `spent` is signed, and `details` is the field `correction` of its rows."""
+    """A Correction as it appears in a bill. `spent` can be negative, and `details` is the row's `correction` field."""
 
     spent: Mapping[str, int]
     details: Object
@@ -36,7 +37,7 @@ class CorrectionLine:
 
 @dataclass(slots=True)
 class _Group:
-    """The sums of one row, and the corrections that follow it."""
+    """The sums for one row of a bill, and the corrections that are listed below that row."""
 
     spent: Amounts = field(default_factory=dict)
     labels: Mapping[str, str] = field(default_factory=dict)
@@ -44,7 +45,7 @@ class _Group:
 
 
 class BillSums:
-    """The sums of one page of a bill. Add the dates in order, and then read `rows` and `totals`."""
+    """Accumulates the sums for one page of a bill. Call `add` for each date in order, then `rows` and `totals`."""
 
     def __init__(self, query: ParsedBillQuery) -> None:
         self._query = query
@@ -53,7 +54,7 @@ class BillSums:
 
     @property
     def group_count(self) -> int:
-        """The number of rows so far, without those of corrections."""
+        """The number of rows so far, not counting the rows for corrections."""
         return len(self._groups)
 
     def add(
@@ -62,7 +63,7 @@ class BillSums:
         days: Mapping[str, Day],
         corrections: Mapping[str, Sequence[CorrectionLine]],
     ) -> None:
-        """Adds one date. `days` has the day of each account, and `corrections` those of each namespace."""
+        """Adds the spending of one date. `days` is keyed by account, and `corrections` is keyed by namespace."""
         row_date = when.isoformat() if self._query.by_day else ""
         total: Amounts = {}
         for share in shares(self._query, {account: day.owners for account, day in days.items()}):
@@ -82,11 +83,11 @@ class BillSums:
             self._days[when] = total
 
     def metrics(self) -> set[str]:
-        """Returns all metrics of the rows."""
+        """Returns all metrics that appear in the rows."""
         return {metric for total in self._days.values() for metric in total}
 
     def costs(self) -> dict[str, int]:
-        """Returns the cost of each group after its corrections. The bill must not be by day."""
+        """Returns the cost of each group, including its corrections. Only valid if the bill isn't split by day."""
         return {
             name: group.spent.get(COST, 0)
             + sum(line.spent.get(COST, 0) for line in group.corrections)
@@ -94,11 +95,11 @@ class BillSums:
         }
 
     def daily_costs(self) -> dict[date, int]:
-        """Returns the total cost of each day that has one."""
+        """Returns the total cost per day, leaving out days without any cost."""
         return {when: spent[COST] for when, spent in self._days.items() if spent.get(COST)}
 
     def rows(self) -> Iterator[Object]:
-        """Yields the field `rows`, one item at a time."""
+        """Yields the items of the bill's `rows` field."""
         groups = sorted(self._groups.items())
         costs = [
             spent[COST]
@@ -121,7 +122,9 @@ class BillSums:
                 yield common | _spending(line.spent, rounded) | {"correction": line.details}
 
     def totals(self) -> Object:
-        """Returns the fields `total` and `days`. Rows by quota overlap, so they have neither."""
+        """Returns the bill's `total` and `days` fields. A bill grouped by quota has neither, because its rows
+        overlap.
+        """
         if self._query.group_by == BY_QUOTA:
             return {}
         total = _sum(self._days.values())
@@ -144,9 +147,10 @@ class BillSums:
 
 
 class PresentUsage:
-    """The field `inUse` of a bill, from the present owners and the stored charge of each account.
+    """Computes a bill's `inUse` field from each account's current owners and stored charge.
 
-    `inside_shoots` has the part of each charge that is left out, because the Shoots' machines already stand for it.
+    `inside_shoots` contains the amounts to subtract from each charge, because they run on Shoot machines that
+    are already counted.
     """
 
     def __init__(
@@ -161,7 +165,7 @@ class PresentUsage:
         self._groups: defaultdict[str, Usage] = defaultdict(dict)
         self._owners: dict[str, Object] = {}
         for share in shares(query, owners):
-            # A stored charge also has adjustments, such as `-cpu`, and those add up like metrics.
+            # A stored charge also contains adjustments, such as `-cpu`, which are added up like metrics.
             inside = inside_shoots.get(share.account, {})
             charge = {
                 name: nanos - inside.get(name, 0)
@@ -176,29 +180,29 @@ class PresentUsage:
                     self._owners[name] = {"quotas": quotas, "labels": dict(share.labels)}
 
     def metrics(self) -> set[str]:
-        """Returns all metrics of the rows."""
+        """Returns all metrics that appear in the rows."""
         return {name.lstrip("+-") for name in self._total}
 
     def charged(self, group: str) -> Usage:
-        """Returns what a group has in use, whether running or pending."""
+        """Returns the amounts that a group has in use, both running and pending."""
         return without_adjustments(self._groups.get(group, {}))
 
     def hourly_costs(self) -> dict[str, int]:
-        """Returns the cost per hour of what each group is running."""
+        """Returns each group's current cost per hour."""
         return {name: rate_of(charge).get(COST, 0) for name, charge in self._groups.items()}
 
     def rows(self) -> Iterator[Object]:
-        """Yields the field `inUse.rows`, one item at a time."""
+        """Yields the items of the bill's `inUse.rows` field."""
         for name, charge in sorted(self._groups.items()):
             yield {"name": name} | _in_use(charge) | self._owners.get(name, {})
 
     def totals(self) -> Object:
-        """Returns the field `inUse.total`, which rows by quota do not have."""
+        """Returns the bill's `inUse.total` field, which is omitted if the bill is grouped by quota."""
         return {} if self._query.group_by == BY_QUOTA else {"total": _in_use(self._total)}
 
 
 def round_to_cents(amounts: Sequence[int]) -> list[int]:
-    """Rounds signed nanos to whole cents, such that they add up to the exact sum rounded half up."""
+    """Rounds signed amounts in nanos to whole cents, so that their sum equals the exact sum rounded half up."""
     return rounded_parts(amounts, _CENT)
 
 
@@ -207,7 +211,7 @@ def _nearest_cent(nanos: int) -> int:
 
 
 def _spending(spent: Mapping[str, int], rounded: Iterator[int]) -> Object:
-    """Returns the fields `spent` and `roundedCost`. If there is a cost, it takes the next of `rounded`."""
+    """Returns the `spent` and `roundedCost` fields. If `spent` has a cost, this consumes one value from `rounded`."""
     fields: Object = {"spent": _texts(spent)}
     if COST in spent:
         fields["roundedCost"] = _text(next(rounded), is_money=True)

@@ -1,4 +1,8 @@
-"""Computes the pages of a bill: it feeds the days (`days_reader.py`) to the sums (`bill_sums.py`), and adds the heading."""
+"""Computes the pages of a bill.
+
+It reads the daily spending with `days_reader.py`, adds it up with `bill_sums.py`, and adds the bill's
+heading.
+"""
 
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -43,16 +47,19 @@ from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from storage.interface import Backend, Reader
 
 _ROWS_PER_STEP: Final = 250
-"""How many rows are formatted before other tasks get to run: a few milliseconds of work."""
+"""The number of rows to format before yielding to other tasks. This is a few milliseconds of work."""
 
 _KEPT_MONTHS: Final = 100
 _KEEP_MONTH_SECONDS: Final = 3600
-"""The bounds of the cache of previous months. Only a Correction or a restore of etcd changes a month that has ended."""
+"""The size and the lifetime of the cache for previous months.
+
+Once a month has ended, only a Correction or a restore of etcd can change its cost.
+"""
 
 
 @valueclass
 class BillPage:
-    """The fields of a Bill, and the token of the next page, which is empty if this is the last."""
+    """The fields of a Bill, and the continue token for the next page, which is empty on the last page."""
 
     fields: Object
     continue_token: str
@@ -60,9 +67,9 @@ class BillPage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Biller:
-    """Computes pages of bills. Its methods raise the errors of storage, and StatusError.
+    """Computes pages of bills. Its methods raise storage errors and StatusError.
 
-    A bill by day ends its page after the date that takes it to `page_rows` rows.
+    If a bill is split by day, a page ends after the date on which it reaches `page_rows` rows.
     """
 
     reader: Reader
@@ -79,15 +86,16 @@ class Biller:
     )
 
     async def page(self, query: ParsedBillQuery) -> BillPage:
-        """Returns a page with all days that match the query. The caller must have the right to see those."""
+        """Returns a page of the bill that the query asks for. The caller must have checked the user's permission."""
         days = DaysReader(self.reader, self.backend, query)
         return await self._page(query, days, await days.ledgers(), date.min, [])
 
     async def page_within_namespace(self, query: ParsedBillQuery) -> BillPage:
-        """Returns a page for someone whose right is only in `query.namespace`.
+        """Returns a page of the bill for a user who only has permission in `query.namespace`.
 
-        An earlier namespace of the same name may have been another team's. So the days before this namespace was
-        created are left out. The ledger is left out too, as long as it still has the earlier namespace's uid.
+        An earlier namespace with the same name may have belonged to another team. So the days before the
+        current namespace was created are left out. The ledger is left out too, as long as it still has the
+        earlier namespace's uid.
         """
         name = query.namespace
         days = DaysReader(self.reader, self.backend, query)
@@ -106,7 +114,7 @@ class Biller:
         )
 
     def _is_inherited(self, ledgers: Sequence[Record], namespace: str, uid: str) -> bool:
-        """Reports whether a namespace's ledger is still that of an earlier namespace of the same name."""
+        """Reports whether a namespace's ledger still belongs to an earlier namespace with the same name."""
         key = namespace_ledger_key(namespace)
         stored = (self.views.selection(ledger).uid for ledger in ledgers if ledger.key == key)
         return bool(uid) and next(stored, "") not in ("", uid)
@@ -153,7 +161,9 @@ class Biller:
     async def _previous_month(
         self, query: ParsedBillQuery, days: DaysReader, books: Mapping[str, Books], since: date
     ) -> Mapping[date, int]:
-        """Returns the daily cost of the month before the bill. It is cached, or an overview would take twice as long."""
+        """Returns the daily costs of the month before the bill. Without caching, an overview would take twice
+        as long.
+        """
         last = query.first - timedelta(1)
         month = [last.replace(day=day) for day in range(1, last.day + 1)]
         # Corrections can be neither changed nor deleted, so their number shows whether one was added.
@@ -186,7 +196,7 @@ class Biller:
         return [record for prefix in prefixes for record in self.reader.cached(prefix) or ()]
 
     async def _price_change(self, objects: Sequence[Record], proposed: ProposedPrices) -> Object:
-        """Returns `inUse.priceChange` for the objects. Raises 400 if the Meter does not exist."""
+        """Returns the `inUse.priceChange` field for the objects. Raises a 400 error if the Meter doesn't exist."""
         meter = await self.reader.get(object_key(METER.plural, "", proposed.meter))
         if meter is None:
             raise invalid("meter", proposed.meter, "the name of an existing Meter")
@@ -204,7 +214,9 @@ class Biller:
     async def _sums(
         self, query: ParsedBillQuery, reader: DaysReader, books: Mapping[str, Books], since: date
     ) -> tuple[BillSums, date]:
-        """Returns the sums of the page, and its last day. No day before `since` counts."""
+        """Adds up one page of the bill, and returns the sums and the page's last date. Days before `since`
+        are ignored.
+        """
         today = query.now.date()
         first = max(query.first, since, today - timedelta(KEPT_DAYS))
         last = min(query.last, today)
@@ -228,7 +240,7 @@ class Biller:
         return found
 
     async def _quotas(self, query: ParsedBillQuery, books: Mapping[str, Books]) -> list[QuotaView]:
-        """Returns the current quotas of the bill's accounts, except for those that the bill may not name."""
+        """Returns the existing quotas that own the bill's accounts, leaving out any that the bill may not name."""
         quotas = {
             (quota.name, quota.uid)
             for of_account in books.values()
@@ -264,7 +276,7 @@ class Biller:
         }
 
     def _warnings(self, query: ParsedBillQuery) -> Iterator[str]:
-        """Yields the warnings about the query. They do not depend on any spending, so they cannot reveal it."""
+        """Yields warnings about the query. They don't depend on any spending, so they can't leak it."""
         oldest = query.now.date() - timedelta(KEPT_DAYS)
         if query.first < oldest:
             yield f"the days before {oldest} are no longer stored"
@@ -277,7 +289,9 @@ class Biller:
             )
 
     async def _meter_warnings(self, query: ParsedBillQuery) -> list[str]:
-        """Returns a warning for each Meter that is not ready, unless it was ready until after the bill's last day."""
+        """Returns a warning for each Meter that isn't ready, unless it only became unready after the bill's
+        last day.
+        """
         metering = await self.metered.metering(cached=True)
         return [
             f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so "
@@ -295,10 +309,12 @@ def _limits(quota: QuotaView) -> tuple[QuotaLimit, ...]:
 
 
 def _declared_sizes(query: ParsedBillQuery, quotas: Iterable[QuotaView]) -> set[str]:
-    """Returns the custom metrics, such as example.com/disk, that a limit with a suffix such as Gi marks as sizes.
+    """Returns the custom metrics, such as example.com/disk, that are sizes because a limit has a suffix such
+    as Gi.
 
-    Clients divide a size by 2^30, so a wrong unit makes a whole column of the bill look like zero. In a bill of several
-    namespaces, only the bill's own quota and the top-level quotas count, because department admins write the others.
+    Clients divide a size by 2^30, so a wrong unit makes a whole column of the bill look like zero. In a bill
+    for several namespaces, only the bill's own quota and the top-level quotas are considered, because
+    department admins control the others.
     """
     return {
         limit.metric

@@ -1,4 +1,4 @@
-"""The base class of computed kinds, which serve a few verbs and refuse all others."""
+"""The base class for kinds that are computed rather than stored. They support a few verbs and refuse all others."""
 
 # ruff: noqa: ARG002 -- a refusal depends only on the verb
 
@@ -22,7 +22,7 @@ from storage.interface import Page, Predicate, Subscription
 
 
 class ComputedRest:
-    """A `Rest` that answers every verb with 405. Subclasses override the verbs of their kind."""
+    """A `Rest` that answers every verb with 405. Subclasses override the verbs that their kind supports."""
 
     def __init__(self, resource: Resource) -> None:
         self.resource = resource

@@ -1,22 +1,24 @@
-"""Reads the days of the accounts that a bill may include, one date at a time.
+"""Reads the daily spending of the accounts that a bill may include, one date at a time.
 
-**Each day is counted once, without holding a revision.** A day begins in a ledger, and the leader later moves it to the
-history in one transaction (`admission.quota.books`). This reader takes the ledgers from the watch cache first, and
-reads the history from etcd afterwards. A day that moves in between is found in both places, and the history wins. A
-day that had already left the cached ledger was in the history before we looked. The opposite order could miss it.
+**Each day is counted once, without reading at a fixed revision.** A day's spending starts out in a ledger,
+and the leader later moves it to the history in one transaction (see `admission.quota.books`). This reader
+first takes the ledgers from the watch cache, and then reads the history from etcd. A day that moves in
+between is found in both places, and the history wins. A day that had already left the cached ledger was in
+the history before we looked. Reading in the opposite order could miss a day.
 
-**Reads grow with the answer.** The history is ordered by date and then by account, so:
+**The amount read is proportional to the size of the bill.** The history is ordered by date and then by
+account, so:
 
-* the whole company's bill reads one range for each date;
-* a namespace's bill reads its own keys, for many dates in one request;
-* a quota's bill first looks up its accounts, in the index of the cached ledgers and in each month's list of members,
-  and then reads their keys in the same way.
+* a bill for the whole company reads one range of keys for each date;
+* a bill for a namespace reads that namespace's keys, for many dates in one request;
+* a bill for a quota first looks up the quota's accounts, in the index of cached ledgers and in the list that
+  is stored for each month (`members_prefix`), and then reads their keys in the same way.
 
-This module only narrows down what is read. It may return days that do not belong in the bill, such as those before a
-namespace joined the quota. `bill_shares.py` decides what is included.
+This module only narrows down the data to read. It may return days that don't belong in the bill, such as the
+days before a quota selected a namespace. `bill_shares.py` decides what is included.
 
-**Memory is bounded by one date**, however long the range is. Dates that are in the future or no longer kept are not
-read at all.
+**Only one date is in memory at a time**, however long the range is. Dates that are in the future or are no
+longer retained aren't read at all.
 """
 
 import asyncio
@@ -52,11 +54,13 @@ _KEYS_PER_READ: Final = 500
 """Decoding this many records takes about ten milliseconds, during which no other task runs."""
 
 DaysOfDate = tuple[date, dict[str, Day]]
-"""A date, and the day of each account that has spent something on it."""
+"""A date, and the spending of each account that has spent anything on that date."""
 
 
 class DaysReader:
-    """Reads the books and the history for one bill. Its methods raise Unavailable and StorageError."""
+    """Reads the spending for one bill from the ledgers and the history. Its methods raise Unavailable and
+    StorageError.
+    """
 
     def __init__(self, reader: Reader, backend: Backend, query: ParsedBillQuery) -> None:
         self._reader = reader
@@ -65,7 +69,8 @@ class DaysReader:
 
     async def ledgers(self) -> list[Record]:
         """Returns the cached ledgers that the bill may need. Call this before `days`."""
-        # The cache gets a moment to catch up. In an etcd with other tenants it may never reach the newest revision.
+        # Give the cache a moment to catch up. If other applications share this etcd, the cache may never
+        # reach the newest revision.
         await self._reader.current_version()
         if not self._reader.synced:
             raise Unavailable("the watch cache has not been loaded")
@@ -87,7 +92,9 @@ class DaysReader:
         ]
 
     async def books(self, ledgers: Sequence[Record]) -> dict[str, Books]:
-        """Returns the books in the ledgers by account, advanced to the time of the bill."""
+        """Returns the spending records (`Books`) in the ledgers, keyed by account and advanced to the time of
+        the bill.
+        """
         now_millis = millis_of(self._query.now)
         found = {}
         async for some in in_parts(ledgers):
@@ -99,7 +106,7 @@ class DaysReader:
     async def days(
         self, books: Mapping[str, Books], first: date, last: date
     ) -> AsyncGenerator[DaysOfDate, None]:
-        """Yields each date from `first` to `last` inclusive. `books` is the result of the method `books`."""
+        """Yields the spending for each date from `first` to `last` inclusive. `books` is the result of `self.books`."""
         open_days = _OpenDays(first, last)
         open_days.add(books)
         dates = [first + timedelta(number) for number in range((last - first).days + 1)]
@@ -109,7 +116,7 @@ class DaysReader:
             if accounts is None:
                 recorded = self._ranges(of_month)
             else:
-                # The day of a quota with bindings has no labels, so it needs its namespace's day.
+                # The days of a quota with bindings have no labels, so the namespace's days are needed too.
                 of_namespaces = self._namespace_ledgers(accounts - books.keys())
                 open_days.add(await self.books(of_namespaces), since=of_month[0])
                 accounts |= {account.partition("/")[0] for account in accounts}
@@ -119,7 +126,7 @@ class DaysReader:
                 await asyncio.sleep(0)
 
     async def _accounts(self, books: Mapping[str, Books], month: date) -> set[str] | None:
-        """Returns the accounts to read in a month, or None if they are unknown and a range of keys must be read."""
+        """Returns the accounts to read for a month, or None if they are unknown and a range of keys must be read."""
         namespace = self._query.namespace
         quota = self._query.quota
         if namespace and quota:
@@ -133,7 +140,7 @@ class DaysReader:
         return accounts
 
     async def _ranges(self, dates: Sequence[date]) -> AsyncGenerator[DaysOfDate, None]:
-        """Yields the recorded days of all accounts, or of all those in the bill's namespace."""
+        """Yields the recorded days of all accounts, or only of the accounts in the bill's namespace if it has one."""
         namespace = self._query.namespace
         for when in dates:
             prefix = days_prefix(when)
@@ -152,7 +159,7 @@ class DaysReader:
     async def _keys(
         self, dates: Sequence[date], accounts: Sequence[str]
     ) -> AsyncGenerator[DaysOfDate, None]:
-        """Yields the recorded days of the given accounts. If those are few, several dates share a request."""
+        """Yields the recorded days of the given accounts. With few accounts, several dates are read in one request."""
         step = max(1, _KEYS_PER_READ // max(1, len(accounts)))
         for start in range(0, len(dates), step):
             for of_date in (await self._read(dates[start : start + step], accounts)).items():
@@ -172,9 +179,11 @@ class DaysReader:
         return found
 
     def _namespace_ledgers(self, accounts: Iterable[str]) -> list[Record]:
-        """Returns the namespace's ledger for each account of a quota with bindings. Other accounts are ignored."""
+        """Returns the namespace ledger for each account that belongs to a quota with bindings, ignoring other
+        accounts.
+        """
         if self._query.namespace:
-            return []  # `ledgers` has returned it already.
+            return []  # `ledgers` has already returned it.
         namespaces = {account.partition("/")[0] for account in accounts if "/" in account}
         return [
             ledger for name in namespaces for ledger in self._cached(namespace_ledgers_prefix(name))
@@ -187,7 +196,10 @@ class DaysReader:
 
 
 class _OpenDays:
-    """The days that are still in ledgers. Only each ledger's next day is kept in memory, since a ledger can hold any number of days."""
+    """The days that haven't been moved from the ledgers to the history yet.
+
+    Only the next day of each ledger is kept in memory, because a ledger can cover any number of days.
+    """
 
     def __init__(self, first: date, last: date) -> None:
         self._first = first
@@ -199,7 +211,7 @@ class _OpenDays:
             self._queue(account, of_account.days(since or self._first, self._last))
 
     def take(self, when: date) -> dict[str, Day]:
-        """Returns the days of a date by account. Dates must be taken in order."""
+        """Removes and returns each account's spending on a date. Dates must be taken in order."""
         days = {}
         for account, (day, following) in self._next.pop(when, {}).items():
             days[account] = day

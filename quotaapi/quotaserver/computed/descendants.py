@@ -14,21 +14,25 @@ from storage.interface import Reader
 
 
 class Descendants:
-    """The descendants of `root`, and their usage in `project`, or in all namespaces if that is empty.
+    """The descendants of the quota `root`, and their usage in one namespace (`project`), or in all if that is
+    empty.
 
-    `records` has each of them once and never `root`, even in a cycle.
+    `records` contains each descendant once, and never contains `root`, even if the parent references form a
+    cycle.
     """
 
     def __init__(self, reader: Reader, views: ViewCache, root: Record, project: str) -> None:
         found: dict[str, Record] = {}
         level = [root]
         for _ in range(1, MAX_DEPTH):
-            parents = (it.key for it in level if views.quota(it).scope is Scope.SHARED)
+            parents = (quota.key for quota in level if views.quota(quota).scope is Scope.SHARED)
             names = ["/".join(split_object_key(key)[1:]) for key in parents]
             level = [
-                it for name in names for it in reader.by_index(QUOTA.plural, PARENT_INDEX, name)
+                child
+                for name in names
+                for child in reader.by_index(QUOTA.plural, PARENT_INDEX, name)
             ]
-            found |= {each.key: each for each in level if each.key != root.key}
+            found |= {child.key: child for child in level if child.key != root.key}
         self.records = list(found.values())
         self._namespaces = Counter[str]()
         self._charged: defaultdict[str, Usage] = defaultdict(dict)
@@ -38,7 +42,7 @@ class Descendants:
                 add(self._charged[quota.uid], without_adjustments(decode(ledger.header.charge)))
 
     def item(self, record: Record) -> Object:
-        """Returns the report's item for one of `records`."""
+        """Returns the UsageReport item for one of the quotas in `records`."""
         quota = record.object()
         uid = quota["metadata"]["uid"]
         usage = {"namespaces": self._namespaces[uid], "charged": encode(self._charged[uid])}

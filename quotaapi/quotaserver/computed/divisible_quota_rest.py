@@ -1,7 +1,8 @@
-"""Lists DivisibleQuotas, by asking the authorizer about each quota that can have children.
+"""Lists DivisibleQuotas, which are the quotas under which the user may create child quotas.
 
-One list can cost kube-apiserver hundreds of access reviews, and the web UI requests it for every team member. So a single
-review comes first: whoever may not create quotas in the request's namespace can divide nothing there.
+It asks the authorizer about each quota that can have children. One list can therefore cost kube-apiserver
+hundreds of access reviews, and the web UI requests the list for every user. So a single review comes first: a
+user who may not create quotas in the request's namespace can't create child quotas there either.
 """
 
 import asyncio
@@ -39,7 +40,8 @@ class DivisibleQuotaRest(ComputedRest):
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
         version = quotas.resource_version
-        # Tools look for a label in every kind. This kind has no labels, so no right needs to be checked.
+        # Some tools search every kind for a label. This kind has no labels, so skip the access reviews in
+        # that case.
         if not query.labels.matches({}):
             return Page([], version)
         if not await self._rights.may(
@@ -82,7 +84,7 @@ class DivisibleQuotaRest(ComputedRest):
 def _possible_parents(quotas: Sequence[QuotaView]) -> list[QuotaView]:
     """Returns the quotas that can have children, level by level from the top.
 
-    Department admins create the lower levels, and must not be able to crowd out the higher ones.
+    Department admins create the lower levels, and must not be able to push the higher levels off the list.
     """
     shared = [quota for quota in quotas if quota.scope is Scope.SHARED]
     found: list[QuotaView] = []

@@ -26,7 +26,7 @@ MACHINE_METRICS: Final = ("cpu", "memory", "gpu")
 async def requests_inside_shoots(
     reader: Reader, views: ViewCache, charges: Mapping[str, Usage]
 ) -> dict[str, Usage]:
-    """Returns, by account, the part of the stored `charges` that pods request on the machines of Shoots."""
+    """Returns, for each account, the amounts in `charges` that are requests of pods running on a Shoot's machines."""
     namespaces = {
         account.partition("/")[0]
         for account, charge in charges.items()
@@ -54,7 +54,7 @@ async def _requests_in(reader: Reader, shoot: Object) -> Usage:
 
 
 def hardware_requests(names: Iterable[str]) -> Collection[str]:
-    """Returns the entries of a stored charge that are a pod's request for a part of a machine."""
+    """Returns the names in a stored charge that are pods' resource requests for CPUs, memory or GPUs."""
     return [
         name
         for name in names

@@ -1,4 +1,4 @@
-"""Finds the hidden records of one quota in the watch cache, so that its reports do not look at those of others."""
+"""Indexes the ledgers in the watch cache by quota, so that a report on one quota doesn't have to scan all of them."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -26,18 +26,23 @@ def _owning_quotas(ledger: Record) -> set[str]:
 LEDGERS_BY_QUOTA: Final = HiddenIndex(
     NAMESPACE_LEDGERS, lambda ledger: (ledger.body, _ended_days(ledger)), _owning_quotas
 )
-"""The ledgers of namespaces, by `namespace/name` of each quota that selects them or that owns a day in their books."""
+"""Indexes namespace ledgers by the `namespace/name` of each quota that selects the namespace, or that applied
+on a day that the ledger still contains.
+"""
 
 IDLE_BY_USAGE: Final = HiddenIndex(
     IDLE_SPENDING, lambda _record: None, lambda record: (record.key.rpartition("/")[2],)
 )
-"""The records of idle spending, by the name of their QuotaUsage."""
+"""Indexes the records of idle spending by the name of their QuotaUsage."""
 
 
 def selected_ledgers(
     reader: Reader, views: ViewCache, quota: QuotaView, namespace: str = ""
 ) -> Iterator[Record]:
-    """Yields the ledgers of the namespaces that a quota selects, in key order. `namespace` limits them to that namespace."""
+    """Yields the ledgers of the namespaces that a quota selects, in key order.
+
+    If `namespace` is given, only that namespace is considered.
+    """
     if namespace:
         candidates = reader.cached(namespace_ledgers_prefix(namespace)) or ()
     else:

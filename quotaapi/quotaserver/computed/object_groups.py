@@ -41,7 +41,7 @@ _RANK_DIGITS: Final = 48
 
 @dataclass(slots=True)
 class _Sum:
-    """The sum of some objects. `charge` is a stored charge, which includes the adjustments."""
+    """The combined count and charge of several objects. `charge` is in its stored form, which includes adjustments."""
 
     count: int = 0
     running_count: int = 0
@@ -66,7 +66,7 @@ class _Sum:
 
 
 class RankedGroups:
-    """All groups of some objects, in the order of the response."""
+    """Groups of objects, sorted in the order in which they appear in the response."""
 
     def __init__(self, sums: dict[str, _Sum], sort_by: str) -> None:
         self._sums = sums
@@ -75,7 +75,7 @@ class RankedGroups:
         )
 
     def after(self, position: Position) -> Iterable[tuple[Position, Object]]:
-        """Yields the groups that follow a position, each with its own position."""
+        """Yields the groups that come after the given position, each together with its own position."""
         for own_position, name in self._ranked:
             if own_position > position:
                 yield own_position, {"name": name, **self._sums[name].fields()}
@@ -108,7 +108,7 @@ async def ranked_groups(
     group_by: str,
     sort_by: str,
 ) -> RankedGroups:
-    """Adds up the records for which `item_of` returns a report item. Other tasks can run in between."""
+    """Groups and ranks the records for which `item_of` returns a report item, regularly yielding to other tasks."""
     sums = defaultdict[str, _Sum](_Sum)
     shoots: list[tuple[str, str, _Sum]] = []
     shoots_with_pods: set[str] = set()
@@ -134,9 +134,10 @@ async def ranked_groups(
 
 
 def rank(charge: Usage, sort_by: str) -> Position:
-    """Returns a sort key that puts the largest running amount of a metric first, and breaks ties by the pending amount.
+    """Returns a sort key that puts the largest running amount of a metric first, and breaks ties by the
+    pending amount.
 
-    `charge` is a stored charge. The key is empty if `sort_by` is.
+    `charge` is a stored charge. If `sort_by` is empty, so is the key.
     """
     if not sort_by:
         return ()

@@ -1,4 +1,7 @@
-"""Creates QuotaReviews: the question is decoded and validated like any object, and returned with its answer."""
+"""Handles the creation of QuotaReviews.
+
+A review is decoded and validated like any other object, and then returned with the answer in its status.
+"""
 
 from dataclasses import replace
 from typing import Final
@@ -18,11 +21,11 @@ from quotaapi.quotaserver.computed.computed_rest import ComputedRest
 from quotaapi.quotaserver.computed.shoot_review import Bounds, Question, ShootReview
 
 _DEFAULT_NAME: Final = "review"
-"""The name of a review without one. Nothing is stored, but kubectl prints it."""
+"""The name given to a review that has none. Reviews aren't stored, but kubectl prints the name."""
 
 
 class QuotaReviewRest(ComputedRest):
-    """The verb `create` of QuotaReviews. It is given the store options of shoots."""
+    """Implements `create` for QuotaReviews. It takes the store options for Shoots, so that it can review a Shoot."""
 
     def __init__(self, shoots: StoreOptions, reviewer: ShootReviewer, bounds: Bounds) -> None:
         super().__init__(QUOTA_REVIEW)
@@ -33,7 +36,7 @@ class QuotaReviewRest(ComputedRest):
     async def create(
         self, user: UserInfo, namespace: str, body: Decoded, options: WriteOptions
     ) -> Written:
-        """Answers the review. Nothing is written, with or without a dry run."""
+        """Answers the review. Nothing is stored, whether or not the request is a dry run."""
         offload = self._store.offload
         size = body.size
         with offload.count_waiting(size if size >= LARGE_BYTES else 0):
@@ -54,9 +57,10 @@ class QuotaReviewRest(ComputedRest):
     def _decode(
         self, user: UserInfo, namespace: str, body: Decoded, options: WriteOptions
     ) -> NewObject:
-        """Decodes the review.
+        """Decodes and validates the review.
 
-        Raises StatusError if the question is invalid; an invalid shoot is a valid question.
+        Raises StatusError if the review itself is invalid. A review that contains an invalid Shoot is still
+        valid.
         """
         body.value.pop("status", None)
         new = create.decode(self._store, user, namespace, body, options)

@@ -1,4 +1,4 @@
-"""Decodes the parameters of a request for refusals (`apis.garden.v1beta1.refusal.PARAMETERS`)."""
+"""Parses the query parameters of a request for refusals (see `apis.garden.v1beta1.refusal.PARAMETERS`)."""
 
 from datetime import date, datetime
 from typing import Final
@@ -22,11 +22,11 @@ PAGE_ROWS: Final = 5000
 
 @valueclass
 class RefusalQuery:
-    """One page of refusals, as it was asked for. It covers the days from `first` to `last` inclusive.
+    """The parsed request for one page of refusals, which covers the days from `first` to `last` inclusive.
 
-    The page ends after the day that takes it to `limit` rows. Sums by `group_by` always fit on one page.
-    `namespace` and `quota` are filters, which are off when they are empty. If their uids are set, other namespaces and
-    quotas that had the same name do not count.
+    The page ends after the day on which it reaches `limit` rows. With `group_by`, the sums always fit on one
+    page. `namespace` and `quota` are filters, and are ignored if they are empty. If their uids are set, other
+    namespaces and quotas that once had the same name are excluded.
     """
 
     now: datetime
@@ -41,9 +41,9 @@ class RefusalQuery:
 
 
 def refusal_query(given: Query, now: datetime, continue_token: str = "") -> RefusalQuery:
-    """Decodes the parameters of a list of refusals. Raises a 400 that names the wrong one.
+    """Parses the query parameters for listing refusals. Raises a 400 error that names the invalid parameter.
 
-    `continue_token` is that of the previous page, which is the newest day of the next one.
+    `continue_token` comes from the previous page, and is the newest date of the page to return.
     """
     last = date_parameter(given, "to") or now.date()
     default_first = date.fromordinal(max(1, last.toordinal() - DEFAULT_DAYS + 1))

@@ -1,10 +1,12 @@
-"""Reads the recorded refusals (`admission.quota.refusal_records`) from etcd, and decides which of them a list may show.
+"""Reads the recorded refusals (`admission.quota.refusal_records`) from etcd, and decides which of them a list
+may show.
 
-The rules are those of the bill. A right in a namespace shows nothing of an earlier namespace with the same name, and a
-list for one quota names only that quota and the quotas that were below it when the request was refused.
+The rules are the same as for bills. Permission in a namespace reveals nothing about an earlier namespace with
+the same name. A list for one quota names only that quota and the quotas that were below it when the request
+was refused.
 
-Days are read from the newest to the oldest, one at a time. A list for one namespace reads one key for each day. Any other
-list passes over the records of all namespaces that had refusals on that day.
+Days are read one at a time, from newest to oldest. A list for one namespace reads one key per day. Any other
+list scans the records of all namespaces that had refusals on that day.
 """
 
 import hashlib
@@ -36,14 +38,14 @@ _NO_CAUSE: Final = {"quota": "", "metric": "", "reason": ""}
 
 @valueclass
 class RefusalPage:
-    """Refusals without `apiVersion` and `kind`, and the token of the next page, which is empty if this is the last."""
+    """A page of Refusals, without `apiVersion` and `kind`. `continue_token` is empty on the last page."""
 
     items: Sequence[Object]
     continue_token: str = ""
 
 
 class _Row(NamedTuple):
-    """A recorded row. Its subject has only the causes that the list may name."""
+    """One recorded row of refusals. Its `subject` contains only the causes that the list is allowed to show."""
 
     namespace: str
     subject: Subject
@@ -52,13 +54,13 @@ class _Row(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RefusalReader:
-    """Reads pages of refusals. Its methods raise the errors of storage, and StatusError."""
+    """Reads pages of refusals. Its methods raise storage errors and StatusError."""
 
     backend: Backend
     namespaces: NamespaceSource
 
     async def page(self, query: RefusalQuery) -> RefusalPage:
-        """Returns a page with all refusals that match the query. The caller must have the right to see those."""
+        """Returns a page of the refusals that match the query. The caller must have checked the user's permission."""
         if query.group_by:
             return RefusalPage(await self._sums(query))
         items: list[Object] = []
@@ -71,7 +73,7 @@ class RefusalReader:
         return RefusalPage(items)
 
     async def page_within_namespace(self, query: RefusalQuery) -> RefusalPage:
-        """Returns a page for someone whose right is only in `query.namespace`."""
+        """Returns a page of refusals for a user who only has permission in `query.namespace`."""
         namespace = await self.namespaces.live_namespace(query.namespace)
         if namespace is None:
             return RefusalPage(())
@@ -92,10 +94,10 @@ class RefusalReader:
     async def _rows(self, query: RefusalQuery, day: date) -> AsyncIterator[_Row]:
         prefix = refusals_key(day)
         async for record in self._records(prefix, query.namespace):
-            # Most records are other teams', and searching one is much faster than decoding it.
+            # Most records belong to other teams, and searching a record is much faster than decoding it.
             if query.quota.encode() not in record.body:
                 continue
-            # Rows that differ only in what the list may not show become one.
+            # Merge rows that differ only in details that the list may not show.
             rows: dict[Subject, Tally] = {}
             for subject, tally in DayRefusals.of_record(record).rows.items():
                 if (visible := _visible(query, subject)) is not None:
@@ -115,14 +117,14 @@ class RefusalReader:
 
 
 def _days(query: RefusalQuery) -> list[date]:
-    """Returns the days of the query that are kept, newest first."""
+    """Returns the days in the query's range that are still retained, newest first."""
     today = query.now.date()
     kept = (today - timedelta(age) for age in range(KEPT_DAYS + 1))
     return [day for day in kept if query.first <= day <= query.last]
 
 
 def _visible(query: RefusalQuery, subject: Subject) -> Subject | None:
-    """Returns a row's subject as the list may show it, or None if the row doesn't belong in the list."""
+    """Returns a row's subject without the causes that the list may not show, or None to leave the row out."""
     if query.namespace_uid and subject.namespace_uid not in ("", query.namespace_uid):
         return None
     if not query.quota:
@@ -177,5 +179,5 @@ def _tally_fields(action: Action, tally: Tally) -> Object:
 
 
 def _digest(identity: object) -> str:
-    """Returns the part of an item's name that tells it from others, and that stays the same while its count grows."""
+    """Returns a hash that makes an item's name unique, and that doesn't change as the item's count grows."""
     return hashlib.sha256(codec.encode(identity)).hexdigest()[:8]

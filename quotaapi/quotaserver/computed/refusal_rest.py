@@ -1,7 +1,7 @@
-"""Lists Refusals.
+"""Serves the list of Refusals.
 
-The path determines which right the authorizer has checked. If it has no namespace, the list may show anything. If it has
-one, the list shows only that namespace, since it was created.
+The URL determines which permission the authorizer has checked. A cluster-wide list may show everything. A
+list in a namespace shows only the refusals in that namespace since it was created.
 """
 
 from collections.abc import Callable
@@ -39,7 +39,8 @@ class RefusalRest(ComputedRest):
             )
         try:
             version = await self._reader.current_version()
-            # Tools look for a label in every kind. A Refusal has no labels, so there is no need to read any.
+            # Some tools search every kind for a label. Refusals have no labels, so don't read any in that
+            # case.
             if not query.labels.matches({}):
                 return Page([], version)
             if namespace:

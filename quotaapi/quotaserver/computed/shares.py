@@ -1,6 +1,7 @@
-"""Reads the shares of divided quotas from the watch cache, and formats their sums for a UsageReport.
+"""Reads a quota and its children from the watch cache, and reports how much of the quota is given to the
+children.
 
-`admission.quota.division_sums` does the arithmetic.
+The result is the `sums` field of a UsageReport. `admission.quota.division_sums` does the arithmetic.
 """
 
 from admission.quota.budget_status import budget_uses
@@ -21,7 +22,7 @@ from storage.interface import Reader
 
 
 def read_share(reader: Reader, views: ViewCache, quota: QuotaView) -> Share:
-    """Returns a quota with its present grants and, if it has scope `project`, its present namespaces."""
+    """Returns a quota together with its current grants and, for `scope: project`, the namespaces that it selects."""
     requests = reader.by_index(
         QUOTA_REQUEST.plural, "grantedQuota", f"{quota.namespace}/{quota.name}"
     )
@@ -37,7 +38,7 @@ def read_share(reader: Reader, views: ViewCache, quota: QuotaView) -> Share:
 def reported_sums(
     reader: Reader, views: ViewCache, record: Record, now_millis: int
 ) -> list[Object]:
-    """Returns the field `sums` of a UsageReport, for a Quota that has a selector. `now_millis` is in Unix milliseconds."""
+    """Returns the `sums` field of a UsageReport for a Quota with a selector. `now_millis` is in Unix milliseconds."""
     quota = views.quota(record)
     children = []
     if quota.scope is Scope.SHARED:

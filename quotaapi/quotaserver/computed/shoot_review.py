@@ -1,12 +1,12 @@
-"""Reviews a create or update of a shoot: its steps, up to the point where the shoot would be stored.
+"""Reviews a create or update of a Shoot by running all of its usual steps, except for storing the Shoot.
 
-    create.decode, create.complete        for a new name: decoding, mutating admission, defaults, validation
-    update.replacement, update.revised    the same for a name that exists
+    create.decode, create.complete        for a new Shoot: decoding, mutating admission, defaults, validation
+    update.replacement, update.revised    the same for an existing Shoot
     store.validate                        validating admission
-    ShootReviewer                         the quotas, in place of quota admission, which commits
+    ShootReviewer                         checks the quotas; replaces quota admission, which would store it
 
-A refusal by validating admission does not end the review: the quotas are judged all the same. But it is the refusal
-that the write would get, so it is reported.
+If validating admission refuses the Shoot, the quotas are still checked. But the review reports the refusal
+from validating admission, because that is the error that the real request would get.
 """
 
 import asyncio
@@ -39,15 +39,18 @@ Bounds = Callable[[Attributes, Object], Awaitable[ShootBounds | None]]
 """Returns the ShootLimitRanges that apply to a shoot, like `LimitRanger.bounds`."""
 
 _MAX_PRICED: Final = 10_000
-"""The most worker groups that one review prices: a tenth of a second. Every candidate prices the whole shoot."""
+"""The maximum number of worker groups that one review prices, which takes about a tenth of a second.
+
+Each candidate size that the review tries prices all worker groups of the Shoot.
+"""
 
 _STEP: Final = 100
-"""How many worker groups are priced before other tasks get to run: about a millisecond's work."""
+"""The number of worker groups to price before yielding to other tasks. This is about a millisecond's work."""
 
 
 @valueclass
 class Question:
-    """A shoot as the client sent it, and how it would be written. `size` is that of its JSON, in bytes."""
+    """A Shoot to review, as the client sent it, and the options for writing it. `size` is its JSON size in bytes."""
 
     user: UserInfo
     namespace: str
@@ -57,14 +60,14 @@ class Question:
 
     @property
     def name(self) -> str:
-        """The shoot's name; empty if it is missing or malformed."""
+        """The Shoot's name, or an empty string if the name is missing or malformed."""
         metadata = self.shoot.get("metadata")
         name = metadata.get("name") if isinstance(metadata, dict) else None
         return name if isinstance(name, str) else ""
 
 
 class ShootReview:
-    """Reviews shoots, with the store options of their kind."""
+    """Answers QuotaReviews for Shoots, using the same store options as real requests for Shoots."""
 
     def __init__(self, store: StoreOptions, reviewer: ShootReviewer, bounds: Bounds) -> None:
         self._store = store
@@ -72,9 +75,10 @@ class ShootReview:
         self._bounds = bounds
 
     async def answer(self, question: Question) -> Object:
-        """Returns the status of the QuotaReview.
+        """Reviews a Shoot, and returns the status of the QuotaReview.
 
-        Raises StatusError if the write would fail without being refused (429, 5xx), and the transactor's errors.
+        Raises StatusError if the real request would fail with 429 or 5xx rather than be refused. Also raises
+        the transactor's errors.
         """
         store = self._store
         name = question.name
@@ -87,7 +91,10 @@ class ShootReview:
         raise errors.server_timeout(store.resource, "create", 1)
 
     async def _review(self, question: Question, key: str, record: Record | None) -> Object | None:
-        """Reviews a write that replaces this record. Returns None if the record is outdated."""
+        """Reviews the Shoot as a replacement for `record`, or as a new Shoot if that is None.
+
+        Returns None if `record` turns out to be outdated.
+        """
         store = self._store
         try:
             attributes = await self._complete(question, record)
@@ -126,7 +133,7 @@ class ShootReview:
         judgement: Judgement,
         refusal: StatusError | None,
     ) -> list[Object]:
-        """Returns `status.workers`, given the refusal of validating admission if there is one."""
+        """Returns the review's `status.workers`. `refusal` is the error from validating admission, if there was one."""
         obj = attributes.obj
         old = attributes.old
         given = enumerate(workers_of(question.shoot))
@@ -147,7 +154,7 @@ class ShootReview:
         return await _largest_groups(shoot, allows if refusal else None)
 
     async def _complete(self, question: Question, record: Record | None) -> WriteAttributes:
-        """Returns the shoot as it would be stored, except for managedFields. Raises StatusError if it is invalid."""
+        """Returns the Shoot as it would be stored, except for managedFields. Raises StatusError if it's invalid."""
         store = self._store
         size = question.size
         options = question.options
@@ -182,7 +189,7 @@ class ShootReview:
         return attributes
 
     async def _refusal(self, attributes: Attributes) -> StatusError | None:
-        """Returns the refusal of validating admission, if there is one."""
+        """Runs validating admission, and returns its error, or None if the Shoot is accepted."""
         try:
             await self._store.validate(attributes)
         except StatusError as refusal:
@@ -191,7 +198,9 @@ class ShootReview:
 
 
 def review_status(refusal: StatusError | None, revision: int) -> Object:
-    """Returns the review's verdict. Raises the refusal if it is really a failure of the server or its storage."""
+    """Builds a review's status from its refusal, if any. Raises `refusal` if it's really a server or storage
+    failure.
+    """
     version = str(list_version(revision))
     if refusal is None:
         return {"allowed": True, "resourceVersion": version}
@@ -207,10 +216,11 @@ async def _largest_groups(
     reviewed: ReviewedShoot,
     allows: Callable[[Object], Awaitable[bool]] | None,
 ) -> list[Object]:
-    """Returns how large each worker group could be. If there are hundreds, the last ones are left out.
+    """Returns the maximum size that each worker group could have. With hundreds of groups, the last are left
+    out.
 
-    `allows` tells whether validating admission accepts a shoot. It is None if the reviewed shoot is accepted, since
-    then only the ShootLimitRanges can refuse another number of machines.
+    `allows` reports whether validating admission accepts a Shoot. It is None if the reviewed Shoot was
+    accepted, because in that case only the ShootLimitRanges can refuse a different number of machines.
     """
     count = len(workers_of(reviewed.shoot))
     priced = 0

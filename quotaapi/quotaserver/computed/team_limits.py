@@ -1,4 +1,4 @@
-"""Finds the present teams of a bill in the watch cache, and reports the limits and the budget of each."""
+"""Finds a bill's current teams in the watch cache, and reports the limits and the budget of each team."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -29,13 +29,13 @@ from storage.interface import Reader
 
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 _TEAMS_PER_STEP: Final = 25
-"""How many teams are reported on before other tasks get to run: a few milliseconds of work."""
+"""The number of teams to process before yielding to other tasks. This is a few milliseconds of work."""
 
 
 def present_teams(
     query: ParsedBillQuery, present: Mapping[str, Books], quotas: Sequence[QuotaView]
 ) -> Teams:
-    """Returns the teams of the `present` accounts. `quotas` are the existing ones that the bill may name."""
+    """Groups the `present` accounts into teams. `quotas` contains the existing quotas that the bill may name."""
     by_uid = {quota.uid: quota for quota in quotas}
     owners = {account: books.owners for account, books in present.items()}
     applying: dict[str, list[QuotaView]] = {
@@ -50,7 +50,7 @@ def present_teams(
 
 @dataclass(frozen=True, slots=True)
 class TeamLimits:
-    """Computes the field `teams` of a bill. Its methods raise the errors of storage."""
+    """Computes a bill's `teams` field. Its methods raise storage errors."""
 
     reader: Reader
     views: ViewCache
@@ -59,7 +59,9 @@ class TeamLimits:
     async def items(
         self, teams: Teams, usage: PresentUsage, present: Mapping[str, Books]
     ) -> list[Object]:
-        """Returns an item for each team. `present` has the books of the accounts that make up `usage`."""
+        """Returns one item of `teams` for each team. `present` contains the accounts from which `usage` was
+        computed.
+        """
         items = []
         for team in teams.by_name.values():
             items.append(await self._item(team, usage.charged(team.name), present))
@@ -93,7 +95,10 @@ class TeamLimits:
 
 
 def _counted_by(quota: QuotaView, team: Team, present: Mapping[str, Books]) -> Usage:
-    """Returns the team's usage that counts against a quota. With bindings, that is only what is charged through them."""
+    """Returns the team's usage that counts against a quota.
+
+    For a quota with bindings, that is only the usage that is charged through those bindings.
+    """
     suffix = "" if quota.selects else f"/{usage_name(quota.namespace, quota.name)}"
     used: Usage = {}
     for namespace in team.namespaces:
@@ -105,9 +110,10 @@ def _counted_by(quota: QuotaView, team: Team, present: Mapping[str, Books]) -> U
 def _lowest_limit(
     counted: Sequence[tuple[QuotaAccount, Usage]], measure: str, charged: Usage
 ) -> Object | None:
-    """Returns the lowest limit that counts all that is `charged` of a measure. Each account comes with what it counts.
+    """Returns the lowest limit that covers all of a team's `charged` usage of a measure, such as GPUs.
 
-    A limit on one vendor's GPUs, for example, says nothing about a team that also uses another's.
+    A limit on one vendor's GPUs, for example, says nothing about a team that also uses another vendor's.
+    `counted` pairs each quota's account with the usage that counts against it.
     """
     amount = measured(charged, measure)
     candidates = [
@@ -127,7 +133,9 @@ def _lowest_limit(
 
 
 def _first_budget(accounts: Sequence[QuotaAccount]) -> Object | None:
-    """Returns the budget that is spent or runs out first, or else the one of which the most is spent."""
+    """Returns the most urgent budget: an exhausted one, else the first to run out, else the highest
+    percentage spent.
+    """
     candidates = [
         (use, budget.period, account.quota)
         for account in accounts

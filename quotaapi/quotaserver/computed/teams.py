@@ -1,19 +1,20 @@
-"""Divides namespaces into teams, for a bill with `groupBy=team`. It does no I/O.
+"""Groups namespaces into teams, for a bill with `groupBy=team`. This module does no I/O.
 
-Quotas overlap, so rows by quota have no total. Rows by namespace add up, but most limits belong to several namespaces
-together. Teams have both properties: each namespace is in exactly one team, and a team's usage is what its limits count.
+Quotas overlap, so rows by quota have no total. Rows by namespace do add up, but most limits are shared by
+several namespaces. Teams solve both problems: each namespace is in exactly one team, and a team's usage is
+the usage that counts against its limits.
 
-Each namespace has a *narrowest* quota: the one that selects the fewest namespaces. Among equals, a child wins over its
-parent, and scope `project` wins over `shared`. A shared quota is a team if it is the narrowest quota of all its
-namespaces. Every other namespace is a team on its own. So:
+Each namespace has a *narrowest* quota, which is the one that selects the fewest namespaces. In a tie, a child
+wins over its parent, and `scope: project` wins over `scope: shared`. A shared quota forms a team if it is the
+narrowest quota of all its namespaces. Every other namespace is a team on its own. For example:
 
-    a shared quota for each team               one row for each quota, even below a default quota for all namespaces
-    one quota of scope `project`               one row for each namespace
-    a divided quota                            one row for each child, and one for each namespace that no child selects
-    no quota, or only quotas with bindings     one row for each namespace
+    a shared quota for each team             one row per quota, even below a default quota for all namespaces
+    one quota with `scope: project`          one row per namespace
+    a quota with children                    one row per child, and one per namespace that no child selects
+    no quota, or only quotas with bindings   one row per namespace
 
-A past day belongs to the team whose quota it was recorded with, so a team keeps the spending of namespaces that it has
-deleted or given away. Any other day goes to the present team of its namespace.
+A past day belongs to the team whose quota it was recorded with, so a team keeps the spending of namespaces
+that it has deleted or given away. Any other day goes to the namespace's current team.
 """
 
 from collections import defaultdict
@@ -28,7 +29,11 @@ from apis.meta.values import valueclass
 
 @valueclass
 class Team:
-    """A team. `quotas` are all that restrict any of it, narrowest first. `own` are those whose limits it shares with nobody."""
+    """A group of namespaces that forms one row in a bill by team.
+
+    `quotas` contains all quotas that restrict any part of the team, narrowest first. `own` contains the
+    quotas whose limits the team doesn't share with any other team.
+    """
 
     name: str
     namespaces: Sequence[str]
@@ -38,13 +43,13 @@ class Team:
 
 @valueclass
 class Teams:
-    """The present teams by name, and the name of each namespace's team."""
+    """The current teams, keyed by name, and the name of the team that each namespace belongs to."""
 
     by_name: Mapping[str, Team] = field(default_factory=dict)
     of_namespace: Mapping[str, str] = field(default_factory=dict)
 
     def of_day(self, namespace: str, quotas: Sequence[OwningQuota]) -> str:
-        """Returns the team of a namespace's day that was recorded with these quotas."""
+        """Returns the team to bill for one day of a namespace, given the quotas that were recorded for that day."""
         present = self.of_namespace.get(namespace, namespace)
         recorded = [quota.name for quota in quotas if quota.name in self.by_name]
         return recorded[-1] if recorded and present not in recorded else present
@@ -56,9 +61,11 @@ def name_of(quota: QuotaView) -> str:
 
 
 def form_teams(quotas: Mapping[str, Sequence[QuotaView]], *, complete: bool) -> Teams:
-    """Returns the teams, given the quotas that apply to each namespace, with parents before their children.
+    """Groups namespaces into teams. `quotas` lists the quotas of each namespace, with parents before their
+    children.
 
-    Unless `quotas` is `complete`, a shared quota may have further namespaces, and so is nobody's own.
+    If `complete` is false, `quotas` may not contain all namespaces of a shared quota. Shared quotas are then
+    not treated as any team's own.
     """
     selected = defaultdict[str, list[str]](list)
     for namespace, applying in sorted(quotas.items()):
@@ -95,7 +102,7 @@ def form_teams(quotas: Mapping[str, Sequence[QuotaView]], *, complete: bool) -> 
 def _narrowest_first(
     quotas: Iterable[QuotaView], selected: Mapping[str, Sequence[str]]
 ) -> list[QuotaView]:
-    """Sorts the quotas of one namespace, and leaves out those that only count."""
+    """Sorts a namespace's quotas from narrowest to widest, leaving out quotas that have neither limits nor a budget."""
     depths: dict[tuple[str, str] | None, int] = {}
     ranks = []
     for quota in quotas:

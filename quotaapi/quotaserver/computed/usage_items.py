@@ -1,6 +1,7 @@
 """Builds the items in the lists of a UsageReport (`apis.garden.v1beta1.usagereport`).
 
-A sponsor reads them without any right in the projects. So each item names the fields that it reveals.
+A quota's owner can read these items without having any permission in the namespaces that they come from. So
+each function explicitly lists the fields that it reveals.
 """
 
 from admission.quota.applied_quotas import applied_spec

@@ -1,8 +1,9 @@
-"""Filters, groups and sorts the charged objects of a UsageReport, and groups those of a bill.
+"""Filters, groups and sorts the charged objects in a UsageReport, and groups the objects in a bill.
 
-Groups and sorted lists need all objects for each page. That takes linear time, in parts between which other tasks
-run; only the final sort does not yield. Sorting reads the charges in the headers, so it decodes only the objects that
-it comes to. An item's amount is part of its position, so a sorted list is continued like any other.
+Grouping and sorting have to go through all objects for every page. That takes linear time, and is done in
+chunks so that other tasks can run in between. Only the final sort doesn't yield. Sorting uses the charges in
+the records' headers, so an object is only decoded when the page reaches it. An item's amount is part of its
+position, so a sorted list is paginated like any other.
 """
 
 from collections.abc import AsyncGenerator, Sequence
@@ -24,12 +25,12 @@ from quotaapi.quotaserver.computed.object_groups import RankedGroups, rank, rank
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
 
 Items = AsyncGenerator[tuple[Position, Object], None]
-"""Items in order, each with its position."""
+"""A stream of report items in order, each paired with its position."""
 
 _FIELD_PATHS: Final = {
     name: (f"spec.{name}" if "Ref." in name else name).split(".") for name in OBJECT_FIELDS
 } | {"eviction.quota": ["status", "eviction", "quota"]}
-"""Where a stored object has the fields of its item. The references are in its spec."""
+"""Maps each selectable field of an item to its path in the stored object, where the references are in `spec`."""
 
 
 def position_of(record: Record) -> Position:
@@ -38,7 +39,7 @@ def position_of(record: Record) -> Position:
 
 
 async def objects(records: Sequence[Record], query: UsageQuery, after: Position) -> Items:
-    """Yields the objects that the query asks for, in its order."""
+    """Yields the objects that match the query, in the requested order, starting after the position `after`."""
     placed: list[tuple[Position, Record]] = []
     async for some in in_parts(records):
         for record in some:
@@ -54,13 +55,13 @@ async def objects(records: Sequence[Record], query: UsageQuery, after: Position)
 
 
 async def groups(records: Sequence[Record], query: UsageQuery) -> RankedGroups:
-    """Adds up the objects that the query asks for."""
+    """Groups the objects that match the query, and ranks the groups."""
     wanted = partial(_wanted_item, query=query)
     return await ranked_groups(records, wanted, query.group_by, query.sort_by)
 
 
 async def first_groups(records: Sequence[Record], grouping: ParsedGrouping) -> Object:
-    """Adds up all the objects, and returns the fields of a bill's `inUse` that describe their groups."""
+    """Groups the objects, and returns the fields of a bill's `inUse` that describe the groups."""
     wanted = partial(_item_within, group=grouping.within)
     ranked = await ranked_groups(records, wanted, grouping.by, grouping.sort_by)
     return ranked.first(grouping.limit)
@@ -72,7 +73,10 @@ def _item_within(record: Record, group: str) -> Object | None:
 
 
 def _wanted_item(record: Record, query: UsageQuery) -> Object | None:
-    """Returns an object's item, or None if the query leaves it out. Selecting costs less, so it comes first."""
+    """Returns an object's report item, or None if it doesn't match the query.
+
+    The field selector is checked first, because that is cheaper than building the item.
+    """
     obj = record.object()
     before = query.expires_before
     if not query.fields.empty:

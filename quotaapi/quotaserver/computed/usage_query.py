@@ -1,4 +1,4 @@
-"""The decoded parameters of a request for a UsageReport."""
+"""The parsed query parameters of a request for a UsageReport."""
 
 from collections.abc import Collection
 from datetime import datetime
@@ -9,18 +9,23 @@ from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
 from quotaapi.quotaserver.computed.refusal_query import RefusalQuery
 
 Position = tuple[str, ...]
-"""The place of an item in its list: its project and, unless it is one, its resource and name.
+"""The sort key of an item within its list, which is also used for pagination.
 
-A group has the parts of its name instead. In a sorted list, the rank of the item's amount comes first.
+It consists of the item's namespace, resource and name, or only the namespace if the item is a namespace. For
+a group, it consists of the parts of the group's name. In a sorted list, the rank of the item's amount comes
+first.
 """
 
 
 @valueclass
 class UsageQuery:
-    """The parameters of a request. `expires_before` is None if it filters nothing, and `bill` if no bill is included.
+    """The parsed request for one page of a UsageReport.
 
-    `group_by`, `within` and `sort_by` are empty if they were not given.
-    The page begins in the list `start`, after the position `after`. If `start` is the bill, the lists are complete.
+    `expires_before` is None if that filter isn't used, and `bill` is None if no bill was requested.
+    `group_by`, `within` and `sort_by` are empty if they weren't given.
+
+    The page begins in the list named `start`, after the position `after`. If `start` names the bill, earlier
+    pages have already returned all the lists.
     """
 
     now: datetime
@@ -36,4 +41,4 @@ class UsageQuery:
     start: str
     after: Position
     refusals: RefusalQuery | None = None
-    """If this is set, the report has no other part."""
+    """If this is set, the report contains only refusals."""

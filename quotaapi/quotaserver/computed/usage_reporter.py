@@ -1,8 +1,10 @@
 """Computes the pages of a UsageReport from the watch cache.
 
-The lists of a report are one sequence of items, and a page is a part of it that ends after `limit` items, or
-once it has `MAX_AMOUNTS` amounts. The bill, if it is included, comes with the last of those pages and may continue.
-Pages hold no revision: each shows the present state from where the previous one ended.
+For pagination, all lists in a report are treated as one sequence of items. A page ends after `limit` items,
+or once it contains `MAX_AMOUNTS` amounts. If a bill is requested, it starts on the last of those pages, and
+may continue on further pages.
+
+Pages aren't tied to a revision. Each shows the current state, starting where the previous page ended.
 """
 
 import asyncio
@@ -62,20 +64,20 @@ from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.interface import Facts, ListOptions, Reader
 
 MAX_AMOUNTS: Final = 50_000
-"""About 2 MB of JSON. Only items with very many metrics reach it."""
+"""The maximum number of amounts on a page, about 2 MB of JSON. Only items with very many metrics reach it."""
 
 _AMOUNT_FIELDS: Final = ("charged", "running", "pending")
 
 _NAMESPACES_PER_STEP: Final = 25
-"""How many projects are reported on before other tasks get to run: a few milliseconds of work."""
+"""The number of namespaces to process before yielding to other tasks. This is a few milliseconds of work."""
 
 
 @valueclass
 class _Users:
-    """The users of a quota in one state of the watch cache, by project.
+    """A quota and the namespaces that use it, taken from one state of the watch cache.
 
-    `links` has the records by which the quota applies: the bindings that name it or, if it has a selector,
-    the ledger of the namespace.
+    `links` maps each namespace to the records through which the quota applies there. These are the bindings
+    that refer to the quota or, if the quota has a selector, the namespace's ledger.
     """
 
     record: Record
@@ -100,7 +102,7 @@ class UsageReporter:
         return self._dependencies.clock()
 
     async def of_quota(self, namespace: str, name: str, query: UsageQuery) -> Object:
-        """Reports on all projects of a quota, or on `query.project`."""
+        """Returns a report on all namespaces that use a quota, or only on `query.project` if that is set."""
         try:
             quota = await self._reader.get(object_key(QUOTA.plural, namespace, name))
             if quota is None:
@@ -110,9 +112,10 @@ class UsageReporter:
             raise interpret.read_error(error) from error
 
     async def of_applied_quota(self, name: str, query: UsageQuery) -> Object:
-        """Reports on `query.project` alone.
+        """Returns a report on the usage of a single namespace, `query.project`.
 
-        A quota that does not apply to the project is not found, so that its users cannot probe for quotas.
+        A quota that doesn't apply to the namespace is reported as not found, so that the namespace's users
+        can't probe for other quotas.
         """
         try:
             key = await self._applied_key(name, query.project)
@@ -125,11 +128,12 @@ class UsageReporter:
         raise errors.not_found(APPLIED_QUOTA, name)
 
     async def _applied_key(self, name: str, project: str) -> str:
-        """Returns the key of the quota whose AppliedQuota would have a name, or an empty string."""
+        """Returns the storage key of the quota whose AppliedQuota would have the given name, or an empty string."""
         namespace, _, quota_name = name.partition(".")
         if not dns1123_label(namespace):
             return object_key(QUOTA.plural, namespace, quota_name) if quota_name else ""
-        # A very long name begins with a digest, so it can only be compared with those of the project's quotas.
+        # A very long name begins with a digest and can't be parsed, so compare it with the names of the
+        # namespace's quotas.
         keys = [quota.key for quota in (await self._resolver.expected(project)).quotas]
         for ledger in self._cached(namespace_ledgers_prefix(project)):
             keys += (quota.key for quota in self._views.selection(ledger).quotas)
@@ -144,7 +148,7 @@ class UsageReporter:
         return records
 
     async def _selects(self, quota: Record, project: str) -> bool:
-        """Reports whether a quota selects a namespace, even if no ledger says so yet."""
+        """Reports whether a quota selects a namespace, even if the namespace's ledger doesn't record that yet."""
         expected = await self._resolver.expected(project)
         return any(selecting.key == quota.key for selecting in expected.quotas)
 
@@ -158,10 +162,10 @@ class UsageReporter:
                 links[namespace_of_ledger(ledger.key)] = [ledger]
         else:
             for plural in BINDING_PLURALS.values():
-                for each in self._reader.by_index(
+                for binding in self._reader.by_index(
                     plural, "quota", f"{quota.namespace}/{quota.name}"
                 ):
-                    links.setdefault(split_object_key(each.key)[1], []).append(each)
+                    links.setdefault(split_object_key(binding.key)[1], []).append(binding)
         if project:
             links = {project: links[project]} if project in links else {}
         return _Users(record, quota, links)
@@ -236,7 +240,7 @@ class UsageReporter:
                 yield position, {"metadata": metadata, **spec, "status": item["applied"]}
 
     def _namespace_item(self, users: _Users, name: str) -> Iterator[Object]:
-        """Yields the item of a project, unless the quota has just stopped applying to it."""
+        """Yields the report item for a namespace, unless the quota has just stopped applying to it."""
         suffix = "/" + usage_name(users.quota.namespace, users.quota.name)
         prefixes = resource_prefix(QUOTA_USAGE.plural, name), idle_spending_prefix(name)
         ledgers = [
@@ -268,7 +272,9 @@ class UsageReporter:
             yield position, usage_items.request_item(record)
 
     async def _bindings(self, users: _Users, _query: UsageQuery, after: Position) -> Items:
-        bindings = [] if users.quota.selects else [b for each in users.links.values() for b in each]
+        bindings = (
+            [] if users.quota.selects else [b for links in users.links.values() for b in links]
+        )
         async for position, record in _in_order(bindings, after):
             yield position, usage_items.binding_item(record)
 
@@ -281,7 +287,7 @@ class UsageReporter:
         return {"sums": reported_sums(self._reader, self._views, quota, millis_of(query.now))}
 
     async def _objects(self, users: _Users, query: UsageQuery, after: Position) -> Items:
-        # An unsorted page needs only the projects that it comes to.
+        # An unsorted page only needs to read namespaces until it is full.
         projects = sorted(name for name in users.links if query.sort_by or (name,) >= after[:1])
         for some in [projects] if query.sort_by else ([name] for name in projects):
             records = await self._charged_in(users, some, query)
@@ -299,7 +305,7 @@ class UsageReporter:
         return records
 
     def _charged(self, users: _Users, project: str, kind: str | None) -> list[Record]:
-        """Returns the objects of a project that are charged on the quota; of any kind if that is None."""
+        """Returns a namespace's objects that are charged to the quota. If `kind` is None, all kinds are included."""
         found: list[Record] = []
         for plural in CHARGED_KINDS:
             if kind not in (None, BY_PLURAL[plural].kind):
@@ -316,7 +322,7 @@ class UsageReporter:
 async def _fill(
     lists: Mapping[str, list[Object]], items_of: Callable[[str, Position], Items], query: UsageQuery
 ) -> Position:
-    """Fills the lists of a page. If more items follow, it returns the list and the position of the page's last item."""
+    """Fills the lists of one page. If more items follow, returns the list name and position of the page's last item."""
     count = 0
     amounts = 0
     last: Position = ()
@@ -355,8 +361,10 @@ def _heading(users: _Users, query: UsageQuery) -> Object:
 async def _in_order(
     records: Sequence[Record], after: Position
 ) -> AsyncGenerator[tuple[Position, Record], None]:
-    """Yields the records that follow a position, and lets other tasks run in between."""
-    following = sorted((each for each in records if position_of(each) > after), key=position_of)
+    """Yields the records that come after a position in sorted order, and lets other tasks run in between."""
+    following = sorted(
+        (record for record in records if position_of(record) > after), key=position_of
+    )
     async for some in in_parts(following):
         for record in some:
             yield position_of(record), record

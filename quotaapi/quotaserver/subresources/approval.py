@@ -1,10 +1,12 @@
-"""PUT and PATCH of a QuotaRequest's `approval`: a sponsor grants or denies it.
+"""Handles PUT and PATCH on a QuotaRequest's `approval` subresource, where an administrator approves or denies
+it.
 
-Either way the body is a whole QuotaDecision. It changes the request's status, which quota admission
-commits together with the new limits.
+With either method, the body is a complete QuotaDecision. It changes the request's status, which quota
+admission stores in the same transaction as the new limits.
 
-The right to use this subresource is given in all namespaces, also to people who must not see other departments. So
-whoever may neither read a request nor decide about it gets one refusal, which does not tell whether it exists.
+Permission to use this subresource is granted in all namespaces, even to people who must not see other
+departments. So a user who may neither read nor approve a quota request always gets the same error, which
+doesn't reveal whether the request exists.
 """
 
 from typing import Final
@@ -32,7 +34,7 @@ from quotaapi.apiserver.observability.audit.event import Body
 from quotaapi.apiserver.registry.request_options import Transform
 from quotaapi.apiserver.registry.rest import Rest
 
-_ACCEPTED: Final = (*MEDIA_TYPES, *(each for each in PARSERS if "merge" in each))
+_ACCEPTED: Final = (*MEDIA_TYPES, *(media_type for media_type in PARSERS if "merge" in media_type))
 
 
 async def approval(rights: Rights, api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
@@ -62,7 +64,10 @@ async def approval(rights: Rights, api: Api, rest: Rest, exchange: Exchange) -> 
 
 
 async def _may_know(rights: Rights, rest: Rest, exchange: Exchange) -> bool:
-    """Reports whether the user may read the request, or approve its quota. Admission checks the latter again."""
+    """Reports whether the user may read the quota request, or has `approve` on its quota.
+
+    Admission checks the `approve` permission again.
+    """
     user = exchange.user
     namespace = exchange.info.namespace
     name = exchange.info.name
@@ -78,7 +83,7 @@ async def _may_know(rights: Rights, rest: Rest, exchange: Exchange) -> bool:
 
 
 async def _read(exchange: Exchange, resource: Resource, media_type: str) -> Object:
-    """Reads and validates a QuotaDecision. Unknown and repeated fields are refused: they may be meant as limits."""
+    """Reads and validates a QuotaDecision. Unknown and duplicate fields are refused, as they may be meant as limits."""
     decoder = codec.decode_json if media_type.endswith("json") else codec.decode_yaml
     try:
         data = await read_body(exchange)
@@ -117,9 +122,11 @@ def _decided(resource: Resource, decision: Object, exchange: Exchange) -> Transf
 
 
 def _check_preconditions(resource: Resource, decision: Object, request: Object) -> None:
-    """Checks the decision's `uid` and `resourceVersion`, as for a pod's Binding.
+    """Checks the decision's `uid` and `resourceVersion` against the quota request, as Kubernetes does for a
+    pod's Binding.
 
-    A project may delete the request that a sponsor has read, and ask for more under the same name.
+    Otherwise, a user could delete a request after an administrator has read it, and ask for more under the
+    same name.
     """
     stored = request["metadata"]
     for field in ("uid", "resourceVersion"):

@@ -1,7 +1,7 @@
-"""Serves the subresource `usage` of Quotas and AppliedQuotas, and decodes its query parameters.
+"""Serves the `usage` subresource of Quotas and AppliedQuotas, and parses its query parameters.
 
-It has a right of its own, `get` on `quotas/usage`: members need `get` on a quota to bind it, and that must not show them
-the other projects.
+The subresource requires its own permission, `get` on `quotas/usage`. Users need `get` on a quota in order to
+bind it, and that must not show them the usage of other namespaces.
 """
 
 from contextlib import suppress
@@ -54,7 +54,7 @@ _PARTS: Final = (*LISTS, OWN_QUOTA, BILL)
 async def quota_usage(
     reporter: UsageReporter, _api: Api, _rest: Rest, exchange: Exchange
 ) -> web.StreamResponse:
-    """Reports on all projects of a quota."""
+    """Handles `quotas/NAME/usage`, which reports on all namespaces that use a quota."""
     info = exchange.info
     representation = accepted(exchange.header("Accept"))
     asked = usage_query(query.parse(info.query), reporter.now())
@@ -65,7 +65,10 @@ async def quota_usage(
 async def own_usage(
     reporter: UsageReporter, _api: Api, _rest: Rest, exchange: Exchange
 ) -> web.StreamResponse:
-    """Reports on the request's namespace. Its requests and bindings are left out: they have rights of their own."""
+    """Handles `appliedquotas/NAME/usage`, which reports only on the namespace in the URL.
+
+    Quota requests and bindings are left out, because reading them requires separate permissions.
+    """
     info = exchange.info
     representation = accepted(exchange.header("Accept"))
     asked = usage_query(query.parse(info.query), reporter.now())
@@ -88,7 +91,10 @@ def _respond(exchange: Exchange, representation: Representation, report: Object)
 
 
 def usage_query(given: Query, now: datetime) -> UsageQuery:
-    """Decodes `apis.garden.v1beta1.usagereport.PARAMETERS`. Raises a 400 that names the wrong one."""
+    """Parses the query parameters of a UsageReport. Raises a 400 error that names the invalid parameter.
+
+    `apis.garden.v1beta1.usagereport.PARAMETERS` lists the parameters.
+    """
     token = query.first(given, "continue")
     if query.first(given, "include") == REFUSALS:
         refuse_unknown(given, ("include", "project", "from", "to", "groupBy"))
