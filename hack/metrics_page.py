@@ -12,7 +12,7 @@ PATH = Path(__file__).parent.parent / "docs" / "metrics.md"
 _HEAD = """\
 # Metrics
 
-`/metrics` has these metrics in Prometheus' text format. [operations.md](operations.md#monitoring) explains how to scrape
+`/metrics` has these metrics in Prometheus' text format. [The monitoring guide](tasks/monitoring.md) explains how to scrape
 it, and which alerts and dashboards there are. This page is generated from the declarations in the code
 (`python -m hack.metrics_page`).
 

@@ -36,7 +36,7 @@ global:
 # Number of server replicas. All of them serve requests, and the leader also runs the controllers.
 replicas: 2
 
-# Resource requests and limits of each server. The defaults are enough for [40,000 pods](operations.md#sizing).
+# Resource requests and limits of each server. The defaults are enough for [40,000 pods](reference/sizing.md).
 resources:
   requests:
     cpu: 250m
@@ -59,12 +59,12 @@ securityContext: {}
 containerSecurityContext: {}
 
 etcd:
-  # The number of members of [the chart's etcd](operations.md#the-charts-etcd): 3 for production, or 1 to try quotaapi out. Cannot be changed later.
+  # The number of members of [the chart's etcd](tasks/etcd.md#the-charts-etcd): 3 for production, or 1 to try quotaapi out. Cannot be changed later.
   members: 3
   image:
     # The name of a quotaapi image, from which the members take etcd. Defaults to `image.repository`.
     repository: ""
-    # The tag of that image. It doesn't follow `image.tag`, so that [an upgrade restarts no member](operations.md#upgrading-etcd).
+    # The tag of that image. It doesn't follow `image.tag`, so that [an upgrade restarts no member](tasks/etcd.md#upgrading-etcd).
     tag: "0.1.0"
     # Defaults to `image.pullPolicy`.
     pullPolicy: ""
@@ -77,7 +77,7 @@ etcd:
       memory: 256Mi
   # StorageClass for etcd's volumes, which should be SSDs. Defaults to the cluster's default class. Cannot be changed later.
   storageClass: ""
-  # Size in GiB at which etcd's database is [full](operations.md#etcd-is-full). The default is enough for 80,000 pods, or for 40,000 pods in 2,000 namespaces. For [5,000 namespaces](operations.md#many-namespaces), set it to 4.
+  # Size in GiB at which etcd's database is [full](tasks/etcd.md#etcd-is-full). The default is enough for 80,000 pods, or for 40,000 pods in 2,000 namespaces. For [5,000 namespaces](reference/sizing.md#many-namespaces), set it to 4.
   quotaGiB: 2
   # Size of each volume in GiB. It must be at least four times `quotaGiB`, so that a restore fits. Cannot be changed later.
   volumeGiB: 8
@@ -98,7 +98,7 @@ etcd:
   securityContext: {}
   containerSecurityContext: {}
 
-# Stop the servers and the meter, and start a pod in which you can [import data](operations.md#import-into-a-new-installation). Only for a new installation.
+# Stop the servers and the meter, and start a pod in which you can [import data](tasks/export.md#import-into-a-new-installation). Only for a new installation.
 importMode: false
 
 backup:
@@ -167,7 +167,7 @@ meter:
   confirmPrices: ""
   # Number of replicas. While none is running, the API requests covered by a Meter with the action `Deny` are refused, unless its `failurePolicy` is `Ignore`.
   replicas: 2
-  # Resource requests and limits of each replica. The defaults are enough for [100,000 pods](operations.md#sizing).
+  # Resource requests and limits of each replica. The defaults are enough for [100,000 pods](reference/sizing.md).
   resources:
     requests:
       cpu: 100m

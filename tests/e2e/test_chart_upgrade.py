@@ -67,7 +67,7 @@ def test_an_upgrade_that_changes_the_store_is_refused(cluster: RealCluster) -> N
 
 @pytest.mark.usefixtures("installed")
 def test_the_documented_upgrade_and_a_change_of_members_keep_the_store(cluster) -> None:
-    documented = example("docs/operations.md", "helm-upgrade")
+    documented = example("docs/tasks/upgrade.md", "helm-upgrade")
 
     assert run(cluster, documented.replace("--wait", "--no-hooks")) == ""
     assert deployed(cluster) == ("quotaapi:0.2.0", INSTALLED)

@@ -77,7 +77,7 @@ def no_process_fails(node: Node) -> Iterator[None]:
 
 
 def test_an_upgrade_refuses_nothing_and_no_process_fails(node: Node, team: Team) -> None:
-    upgrade = example("docs/operations.md", "helm-upgrade")
+    upgrade = example("docs/tasks/upgrade.md", "helm-upgrade")
     (tag,) = re.findall(r"image\.tag=(\S+)", upgrade)
     image = node.get(OURS, "deployment/quotaapi")["spec"]["template"]["spec"]["containers"][0][
         "image"
@@ -113,11 +113,11 @@ def test_a_member_of_etcd_that_has_lost_its_volume_is_replaced(node: Node, team:
     before = member_ids()
 
     with nothing_is_refused(team):
-        node.shell(example("docs/operations.md", "replace-member"))
+        node.shell(example("docs/tasks/etcd.md", "replace-member"))
 
     after = member_ids()
     assert (len(after), len(after - before)) == (3, 1)
-    status = node.shell(example("docs/operations.md", "chart-status"))
+    status = node.shell(example("docs/tasks/etcd.md", "chart-status"))
     assert all(member in status for member in ETCD_MEMBERS)
 
 

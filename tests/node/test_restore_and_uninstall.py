@@ -50,13 +50,13 @@ def test_a_backup_is_restored_and_later_pods_are_charged_again(
     team.limit({"pods": "2"})
     assert team.create_pod("before", pod_spec()).returncode == 0
     for step in ("schedule-backups", "backup-now", "fetch-backup"):
-        node.shell(example("docs/operations.md", step), cwd=tmp_path)
+        node.shell(example("docs/tasks/backup.md", step), cwd=tmp_path)
     team.limit({"pods": "2", "requests.cpu": "100"})
     assert team.create_pod("after", pod_spec()).returncode == 0
 
     # The restored quota looks as if it had room for one more pod, until the meters have noticed.
     with nothing_is_admitted(team):
-        node.shell(example("docs/operations.md", "restore-chart"), cwd=tmp_path)
+        node.shell(example("docs/tasks/backup.md", "restore-chart"), cwd=tmp_path)
         until(team.charged_objects, {"before", "after"})
 
     wait_until_whole(node)
@@ -78,7 +78,7 @@ def test_the_emergency_switch_admits_pods_while_etcd_is_down(node: Node, team: T
         assert "unable to check quotas" in team.create_pod("refused", pod_spec()).stderr
 
         began = time.monotonic()
-        node.shell(example("docs/operations.md", "emergency-on"))
+        node.shell(example("docs/tasks/troubleshooting.md", "emergency-on"))
         until(lambda: team.create_pod("during", pod_spec()).returncode, 0)
         print(f"a pod was admitted after {time.monotonic() - began:.1f} s")  # noqa: T201
     finally:
@@ -87,7 +87,7 @@ def test_the_emergency_switch_admits_pods_while_etcd_is_down(node: Node, team: T
         until(team.used, {"pods": "2"})
         assert "webhooks" not in node.get("validatingwebhookconfiguration", "quotaapi-meter")
     finally:
-        node.shell(example("docs/operations.md", "emergency-off"))
+        node.shell(example("docs/tasks/troubleshooting.md", "emergency-off"))
 
     def dry_run() -> str:
         run = ("kubectl", "run", "after", team.namespace, "--image=none", "--dry-run=server")
@@ -155,11 +155,11 @@ def test_uninstalling_leaves_a_cluster_that_works_and_an_import_brings_everythin
     team.create()
     spend_and_get_a_grant(team)
     before = accounts(team)
-    node.shell(example("docs/operations.md", "export-chart"), cwd=tmp_path)
+    node.shell(example("docs/tasks/export.md", "export-chart"), cwd=tmp_path)
 
     uninstall_and_check_the_cluster(node)
     assert team.create_pod("second", pod_spec()).returncode == 0
-    node.shell(example("docs/operations.md", "import-chart"), cwd=tmp_path)
+    node.shell(example("docs/tasks/export.md", "import-chart"), cwd=tmp_path)
 
     until(team.charged_objects, {"first", "second"})
     assert accounts(team) == before

@@ -22,7 +22,7 @@ PACKAGES = ("apis", "admission", "storage", "quotaapi", "tests", "hack", "docs")
 _LINK = re.compile(r"\]\((?!https?:|#)([^)#\s]+)")
 _SECTION_LINK = re.compile(r"\]\(((?!https?:)[^)#\s]+\.md|)#([^)\s]+)\)")
 _PATH = re.compile(rf"(?<![\w./-])(?:{'|'.join(PACKAGES)})/[\w./-]*\w")
-_MENTION = re.compile(r'(?<![\w./-])(docs/[\w-]+\.md)(?:, \\?"([^"\\]+)\\?")?')
+_MENTION = re.compile(r'(?<![\w./-])(docs/[\w/-]+\.md)(?:, \\?"([^"\\]+)\\?")?')
 _CODE_BLOCK = re.compile(r"^ *```(\w*)\n.*?^ *```$", re.MULTILINE | re.DOTALL)
 _MARKER = re.compile(r"^ *<!-- test: (\S+) -->$", re.MULTILINE)
 

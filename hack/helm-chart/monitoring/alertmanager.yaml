@@ -1,5 +1,5 @@
 # An Alertmanager configuration that sends each quota's alerts to its contact. Replace example.com, and merge this file
-# into your own configuration. For details, see docs/operations.md, "Notifications".
+# into your own configuration. For details, see docs/tasks/monitoring.md, "Notifications".
 global:
   smtp_smarthost: smtp.example.com:587
   smtp_from: quotas@example.com

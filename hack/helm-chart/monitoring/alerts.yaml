@@ -1,4 +1,4 @@
-# Alerting rules for Prometheus. See docs/operations.md, "Monitoring", for how to load them and respond to each alert.
+# Alerting rules for Prometheus. To load them, see docs/tasks/monitoring.md. To respond to one, see docs/reference/alerts.md.
 groups:
 - name: quotaapi-quotas
   rules:

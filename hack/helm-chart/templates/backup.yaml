@@ -1,5 +1,5 @@
 {{- if .Values.backup.claim }}
-# Saves snapshots of etcd to a volume (docs/operations.md, "Scheduled backups"). There is an alert for failed runs.
+# Saves snapshots of etcd to a volume (docs/tasks/backup.md, "Scheduled backups"). There is an alert for failed runs.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -45,7 +45,7 @@ spec:
           {{- include "quotaapi.etcdVolume" . | nindent 10 }}
           {{- include "quotaapi.pod" (list $ $.Values.jobs) | nindent 10 }}
 ---
-# Scaled up by hand, to copy snapshots out of the volume (docs/operations.md, "Scheduled backups").
+# Scaled up by hand, to copy snapshots out of the volume (docs/tasks/backup.md, "Scheduled backups").
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,5 +1,5 @@
 {{- if .Values.importMode }}
-# The pod in which you run `quotaapi import` (docs/operations.md, "Import into a new installation").
+# The pod in which you run `quotaapi import` (docs/tasks/export.md, "Import into a new installation").
 apiVersion: apps/v1
 kind: Deployment
 metadata:

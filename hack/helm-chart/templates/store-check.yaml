@@ -5,7 +5,7 @@ object deleted, and a provisioner might act on that.
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "quotaapi-etcd" }}
 {{- $old := get (.metadata.annotations | default dict) "quota.garden.sapcloud.io/members" }}
 {{- if and (not $.Values.etcd.servers) (ne $old (toString $.Values.etcd.members)) }}
-{{- fail (printf "etcd.members is %s and cannot be changed: take a snapshot, uninstall, install again and restore it (docs/operations.md). To keep your earlier values, pass --reset-then-reuse-values" $old) }}
+{{- fail (printf "etcd.members is %s and cannot be changed: take a snapshot, uninstall, install again and restore it (docs/tasks/etcd.md). To keep your earlier values, pass --reset-then-reuse-values" $old) }}
 {{- end }}
 {{- end }}
 

@@ -1,5 +1,5 @@
 {{- if and .Values.verify (not .Values.importMode) }}
-# Checks all balances at every revision (docs/operations.md, "Verifying the balances"). There is an alert for failed jobs.
+# Checks all balances at every revision (docs/tasks/verify.md). There is an alert for failed jobs.
 apiVersion: batch/v1
 kind: CronJob
 metadata:

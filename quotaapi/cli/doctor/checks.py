@@ -15,8 +15,10 @@ from quotaapi.cli.doctor.dependencies import dependencies, intercepts
 from quotaapi.cli.doctor.state import API_SERVICE, ClusterState
 from quotaapi.meter.installation.configuration import NAME as WEBHOOK_NAME
 
-_RECOVERY_HINT: Final = 'Then see docs/operations.md, "If the namespace was deleted".'
-_SWITCH_HINT: Final = 'To admit pods meanwhile, see docs/operations.md, "The emergency switch".'
+_RECOVERY_HINT: Final = 'Then see docs/tasks/troubleshooting.md, "If the namespace was deleted".'
+_SWITCH_HINT: Final = (
+    'To admit pods meanwhile, see docs/tasks/troubleshooting.md, "The emergency switch".'
+)
 
 
 class Severity(StrEnum):

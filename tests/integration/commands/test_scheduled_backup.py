@@ -21,7 +21,7 @@ from tests.integration.etcd.test_client import TlsEtcd
 
 pytestmark = pytest.mark.integration
 
-GUIDE = "docs/operations.md"
+GUIDE = "docs/tasks/backup.md"
 
 
 def job_arguments(values: dict[str, Any], volumes: dict[str, Path]) -> list[str]:

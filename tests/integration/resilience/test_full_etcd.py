@@ -127,8 +127,8 @@ async def test_the_guides_commands_make_room_in_an_embedded_etcd(tmp_path: Path)
     script = "\n".join(
         [
             "set -e",
-            example("docs/operations.md", "embedded-environment"),
-            example("docs/operations.md", "make-room"),
+            example("docs/tasks/etcd.md", "embedded-environment"),
+            example("docs/tasks/etcd.md", "make-room"),
         ]
     )
     data = tmp_path / "quotaapi.data"
