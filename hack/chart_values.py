@@ -1,4 +1,4 @@
-"""The table of the chart's values in docs/chart.md, made from the comments in its values.yaml.
+"""The table of the chart's values in docs/tasks/chart.md, made from the comments in its values.yaml.
 
 `python -m hack.chart_values` updates it.
 """
@@ -13,7 +13,7 @@ import yaml
 from apis.meta.encoding.codec import encode
 
 CHART = Path(__file__).parent / "helm-chart"
-GUIDE = CHART.parents[1] / "docs" / "chart.md"
+GUIDE = CHART.parents[1] / "docs/tasks/chart.md"
 HEADING = "| value | default | meaning |\n| --- | --- | --- |\n"
 
 _KEY = re.compile(r"( *)(\w+):")

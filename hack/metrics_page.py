@@ -1,4 +1,4 @@
-"""Writes docs/metrics.md from the declarations: `.venv/bin/python -m hack.metrics_page`."""
+"""Writes docs/reference/metrics.md from the declarations: `.venv/bin/python -m hack.metrics_page`."""
 
 from collections.abc import Iterable
 from importlib import import_module
@@ -7,12 +7,12 @@ from pkgutil import walk_packages
 
 from apis.meta.metrics import DECLARED, Declaration
 
-PATH = Path(__file__).parent.parent / "docs" / "metrics.md"
+PATH = Path(__file__).parent.parent / "docs/reference/metrics.md"
 
 _HEAD = """\
 # Metrics
 
-`/metrics` has these metrics in Prometheus' text format. [The monitoring guide](tasks/monitoring.md) explains how to scrape
+`/metrics` has these metrics in Prometheus' text format. [The monitoring guide](../tasks/monitoring.md) explains how to scrape
 it, and which alerts and dashboards there are. This page is generated from the declarations in the code
 (`python -m hack.metrics_page`).
 

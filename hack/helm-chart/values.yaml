@@ -1,4 +1,4 @@
-# `python -m hack.chart_values` copies these comments to docs/chart.md.
+# `python -m hack.chart_values` copies these comments to docs/tasks/chart.md.
 
 image:
   # The image name, including your registry but without a tag.
@@ -9,7 +9,7 @@ image:
   pullPolicy: IfNotPresent
 
 # The keys without a comment are the same for each component, and add to or replace those under `global`.
-# See docs/chart.md, "Pod settings".
+# See docs/tasks/chart.md, "Pod settings".
 
 global:
   # Secrets for pulling the images, as a list of `{name: …}`.
@@ -19,7 +19,7 @@ global:
   nodeSelector: {}
   affinity: {}
   tolerations: []
-  # The security context of all pods. It sets no uid, so pods run as the image's user 10001, or as [the user that the platform assigns](platforms.md#openshift).
+  # The security context of all pods. It sets no uid, so pods run as the image's user 10001, or as [the user that the platform assigns](../reference/platforms.md#openshift).
   securityContext:
     runAsNonRoot: true
     fsGroup: 10001
@@ -36,7 +36,7 @@ global:
 # Number of server replicas. All of them serve requests, and the leader also runs the controllers.
 replicas: 2
 
-# Resource requests and limits of each server. The defaults are enough for [40,000 pods](reference/sizing.md).
+# Resource requests and limits of each server. The defaults are enough for [40,000 pods](../reference/sizing.md).
 resources:
   requests:
     cpu: 250m
@@ -44,9 +44,9 @@ resources:
   limits:
     memory: 512Mi
 
-# The port on which the servers listen. By default, [private GKE clusters](platforms.md#gke) let kube-apiserver reach this one.
+# The port on which the servers listen. By default, [private GKE clusters](../reference/platforms.md#gke) let kube-apiserver reach this one.
 securePort: 10250
-# Run the servers in the nodes' network, [if kube-apiserver can't reach pods](platforms.md#eks-with-an-overlay-network). Requires another `securePort`.
+# Run the servers in the nodes' network, [if kube-apiserver can't reach pods](../reference/platforms.md#eks-with-an-overlay-network). Requires another `securePort`.
 hostNetwork: false
 
 podLabels: {}
@@ -59,12 +59,12 @@ securityContext: {}
 containerSecurityContext: {}
 
 etcd:
-  # The number of members of [the chart's etcd](tasks/etcd.md#the-charts-etcd): 3 for production, or 1 to try quotaapi out. Cannot be changed later.
+  # The number of members of [the chart's etcd](etcd.md#the-charts-etcd): 3 for production, or 1 to try quotaapi out. Cannot be changed later.
   members: 3
   image:
     # The name of a quotaapi image, from which the members take etcd. Defaults to `image.repository`.
     repository: ""
-    # The tag of that image. It doesn't follow `image.tag`, so that [an upgrade restarts no member](tasks/etcd.md#upgrading-etcd).
+    # The tag of that image. It doesn't follow `image.tag`, so that [an upgrade restarts no member](etcd.md#upgrading-etcd).
     tag: "0.1.0"
     # Defaults to `image.pullPolicy`.
     pullPolicy: ""
@@ -77,7 +77,7 @@ etcd:
       memory: 256Mi
   # StorageClass for etcd's volumes, which should be SSDs. Defaults to the cluster's default class. Cannot be changed later.
   storageClass: ""
-  # Size in GiB at which etcd's database is [full](tasks/etcd.md#etcd-is-full). The default is enough for 80,000 pods, or for 40,000 pods in 2,000 namespaces. For [5,000 namespaces](reference/sizing.md#many-namespaces), set it to 4.
+  # Size in GiB at which etcd's database is [full](etcd.md#etcd-is-full). The default is enough for 80,000 pods, or for 40,000 pods in 2,000 namespaces. For [5,000 namespaces](../reference/sizing.md#many-namespaces), set it to 4.
   quotaGiB: 2
   # Size of each volume in GiB. It must be at least four times `quotaGiB`, so that a restore fits. Cannot be changed later.
   volumeGiB: 8
@@ -98,7 +98,7 @@ etcd:
   securityContext: {}
   containerSecurityContext: {}
 
-# Stop the servers and the meter, and start a pod in which you can [import data](tasks/export.md#import-into-a-new-installation). Only for a new installation.
+# Stop the servers and the meter, and start a pod in which you can [import data](export.md#import-into-a-new-installation). Only for a new installation.
 importMode: false
 
 backup:
@@ -167,7 +167,7 @@ meter:
   confirmPrices: ""
   # Number of replicas. While none is running, the API requests covered by a Meter with the action `Deny` are refused, unless its `failurePolicy` is `Ignore`.
   replicas: 2
-  # Resource requests and limits of each replica. The defaults are enough for [100,000 pods](reference/sizing.md).
+  # Resource requests and limits of each replica. The defaults are enough for [100,000 pods](../reference/sizing.md).
   resources:
     requests:
       cpu: 100m
@@ -178,7 +178,7 @@ meter:
   extraArgs: []
   # NetworkPolicy peers that may connect to the meter. List the addresses of kube-apiserver, and Prometheus. If empty, anyone can connect.
   clients: []
-  # Install [the deletion policy](security.md#the-deletion-policy), which keeps tenants from removing pods and claims that are still in use. Recommended for production.
+  # Install [the deletion policy](../reference/security.md#the-deletion-policy), which keeps tenants from removing pods and claims that are still in use. Recommended for production.
   deletionPolicy: false
   # Allow the meter to evict and delete pods, which [budgets with `whenSpent: Evict`](eviction.md) need.
   evict: false

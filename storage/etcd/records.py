@@ -21,7 +21,7 @@ from storage.etcd import wire
 from storage.interface import UnreadableRecord
 
 FORMAT = 5
-"""The storage format of the first release. Before you change anything that is stored, read docs/compatibility.md."""
+"""The storage format of the first release. Before you change anything that is stored, read docs/reference/compatibility.md."""
 
 _START = b'{"v":%d,"p":"' % FORMAT
 _WRITE_ID = _START + b'%03d","t":"%b"'

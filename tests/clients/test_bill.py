@@ -29,7 +29,7 @@ from tests.harness.set_clock import SetClock
 
 pytestmark = pytest.mark.integration
 
-PAGE = "docs/bill.md"
+PAGE = "docs/tasks/bill.md"
 CORRECTIONS_PAGE = "docs/tasks/correct-bill.md"
 GPU = "requests.nvidia.com/gpu"
 WORKLOADS = {"vision": (8, 2), "speech": (4, 1), "sandbox": (2, 0)}

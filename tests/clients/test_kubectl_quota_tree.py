@@ -65,7 +65,7 @@ def test_the_tree_is_as_documented_and_a_report_adds_no_child_to_its_parent(
             (eyes,) = (row for row in rows if row["name"] == "eyes")
             spent.append(float(eyes["spent"]["gpu"]))
 
-    documented = without_spending(example("docs/kubectl-quota.md", "plugin-tree"))
+    documented = without_spending(example("docs/tasks/kubectl-quota.md", "plugin-tree"))
     assert [without_spending(text[text.index("Child quotas") :]) for text in shown] == [
         documented
     ] * 2

@@ -71,7 +71,9 @@ def test_the_first_session_prints_what_the_readme_shows(demo: Demo, clone: Path)
 def test_the_first_quota_of_the_guide_refuses_until_a_request_is_granted(
     demo: Demo, clone: Path
 ) -> None:
-    session = example("docs/start.md", "first-quota") + example("docs/start.md", "first-request")
+    session = example("docs/tasks/start.md", "first-quota") + example(
+        "docs/tasks/start.md", "first-request"
+    )
     for command, _, shown in (step.partition("\n") for step in session.split("$ ")[1:]):
         printed = in_second_shell(f"{command} && echo succeeded", demo, clone)
         assert re.search(re.escape(shown).replace("…", ".*"), printed), printed
@@ -120,7 +122,7 @@ def test_suggest_knows_only_billing_labels_without_a_cluster(demo: Demo, clone: 
 
 def test_the_plugin_prints_what_its_guide_shows(demo: Demo, clone: Path) -> None:
     for name in ("plugin-left", "plugin-list", "plugin-show", "plugin-top"):
-        for step in example("docs/kubectl-quota.md", name).split("$ ")[1:]:
+        for step in example("docs/tasks/kubectl-quota.md", name).split("$ ")[1:]:
             command, _, shown = step.partition("\n")
             printed = in_second_shell(f"COLUMNS=80 {command}", demo, clone)
             pattern = re.escape(shown.strip()).replace("…", "(?s:.*)")

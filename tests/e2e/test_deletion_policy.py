@@ -14,7 +14,7 @@ from tests.harness.server import ROOT
 
 pytestmark = pytest.mark.e2e
 
-POLICIES = ROOT / example("docs/security.md", "deletion-policy").split()[-1]
+POLICIES = ROOT / example("docs/reference/security.md", "deletion-policy").split()[-1]
 METERED = "quota.garden.sapcloud.io/metered"
 
 

@@ -1,4 +1,4 @@
-"""A department admin, with the roles of docs/roles.md, behind a real kube-apiserver."""
+"""A department admin, with the roles of docs/tasks/roles.md, behind a real kube-apiserver."""
 
 import re
 import shlex
@@ -56,10 +56,10 @@ class Company:
         return namespace
 
     def _appoint(self) -> Path:
-        role = decode_yaml(example("docs/roles.md", "department-admin").encode()).value
+        role = decode_yaml(example("docs/tasks/roles.md", "department-admin").encode()).value
         role["metadata"]["namespace"] = self.platform
         self.cluster.apply(role)
-        commands = example("docs/roles.md", "department-admin-bindings")
+        commands = example("docs/tasks/roles.md", "department-admin-bindings")
         commands = commands.replace("-n platform", f"-n {self.platform}")
         commands = commands.replace("-n research", f"-n {self.home}")
         for command in commands.replace("research-admins", self.home).splitlines():

@@ -1,4 +1,4 @@
-"""The commands of docs/meter.md, from warning to uninstalling."""
+"""The commands of docs/tasks/meter.md, from warning to uninstalling."""
 
 import os
 import subprocess
@@ -15,7 +15,7 @@ from tests.harness.server import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
-PAGE = "docs/meter.md"
+PAGE = "docs/tasks/meter.md"
 
 
 @pytest.fixture

@@ -224,7 +224,7 @@ def test_one_command_shows_what_a_cluster_requests(
         cluster.wait(lambda: selected() == {"shop-dev": "5"})
 
         run.process.terminate()
-        assert "docs/install.md" in run.process.communicate(timeout=60)[0]
+        assert "docs/tasks/install.md" in run.process.communicate(timeout=60)[0]
     assert run.process.returncode == 0
     assert not run.kubeconfig.parent.exists()
 

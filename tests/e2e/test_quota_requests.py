@@ -147,7 +147,7 @@ def test_the_plugin_decides_as_the_user_whom_the_kubeconfig_impersonates(
 
 
 def test_a_decision_needs_the_verb_approve_on_the_quota(cluster, namespace, projects) -> None:
-    """As docs/roles.md has it."""
+    """As docs/tasks/roles.md has it."""
     mine = projects[0]
     group = f"approvers-{namespace}"
     request = a_request(namespace=mine, metrics={"gpu": "1"}, quota="share")

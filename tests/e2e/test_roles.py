@@ -1,4 +1,4 @@
-"""The rights of each role as described in docs/roles.md, tested with users who only have that role."""
+"""The rights of each role as described in docs/tasks/roles.md, tested with users who only have that role."""
 
 from pathlib import Path
 
@@ -170,7 +170,7 @@ def test_users_without_a_role_can_only_read_profiles(cluster, namespace) -> None
 
 @pytest.fixture
 def sponsor(cluster: RealCluster, namespace: str) -> Hands:
-    """A user with the role `quotaapi:operator`, bound as in docs/roles.md."""
+    """A user with the role `quotaapi:operator`, bound as in docs/tasks/roles.md."""
     group = f"sponsors-{namespace}"
     cluster.kubectl("create", "clusterrolebinding", group, "--clusterrole=quotaapi:operator",
                     f"--group={group}")  # fmt: skip
@@ -210,7 +210,7 @@ def test_an_operator_can_bind_a_secret_with_the_right_to_read_it(
     lent = a_binding(name="lent", namespace=namespace, quotas=["quota"], quota_namespace=namespace)
 
     denied = sponsor.create(lent)
-    # As docs/roles.md has it.
+    # As docs/tasks/roles.md has it.
     cluster.kubectl("create", "role", "account", "-n", namespace, "--verb=get",
                     "--resource=secrets", "--resource-name=account")  # fmt: skip
     cluster.kubectl("create", "rolebinding", "account", "-n", namespace, "--role=account",

@@ -1,4 +1,4 @@
-"""The commands of docs/rollout.md, for thirty teams. The guide labels every team's namespace, so it gets its own cluster."""
+"""The commands of docs/tasks/rollout.md, for thirty teams. The guide labels every team's namespace, so it gets its own cluster."""
 
 import os
 import re
@@ -23,7 +23,7 @@ from tests.harness.meter import MeterProcess
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
-PAGE = "docs/rollout.md"
+PAGE = "docs/tasks/rollout.md"
 GPU = "nvidia.com/gpu"
 QUOTAS = "quotas.garden.sapcloud.io"
 TEAMS = ["vision", "speech", *(f"team-{number:02}" for number in range(28))]

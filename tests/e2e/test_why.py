@@ -54,7 +54,7 @@ def test_a_workload_is_judged_by_all_of_its_replicas(team, why: Why) -> None:
 
     assert code == 3
     shown = printed.replace(namespace, "shop").replace(team.name, "team")
-    documented = example("docs/kubectl-quota.md", "why-deployment").splitlines()[1:]
+    documented = example("docs/tasks/kubectl-quota.md", "why-deployment").splitlines()[1:]
     assert shown.splitlines()[:-1] == documented
     assert shown.splitlines()[-1].startswith(
         "Warning: the quota shop/team is not enforced: no Meter"

@@ -1,4 +1,4 @@
-"""The current code reads the data of every release (docs/compatibility.md)."""
+"""The current code reads the data of every release (docs/reference/compatibility.md)."""
 
 import asyncio
 from collections.abc import Iterator

@@ -31,9 +31,9 @@ def install(node: Node) -> None:
     values = ",".join(f"global.securityContext.{key}={value}" for key, value in identity.items())
     with TemporaryDirectory() as folder:
         chart = package_chart(Path(folder), Path(folder), "quotaapi")
-        command = example("docs/install.md", "install").replace("hack/helm-chart", str(chart))
+        command = example("docs/tasks/install.md", "install").replace("hack/helm-chart", str(chart))
         node.shell(f"{command.strip()} --set {values}")
-    node.shell(example("docs/ui.md", "enable-page"))
+    node.shell(example("docs/tasks/ui.md", "enable-page"))
 
 
 def ensure_installed(node: Node) -> None:

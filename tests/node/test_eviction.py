@@ -161,7 +161,7 @@ def test_evict_is_enforced_once_the_meter_has_the_right(story: Story) -> None:
     reason = '--for=jsonpath={.status.conditions[?(@.type=="Enforced")].reason}'
     node.kubectl(*quota, f"{reason}=CannotEvict")
 
-    node.shell(example("docs/eviction.md", "allow-eviction"))
+    node.shell(example("docs/tasks/eviction.md", "allow-eviction"))
 
     node.kubectl(*quota, f"{reason}=Metered")
 

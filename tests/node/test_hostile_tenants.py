@@ -25,7 +25,7 @@ UNTIL_STOPPED = "trap '' TERM; until [ -e /state/stop ]; do : > /state/$HOSTNAME
 
 @pytest.fixture(autouse=True)
 def _tenant_under_policy(node: Node, team: Team) -> Iterator[None]:
-    apply = example("docs/security.md", "deletion-policy")
+    apply = example("docs/reference/security.md", "deletion-policy")
     node.shell(apply)
     node.kubectl(
         "create", team.namespace, "rolebinding", "edit", "--clusterrole=edit", "--user=tenant"

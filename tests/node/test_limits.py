@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
 def test_the_installation_guide_ends_with_a_refused_deployment(node: Node) -> None:
     try:
         for step in ("label", "quota", "deployment"):
-            node.shell(example("docs/install.md", step))
+            node.shell(example("docs/tasks/install.md", step))
 
         at_the_limit = "requested: pods=1, used: pods=2, limited: pods=2"
         until(lambda: any(at_the_limit in message for message in Team(node, "shop").refusals()))

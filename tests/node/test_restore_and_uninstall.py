@@ -127,7 +127,7 @@ def accounts(team: Team) -> Object:
 
 
 def uninstall_and_check_the_cluster(node: Node) -> None:
-    node.shell(example("docs/install.md", "uninstall"))
+    node.shell(example("docs/tasks/install.md", "uninstall"))
 
     until(lambda: our_pods(node), {})
     kinds = "apiservices,validatingwebhookconfigurations,flowschemas,clusterrolebindings"
@@ -138,7 +138,7 @@ def uninstall_and_check_the_cluster(node: Node) -> None:
 
     of_etcd = ("pvc", OURS, "--selector=app.kubernetes.io/name=quotaapi-etcd")
     assert len(node.items(*of_etcd)) == 3
-    node.shell(example("docs/install.md", "delete-volumes"))
+    node.shell(example("docs/tasks/install.md", "delete-volumes"))
     assert node.items(*of_etcd) == []
 
 

@@ -95,7 +95,7 @@ def test_network_policies_lead_to_the_given_port_of_kube_apiserver() -> None:
 
 
 def test_the_documented_values_for_production_install_every_part() -> None:
-    values = yaml.safe_load(example("docs/chart.md", "production"))
+    values = yaml.safe_load(example("docs/tasks/chart.md", "production"))
 
     assert by_name(helm(values).stdout).keys() == rendered(EVERYTHING).keys()
 
@@ -104,7 +104,7 @@ def test_the_documented_base_for_kustomize_has_the_charts_objects(tmp_path: Path
     (tmp_path / "hack").symlink_to(CHART.parent)
     expected = by_name(helm({"register": False}, "--no-hooks").stdout)
 
-    done = run("sh", "-ec", f"cd {tmp_path}\n" + example("docs/chart.md", "kustomize"))
+    done = run("sh", "-ec", f"cd {tmp_path}\n" + example("docs/tasks/chart.md", "kustomize"))
 
     assert by_name(done.stdout) == expected, done.stderr
 

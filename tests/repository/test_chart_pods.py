@@ -70,7 +70,7 @@ def test_a_new_image_changes_every_pod_except_etcds() -> None:
 
 
 def test_pods_in_the_host_network_can_be_replaced_and_reach_etcd() -> None:
-    objects = rendered(yaml.safe_load(example("docs/platforms.md", "host-network")))
+    objects = rendered(yaml.safe_load(example("docs/reference/platforms.md", "host-network")))
 
     for name, port in (("quotaapi", 10261), ("quotaapi-meter", 10262)):
         spec = objects["Deployment", name]["spec"]

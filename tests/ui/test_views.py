@@ -1,4 +1,4 @@
-"""Every view of one small garden: who is offered what, accessibility, and the pictures of docs/ui.md."""
+"""Every view of one small garden: who is offered what, accessibility, and the pictures of docs/tasks/ui.md."""
 
 import asyncio
 import os

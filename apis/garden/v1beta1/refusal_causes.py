@@ -10,7 +10,7 @@ webhook's Status. So the amounts are encoded in the message, as exact canonical 
     BudgetTooSmall  namespace/name[metric]  requested=90k,budget=1k,currency=EUR
     Objection                               a sentence giving any other reason for the same refusal
 
-docs/reference.md promises this form. The sentence may change at any time, except for the words `exceeded
+docs/reference/api.md promises this form. The sentence may change at any time, except for the words `exceeded
 quota`.
 """
 

@@ -1,4 +1,4 @@
-# One quota for the pods of two namespaces. See docs/meter.md.
+# One quota for the pods of two namespaces. See docs/tasks/meter.md.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Quota
 metadata: {namespace: shop, name: team-shop}

@@ -1,4 +1,4 @@
-# A pod that exceeds the quotas in docs/rollout.md.
+# A pod that exceeds the quotas in docs/tasks/rollout.md.
 apiVersion: v1
 kind: Pod
 metadata: {name: large}

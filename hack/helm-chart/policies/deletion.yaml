@@ -1,5 +1,5 @@
 # The meter charges an object for as long as it exists. These policies keep tenants from removing a pod while its
-# containers are running, or a claim while a pod is using its volume or device. See docs/security.md.
+# containers are running, or a claim while a pod is using its volume or device. See docs/reference/security.md.
 #
 # Anyone who may make the same request in all namespaces is exempt, which covers administrators, kubelets and Kubernetes'
 # controllers. There is one policy for each resource, so that kube-apiserver can check the types in its expressions.

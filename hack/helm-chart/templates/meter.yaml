@@ -135,7 +135,7 @@ spec:
       app.kubernetes.io/name: quotaapi-meter
   policyTypes: ["Ingress", "Egress"]
   ingress:
-  # docs/chart.md, "The meter", says why to add `from` with the addresses of kube-apiserver.
+  # docs/tasks/chart.md, "The meter", says why to add `from` with the addresses of kube-apiserver.
   - ports:
     - port: {{ .Values.meter.securePort }}
       protocol: TCP

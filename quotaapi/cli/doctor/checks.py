@@ -120,7 +120,7 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
 def check_clients(state: ClusterState) -> Iterator[Finding]:
     if state.ready_meters and not _restricts_clients(state.network_policy):
         problem = "Any pod can connect to the meter, so a tenant could reserve other teams' quota."
-        remedy = 'Set the Helm value meter.clients to the addresses of kube-apiserver and Prometheus. See docs/chart.md, "The meter".'
+        remedy = 'Set the Helm value meter.clients to the addresses of kube-apiserver and Prometheus. See docs/tasks/chart.md, "The meter".'
         yield Finding(Severity.WARNING, "OpenToAll", problem, remedy)
 
 
@@ -146,7 +146,7 @@ def check_deletion_policy(state: ClusterState) -> Iterator[Finding]:
     resources = dict_at(state.policy_binding, "spec", "matchResources")
     if priced and state.policy_binding is None:
         problem = "Meters have prices, but the deletion policy isn't installed. A tenant can keep a pod running without paying for it."
-        remedy = 'Set the Helm value meter.deletionPolicy=true. First read docs/security.md, "The deletion policy".'
+        remedy = 'Set the Helm value meter.deletionPolicy=true. First read docs/reference/security.md, "The deletion policy".'
         yield Finding(Severity.WARNING, "NoDeletionPolicy", problem, remedy)
     elif uncovered := [
         name

@@ -24,7 +24,7 @@ _ABOUT = (
     "Count a cluster's pods and other objects against quotas. Meter objects in the quota server "
     "define what is counted. The meter installs an admission webhook that refuses objects that "
     "would exceed a quota. To see a cluster's usage without changing anything, run `quotaapi "
-    "observe` instead. For details, see docs/meter.md."
+    "observe` instead. For details, see docs/tasks/meter.md."
 )
 
 

@@ -140,5 +140,5 @@ async def _check_server(server: KubeClient, *, is_registered: bool) -> None:
         if isinstance(error, NotFound) and not is_registered:
             raise InstallationError(
                 f"{server.server} does not serve Meters: install quotaapi there "
-                "(docs/install.md), or point --quota-kubeconfig to the quota server"
+                "(docs/tasks/install.md), or point --quota-kubeconfig to the quota server"
             ) from error

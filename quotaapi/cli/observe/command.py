@@ -45,7 +45,7 @@ _ABOUT: Final = (
 _HEADING: Final = "The largest namespaces: what they request, and the cost of what runs now."
 _FAREWELL: Final = (
     "\nThe temporary data has been deleted. Nothing was changed in the cluster.\nTo keep a "
-    "history, set your own prices and enforce quotas, install quotaapi with Helm: docs/install.md"
+    "history, set your own prices and enforce quotas, install quotaapi with Helm: docs/tasks/install.md"
 )
 
 _NEW_DEVICES_SECONDS: Final = 5.0

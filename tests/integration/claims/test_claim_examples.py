@@ -1,4 +1,4 @@
-"""The CI jobs of docs/claims.md take two licences, and return them whether the build succeeds or fails."""
+"""The CI jobs of docs/tasks/claims.md take two licences, and return them whether the build succeeds or fails."""
 
 import os
 import subprocess
@@ -14,7 +14,7 @@ from tests.documented import example
 from tests.harness.api import have
 from tests.harness.server import ServerProcess
 
-PAGE = "docs/claims.md"
+PAGE = "docs/tasks/claims.md"
 LICENSES = "example.com/licenses"
 QUOTA = "namespaces/platform/quotas/licenses"
 JOBS = {"curl": "sh", "python": sys.executable}

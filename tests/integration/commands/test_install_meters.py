@@ -27,7 +27,7 @@ def cpu_price(per_hour: str) -> list[Object]:
 
 
 def test_an_upgrade_writes_only_the_values_that_have_changed(own_server: ServerProcess) -> None:
-    values = yaml.safe_load(example("docs/chart.md", "prices"))["meter"]
+    values = yaml.safe_load(example("docs/tasks/chart.md", "prices"))["meter"]
 
     def upgrade(**changes: object) -> int:
         values.update(changes)

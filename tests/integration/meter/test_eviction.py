@@ -159,7 +159,7 @@ def gauge(name: str) -> float | None:
 async def test_the_quota_of_the_guide_is_valid(api: Api) -> None:
     await api.have(a_meter(prices=[{"metric": CPU, "perHour": "0.04"}]))
 
-    answer = await api.create(yaml.safe_load(example("docs/eviction.md", "evicting-quota")))
+    answer = await api.create(yaml.safe_load(example("docs/tasks/eviction.md", "evicting-quota")))
 
     assert answer.status == 201, answer
     assert not [warning for warning in answer.warnings if "whenSpent" in warning]

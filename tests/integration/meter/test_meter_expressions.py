@@ -14,7 +14,9 @@ PLAN = {"name": "plan", "resources": [PLANS], "objectName": "'a'"}
 
 async def test_the_shipped_and_the_documented_meters_are_accepted(api: Api) -> None:
     names = "first", "lists", "tables", "templates", "references"
-    documented = [next(yaml.safe_load_all(example("docs/writing-meters.md", n))) for n in names]
+    documented = [
+        next(yaml.safe_load_all(example("docs/tasks/writing-meters.md", n))) for n in names
+    ]
 
     for meter in (*shipped_meters().values(), *documented):
         answer = await api.create(meter, dry_run=True)

@@ -238,7 +238,7 @@ async def test_a_metric_that_is_probably_not_the_intended_one_gets_a_warning(
 async def test_the_quota_of_the_guide_gets_no_warning(api: Api) -> None:
     await api.have(a_meter())
 
-    created = await api.create(yaml.safe_load(example("docs/quotas.md", "gpus")))
+    created = await api.create(yaml.safe_load(example("docs/tasks/quotas.md", "gpus")))
 
     assert (created.status, list(created.warnings)) == (201, [])
 
@@ -246,7 +246,7 @@ async def test_the_quota_of_the_guide_gets_no_warning(api: Api) -> None:
 async def test_the_budget_for_pods_of_the_guide_gets_no_warning_about_shoots_or_meters(
     api: Api,
 ) -> None:
-    meter, quota = yaml.safe_load_all(example("docs/budgets.md", "pods"))
+    meter, quota = yaml.safe_load_all(example("docs/tasks/budgets.md", "pods"))
     await api.have(meter)
 
     created = await api.create(quota)

@@ -14,7 +14,7 @@ from tests.documented import example
 from tests.harness.api import Api, Object
 from tests.harness.server import GROUP_PATH, ServerProcess
 
-GUIDE = "docs/security.md"
+GUIDE = "docs/reference/security.md"
 PREFIX = "quota.garden.sapcloud.io/"
 
 

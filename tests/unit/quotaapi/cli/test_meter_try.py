@@ -12,7 +12,7 @@ from tests.builders import a_core, a_meter
 from tests.documented import example
 
 Try = Callable[..., tuple[int, str]]
-GUIDE = "docs/writing-meters.md"
+GUIDE = "docs/tasks/writing-meters.md"
 GPU = {"containers": [{"resources": {"limits": {"nvidia.com/gpu": 2}}}]}
 ORDERS: Object = {
     "apiVersion": "acid.zalan.do/v1",
@@ -48,7 +48,7 @@ def test_a_running_pod_has_the_price_of_its_node(try_out: Try) -> None:
     running = a_core("Pod", "b", spec=GPU | {"nodeName": "n"}, status={"startTime": "2030"})
 
     code, text = try_out(
-        example("docs/budgets.md", "pods"), a_core("Pod", "a", spec=GPU), running, node
+        example("docs/tasks/budgets.md", "pods"), a_core("Pod", "a", spec=GPU), running, node
     )
 
     assert code == 0

@@ -13,7 +13,7 @@ from tests.documented import example
 from tests.harness.server import ROOT
 from tests.prices import cost_of, nanos
 
-PAGE = "docs/writing-meters.md"
+PAGE = "docs/tasks/writing-meters.md"
 RECIPES = "docs/tasks/meter-recipes.md"
 REFERENCE = "docs/reference/meter-expressions.md"
 POD: Object = {
@@ -92,7 +92,7 @@ def test_the_examples_price_their_objects(name, spec, amounts) -> None:
 
 @pytest.mark.parametrize(("selector", "cost"), [({}, 2.52), (T4, 0.37)])
 def test_the_guide_to_budgets_prices_pods(selector: Object, cost: float) -> None:
-    meter = next(yaml.safe_load_all(example("docs/budgets.md", "pods")))
+    meter = next(yaml.safe_load_all(example("docs/tasks/budgets.md", "pods")))
     pod = {"metadata": {}, "spec": with_default_requests(POD) | {"nodeSelector": selector}}
 
     assert cost_of(meter, pod)["cost"] == nanos({"cost": cost})["cost"]
