@@ -1,1 +1,1 @@
-"""The command lines of `quotaapi` and `kubectl quota`: one module or package for each command."""
+"""The command-line interfaces of `quotaapi` and `kubectl quota`, with one module or package for each command."""

@@ -1,4 +1,4 @@
-"""The command line of `quotaapi backup` and `quotaapi restore`."""
+"""The `quotaapi backup` and `quotaapi restore` commands."""
 
 import argparse
 import asyncio
@@ -70,7 +70,7 @@ async def _save(options: argparse.Namespace, file: Path) -> int:
 
 
 def _delete_old(directory: Path, keep: int) -> None:
-    """Deletes what is older than the newest `keep` backups, including the partial files of killed runs."""
+    """Deletes all but the newest `keep` backups, along with older partial files that killed runs left behind."""
     oldest_kept = sorted(directory.glob(_DATED_PATTERN))[-keep:][0]
     for pattern in (_DATED_PATTERN, f"{_DATED_PATTERN}.*.partial"):
         for file in sorted(directory.glob(pattern)):

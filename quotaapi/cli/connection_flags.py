@@ -1,4 +1,4 @@
-"""kubectl's flags for choosing a cluster and an identity, for the commands that people run against a cluster."""
+"""kubectl's flags for choosing a cluster and a user, shared by all commands that connect to a cluster."""
 
 import argparse
 import os
@@ -36,7 +36,7 @@ _INSECURE: Final = "insecure-skip-tls-verify"
 _OF_CLUSTER: Final = ("server", "certificate-authority", "tls-server-name", _INSECURE)
 _OF_USER: Final = ("client-certificate", "client-key", "token", "as", "as-uid")
 _UNBOUNDED_SECONDS: Final = 86400.0
-"""What `--request-timeout=0` stands for."""
+"""The timeout that is used for `--request-timeout=0`, which means no timeout in kubectl."""
 
 _UNSUPPORTED: Final = {
     ("--username", "--password"): "kube-apiserver no longer has basic authentication",
@@ -49,7 +49,7 @@ _UNSUPPORTED: Final = {
 
 
 class _Unsupported(argparse.Action):
-    """Refuses a flag of kubectl with the reason, which is `const`."""
+    """An argparse action that rejects an unsupported kubectl flag. `const` contains the reason."""
 
     def __call__(
         self,
@@ -64,9 +64,10 @@ class _Unsupported(argparse.Action):
 def add_connection_flags(
     parser: argparse.ArgumentParser, *, again: bool = False, listed: bool = True
 ) -> None:
-    """Adds the flags, and shows them in the help if they are `listed`.
+    """Adds kubectl's connection flags to a parser. They only appear in the help if `listed` is true.
 
-    Set `again` for a subcommand whose parent has them too, so that they may precede or follow it.
+    Set `again` for a subcommand whose parent parser also has these flags, so that users can put them either
+    before or after the subcommand.
     """
     group = parser.add_argument_group("connection options, as in kubectl")
     unset = argparse.SUPPRESS
@@ -81,7 +82,7 @@ def add_connection_flags(
         add(*flags, dest=name, metavar=metavar, about=about)
     add(
         "--as-group",
-        # A subcommand's list would replace the one before it.
+        # Use a separate `dest`, or groups given after the subcommand would replace groups given before it.
         dest="later-groups" if again else "groups",
         action="append",
         metavar="GROUP",
@@ -114,7 +115,7 @@ def overrides_of(options: argparse.Namespace) -> Overrides:
 
 
 def kubeconfig_of(options: argparse.Namespace) -> Kubeconfig | None:
-    """Finds the kubeconfig as kubectl does. Returns None if the pod's service account is to be used."""
+    """Finds the kubeconfig as kubectl does. Returns None if the pod's service account should be used instead."""
     if given := vars(options).get("kubeconfig"):
         return Path(given)
     default = default_kubeconfig()

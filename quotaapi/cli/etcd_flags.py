@@ -1,4 +1,4 @@
-"""The options by which commands find an etcd, and the connection to it."""
+"""The command-line flags that specify an etcd, and a helper that connects to it."""
 
 import argparse
 from collections.abc import AsyncIterator
@@ -11,7 +11,7 @@ from storage.etcd.releases import EmbeddedEtcdError
 
 
 def _without_credentials(urls: str) -> str:
-    """Refuses URLs with a user or password. The error does not quote them."""
+    """Rejects URLs that contain a user name or password. The error message doesn't repeat the URLs."""
     if "@" in urls and not urls.startswith("unix://"):
         raise argparse.ArgumentTypeError(
             "must not contain a user or password; authenticate with --etcd-certfile and --etcd-keyfile"
@@ -20,21 +20,21 @@ def _without_credentials(urls: str) -> str:
 
 
 def server_urls(text: str) -> tuple[str, ...]:
-    """Parses `--etcd-servers` of `serve`."""
+    """Parses the `--etcd-servers` flag of `quotaapi serve`."""
     parts = _without_credentials(text).split(",")
     servers = tuple(filter(None, (part.strip().rstrip("/") for part in parts)))
     for server in servers:
         if not server.startswith(("http://", "https://")):
             raise argparse.ArgumentTypeError(f"{server} must start with http:// or https://")
     if not servers:
-        # An unset variable in a deployment. With embedded etcds, each replica would admit up to the
-        # whole quota by itself.
+        # This is probably an unset variable in a deployment. If each replica fell back to its own embedded
+        # etcd, each would admit up to the whole quota.
         raise argparse.ArgumentTypeError("is empty; omit the option to run an embedded etcd")
     return servers
 
 
 def add_etcd_flags(parser: argparse.ArgumentParser) -> None:
-    """Adds `--data-dir` for an embedded etcd, and `--etcd-servers` with its certificates for any other."""
+    """Adds `--data-dir` for an embedded etcd, and `--etcd-servers` and the TLS flags for an external one."""
     source = parser.add_mutually_exclusive_group()
     source.add_argument(
         "--etcd-servers", type=_without_credentials, metavar="URLS", default="",
@@ -62,7 +62,7 @@ def add_prefix_flag(parser: argparse.ArgumentParser) -> None:
 
 
 def check_etcd_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
-    """Exits if the options do not fit together."""
+    """Exits with a usage error if the etcd flags are inconsistent."""
     if bool(options.etcd_certfile) != bool(options.etcd_keyfile):
         parser.error("--etcd-certfile and --etcd-keyfile must be set together")
 
@@ -71,10 +71,10 @@ def check_etcd_flags(parser: argparse.ArgumentParser, options: argparse.Namespac
 async def etcd_client(
     options: argparse.Namespace, *, may_create: bool = False
 ) -> AsyncIterator[Client]:
-    """Yields a client of the etcd that the options name. Raises EmbeddedEtcdError or OSError.
+    """Yields a client for the etcd that the flags specify. Raises EmbeddedEtcdError or OSError.
 
-    An embedded etcd is started for the block if no server runs it. With `may_create`, its data directory
-    is created if it is missing.
+    If that is an embedded etcd and no server is running it, it is started for the duration of the `with`
+    block. With `may_create`, its data directory is created if it's missing.
     """
     directory = (options.data_dir / "etcd").absolute()
     tls = None

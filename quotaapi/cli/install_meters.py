@@ -111,7 +111,7 @@ async def _install_all(options: argparse.Namespace) -> None:
 
 
 async def _install(client: KubeClient, name: str, options: argparse.Namespace) -> str:
-    """Creates or updates one Meter, and returns the result in the words of kubectl."""
+    """Creates or updates one Meter, and returns a kubectl-style result such as "created" or "unchanged"."""
     settings = {
         "action": options.action,
         "failurePolicy": options.failure_policy,

@@ -1,7 +1,12 @@
-"""The entry point of `kubectl quota`. kubectl finds it as `kubectl-quota` on the PATH.
+"""The entry point of `kubectl quota`, which kubectl finds as `kubectl-quota` on the PATH.
 
-Exit codes: 0 done; 1 refused, unreachable or not confirmed; 2 wrong usage; 3 `why`: an object does not fit;
-130 interrupted.
+The exit codes are:
+
+    0    success
+    1    the request was refused, the server was unreachable, or the user didn't confirm
+    2    usage error
+    3    `why` found an object that doesn't fit
+    130  interrupted
 """
 
 import gc
@@ -18,7 +23,7 @@ def main(argv: Sequence[str] | None = None, clock: Clock = utc_now) -> int:
     try:
         gc.set_threshold(*GC_THRESHOLDS)
         options = parse(argv)
-        # The commands take a second to import, which a help or a usage error need not wait for.
+        # Importing the commands takes a second, which shouldn't delay the help or a usage error.
         from quotaapi.cli.kubectl_quota_commands import run
 
         return run(options, clock)

@@ -1,4 +1,4 @@
-"""The commands of `kubectl quota`. Each returns its exit code."""
+"""Implements the subcommands of `kubectl quota`. Each of them returns its exit code."""
 
 import argparse
 import asyncio
@@ -183,7 +183,7 @@ async def _correct(session: Session, options: Options) -> int:
 
 
 async def _why(session: Session, options: Options) -> int:
-    """Reviews each object of a file by itself."""
+    """Checks whether each object in a file fits the quotas, independently of the other objects."""
     objects = _read(options.filename)
     default_namespace = session.namespace
     reviews = []
@@ -209,7 +209,11 @@ async def _why(session: Session, options: Options) -> int:
 
 
 async def _review(session: Session, obj: Object) -> Object:
-    """Returns a QuotaReview for a Shoot. For any other kind, it returns only a `status` of the same form."""
+    """Checks whether one object fits the quotas.
+
+    Returns a QuotaReview for a Shoot. For any other kind, the result only has a `status` with the same
+    structure.
+    """
     kind = obj["kind"] if text_at(obj, "apiVersion").partition("/")[0] in ("", GROUP) else ""
     if kind == "Shoot":
         return await session.create("quotareviews", new_object("QuotaReview", spec={"shoot": obj}))
@@ -273,7 +277,8 @@ async def _decide(session: Session, options: Options) -> int:
 
 
 async def _version(session: Session, _options: Options) -> int:
-    # Behind an aggregator, /version is that of kube-apiserver. The group's OpenAPI is always the server's own.
+    # Behind the aggregation layer, /version returns kube-apiserver's version. The API group's OpenAPI
+    # document always comes from the quota server.
     document = await session.read(f"/openapi/v3{GROUP_PATH}", {})
     View().line(f"Server Version: {text_at(document, 'info', 'version')}")
     return 0
@@ -330,7 +335,10 @@ def _read(filename: str) -> list[Object]:
 
 
 def _printed(options: Options, objects: Sequence[ReadOnlyObject], *, single: bool = False) -> bool:
-    """Prints the objects if `-o` asks for them, as a List unless it is a `single` one, and reports whether it did."""
+    """Prints the objects as JSON or YAML if `-o` was given, and returns whether it printed them.
+
+    They are wrapped in a List unless `single` is set.
+    """
     if not options.output:
         return False
     value = objects[0] if single else {"apiVersion": "v1", "kind": "List", "items": list(objects)}
@@ -340,7 +348,8 @@ def _printed(options: Options, objects: Sequence[ReadOnlyObject], *, single: boo
 
 def _print(output: str, value: ReadOnlyObject) -> None:
     text = codec.encode_yaml(value) if output == "yaml" else codec.encode(value) + b"\n"
-    # JSON need not escape the C1 controls, but terminals obey them. YAML has escaped them already.
+    # JSON doesn't require C1 control characters to be escaped, but terminals interpret them. In YAML, they
+    # are already escaped.
     sys.stdout.buffer.write(
         re.sub(rb"\xc2([\x80-\x9f])", lambda match: b"\\u%04x" % ord(match[1]), text)
     )

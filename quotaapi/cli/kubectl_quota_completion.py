@@ -1,7 +1,7 @@
-"""Shell completion of `kubectl quota`. kubectl finds it as `kubectl_complete-quota` on the PATH.
+"""Shell completion for `kubectl quota`, which kubectl finds as `kubectl_complete-quota` on the PATH.
 
-kubectl passes the words after `quota`, of which the last is being typed and may be empty. It expects one candidate
-per line, and then a colon with one of Cobra's ShellCompDirectives.
+kubectl passes the words after `quota`. The last of them is the one being typed, and may be empty. kubectl
+expects one candidate per line, followed by a colon and one of Cobra's ShellCompDirectives.
 """
 
 import argparse
@@ -26,7 +26,7 @@ NO_SPACE: Final = 2
 NO_FILES: Final = 4
 
 _SECONDS: Final = 3
-"""How long a shell may hang while names are looked up."""
+"""The timeout for looking up names on the server, during which the user's shell is blocked."""
 _POSITIONAL: Final = {"approve": "REQUEST", "deny": "REQUEST", "extend": "CLUSTER", "show": QUOTA}
 _LOOKED_UP: Final = ("NAMESPACE", "METRIC", QUOTA, AMOUNT, BILL_GROUP, *_POSITIONAL.values())
 _HELP_ENTRY: Final = re.compile(r"^  (-\S+(?: \S+)*)", re.MULTILINE)
@@ -34,7 +34,7 @@ _HELP_ENTRY: Final = re.compile(r"^  (-\S+(?: \S+)*)", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """The place of the word that is being typed. It takes one of the `words`, or a value of the kind `metavar`."""
+    """Describes the valid completions at the cursor: either one of `words`, or a value of the type `metavar`."""
 
     words: Sequence[str] = ()
     metavar: str = ""
@@ -54,7 +54,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def slot_after(before: Sequence[str], typed: str) -> Slot:
-    """Returns what may follow the words `before`, given the beginning of it."""
+    """Determines what can follow the words in `before`. `typed` is the part of the next word that is typed so far."""
     parser, commands = parsers()
     connection = _flags(commands["options"])
     flags = _flags(parser) | connection
@@ -83,17 +83,20 @@ def slot_after(before: Sequence[str], typed: str) -> Slot:
 
 
 def _flags(parser: argparse.ArgumentParser) -> dict[str, str]:
-    """Returns each flag with its metavar, if it takes a value. Only its help tells a parser's flags publicly."""
+    """Maps each of a parser's flags to its metavar, which is empty if the flag takes no value.
+
+    It parses the help text, because argparse has no public API for listing flags.
+    """
     flags: dict[str, str] = {}
     for entry in _HELP_ENTRY.findall(parser.format_help()):
-        spellings = [each.partition(" ") for each in entry.split(", ")]
+        spellings = [spelling.partition(" ") for spelling in entry.split(", ")]
         metavar = spellings[-1][2].partition(" ")[0]
         flags |= {flag: metavar for flag, _, _ in spellings}
     return flags
 
 
 def _look_up(metavar: str, before: Sequence[str]) -> list[str]:
-    """Asks the server for names. Errors and warnings are dropped, since they would garble the command line."""
+    """Fetches completions from the server. Errors and warnings are dropped, as they would garble the command line."""
     parser = CommandParser("kubectl quota")
     add_common(parser)
     complete = before[:-1] if before[-1] in ("-n", "--namespace") else before
@@ -106,7 +109,7 @@ def _look_up(metavar: str, before: Sequence[str]) -> list[str]:
 
 
 async def _connected(metavar: str, options: argparse.Namespace) -> list[str]:
-    # These take a second to import, which commands and flags need not wait for.
+    # These take a second to import, and aren't needed for completing commands and flags.
     from quotaapi.console.plugin.completion import names
     from quotaapi.console.plugin.session import connect
 

@@ -19,7 +19,7 @@ from quotaapi.console.names import metric_named
 from quotaapi.console.plugin.words import parse_time
 
 _LISTS: Final = ("show", "top", "expiring", "requests", "report", "refusals")
-"""The commands that print lists, also of all namespaces."""
+"""The commands that print lists, and therefore support `--all-namespaces`."""
 
 QUOTA: Final = "NAMESPACE/NAME"
 AMOUNT: Final = "METRIC=AMOUNT"
@@ -30,10 +30,10 @@ _DATE: Final = "a date such as 2027-03-31 (the end of that day in UTC), or an RF
 
 
 def parse(argv: Sequence[str] | None) -> argparse.Namespace:
-    """Parses the arguments, or exits with code 2.
+    """Parses the command line, or exits with code 2.
 
-    The namespace of a NAMESPACE/NAME becomes that of `-n`. `quota` has the value of `--quota` or `-l`, and
-    `-o wide` is `wide`.
+    The result is normalized in three ways. The namespace in a NAMESPACE/NAME argument overrides `-n`. `quota`
+    contains the value of either `--quota` or `-l`. And `-o wide` sets `wide` instead of `output`.
     """
     parser, commands = parsers()
     options = parser.parse_args(argv)
@@ -75,8 +75,8 @@ def _fault(options: argparse.Namespace) -> str:
 
 
 def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentParser]]:
-    """Returns the parser of the plugin, and that of each command."""
-    # argparse would begin with a line of all flags.
+    """Returns the plugin's top-level parser, and the parser of each subcommand by name."""
+    # Suppress the usage line, in which argparse would list all flags.
     layout: Any = {
         "usage": argparse.SUPPRESS,
         "formatter_class": argparse.RawDescriptionHelpFormatter,
@@ -121,7 +121,11 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
 
 
 def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
-    """Adds the options that kubectl has too. Each `command` gets them again, so they may precede or follow it."""
+    """Adds the flags that the plugin has in common with kubectl.
+
+    They are added to the top-level parser and again to each `command`, so that they can come before or after
+    it.
+    """
     group = parser.add_argument_group("common options")
 
     def add(*flags: str, unset: object, **options: Any) -> None:

@@ -1,6 +1,7 @@
-"""The formats of the log: lines of text, or one JSON object per line. All times are in UTC.
+"""Formats the log either as lines of text or as one JSON object per line. All times are in UTC.
 
-A message may have fields (`extra={"fields": {...}}`). In text they follow the message as `key=value`.
+A message can have structured fields (`extra={"fields": {...}}`). In the text format, they follow the message
+as `key=value`.
 """
 
 import logging
@@ -16,7 +17,7 @@ _LEVELS: Final = {"CRITICAL": "fatal", "ERROR": "error", "WARNING": "warning", "
 
 
 def set_up_logging(format_name: str, level: int | str) -> None:
-    """Sends the log to standard error, and with it the warnings and exceptions that Python would print itself."""
+    """Sends the log to standard error, and routes Python's warnings and uncaught exceptions through it."""
     handler = logging.StreamHandler()
     handler.setFormatter(formatter(format_name))
     logging.basicConfig(level=level, handlers=[handler])
@@ -42,7 +43,11 @@ class TextFormatter(logging.Formatter):
 
 
 class JsonFormatter(logging.Formatter):
-    """Writes objects with `ts`, `level`, `logger`, `msg`, the message's fields and, for an exception, `stacktrace`."""
+    """Formats a log record as a JSON object.
+
+    The object contains `ts`, `level`, `logger`, `msg`, the message's fields and, for an exception,
+    `stacktrace`.
+    """
 
     def format(self, record: logging.LogRecord) -> str:
         line: dict[str, Any] = {
@@ -68,7 +73,7 @@ def _fields(record: logging.LogRecord) -> dict[str, Any]:
 
 
 def _escaped(message: str) -> str:
-    """Escapes control characters and indents further lines, so that quoted input cannot forge a log entry."""
+    """Escapes control characters and indents continuation lines, so that quoted input can't forge a log entry."""
     if message.isprintable():
         return message
     shown = (char if char.isprintable() or char in "\n\t" else repr(char)[1:-1] for char in message)

@@ -1,4 +1,4 @@
-"""Serves the page on a socket, for `quotaapi ui` and the commands that start a server of their own."""
+"""Serves the web UI on a socket, for `quotaapi ui` and for the commands that start their own temporary server."""
 
 import argparse
 import asyncio
@@ -25,7 +25,7 @@ from quotaapi.kube.client_config import CONNECTIONS
 
 
 async def serve(options: argparse.Namespace, listener: socket.socket) -> None:
-    """Serves the page with the options of `quotaapi ui` until a signal. Raises ClusterAccessError and OSError."""
+    """Serves the web UI for `quotaapi ui` until a signal arrives. Raises ClusterAccessError and OSError."""
     stop = asyncio.Event()
     for signum in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(signum, stop.set)
@@ -41,8 +41,11 @@ async def serve(options: argparse.Namespace, listener: socket.socket) -> None:
 async def serving_page(
     login: Login, listener: socket.socket, *, notice: str = ""
 ) -> AsyncIterator[None]:
-    """Serves the page during the block, and then closes the login's client. `notice` is shown above every view."""
-    # Each watch occupies a connection, and a kubeconfig's client has only so many.
+    """Serves the web UI for the duration of the `with` block, and then closes the login's client.
+
+    `notice` is shown at the top of every page.
+    """
+    # Each watch occupies a connection, and a client created from a kubeconfig has a limited number of them.
     capacity = CONNECTIONS * 4 // 5 if isinstance(login, LocalLogin) else MAX_READS
     async with AsyncExitStack() as stack:
         stack.push_async_callback(login.client.close)
@@ -59,8 +62,8 @@ async def serving_page(
             cast("web.Server", runner.server),
             UnauthenticatedConnections(),
             loop=loop,
-            access_log=None,  # It would contain the token.
-            # A token, and a proxy's or the domain's other cookies.
+            access_log=None,  # An access log would contain the token.
+            # Leave space for the token, plus other cookies from a proxy or from the same domain.
             max_field_size=2 * MAX_TOKEN_LENGTH,
             auto_decompress=False,
         )
@@ -69,7 +72,7 @@ async def serving_page(
 
 
 async def _mark_if_authenticated(request: web.Request, response: web.StreamResponse) -> None:
-    """Exempts a connection from the limit for strangers once it gets a page that needs a valid token."""
+    """Exempts a connection from the limit on unauthenticated connections once it loads a page that requires a token."""
     is_page = response.status == 200 and response.content_type == "text/html"
     if is_page and request.path != "/sign-in":
         mark_authenticated(request)

@@ -1,4 +1,4 @@
-"""The option parser, types and checks that all commands share."""
+"""The argument parser, argument types and checks that all commands share."""
 
 import argparse
 import re
@@ -14,24 +14,28 @@ from apis.meta.types.times import parse_duration
 from quotaapi import __version__
 
 GC_THRESHOLDS = (10_000, 5, 20)
-"""With the defaults of Python 3.11, garbage collection takes a fifth of the time of the imports, and an eighth of the
-time of a server that creates Shoots. With these, that server spends a hundredth on it."""
+"""The thresholds for Python's garbage collector.
+
+With Python 3.11's defaults, garbage collection takes a fifth of the import time, and an eighth of the time of
+a server that is creating Shoots. With these thresholds, it takes about 1% of that server's time.
+"""
 
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
 
 
 class CommandParser(argparse.ArgumentParser):
-    """Reports an invalid option in one line, which says how to list the valid ones."""
+    """An ArgumentParser that reports a usage error in a single line, which points to `--help`."""
 
     def __init__(self, prog: str, **options: Any) -> None:
-        # `add_parser` creates subcommands with this class, and with options that depend on Python's release.
+        # `add_parser` also creates subcommands with this class, and passes options that vary between Python
+        # versions.
         super().__init__(prog, allow_abbrev=False, **options)
         self.add_argument(
             "--version", action="version", version=__version__, help="print the version and exit"
         )
 
     def error(self, message: str) -> NoReturn:
-        """Exits with code 2."""
+        """Prints a usage error, and exits with code 2."""
         self.exit(2, f"{self.prog}: {message}; see `{self.prog} --help` for usage\n")
 
 
@@ -51,7 +55,7 @@ def positive(text: str) -> int:
 
 
 def duration(text: str) -> float:
-    """Parses a Go duration into seconds. As for some of kube-apiserver's flags, a plain number is seconds."""
+    """Parses a Go duration, and returns seconds. A plain number means seconds, as in some kube-apiserver flags."""
     if re.fullmatch(r"[0-9]+(\.[0-9]+)?", text):
         return float(text)
     try:
@@ -61,7 +65,7 @@ def duration(text: str) -> float:
 
 
 def interval(text: str) -> float:
-    """Parses a duration that is longer than 0."""
+    """Parses a duration that must be greater than 0, and returns seconds."""
     seconds = duration(text)
     if seconds <= 0:
         raise argparse.ArgumentTypeError("must be greater than 0; this cannot be turned off")
@@ -69,7 +73,7 @@ def interval(text: str) -> float:
 
 
 def address(text: str) -> tuple[str, int]:
-    """Parses IP:PORT. Without a port, it is 0."""
+    """Parses an address of the form IP:PORT. If the port is omitted, it is 0."""
     try:
         url = urlsplit(f"//{text}")
         return str(ip_address(url.hostname or "")), url.port or 0
@@ -80,11 +84,11 @@ def address(text: str) -> tuple[str, int]:
 
 
 def unreadable_files(files: Iterable[tuple[str, Path]]) -> list[str]:
-    """Returns one line for each `(option, path)` whose file cannot be read."""
+    """Checks `(option, path)` pairs, and returns an error message for each file that can't be read."""
     faults = []
     for option, path in files:
         try:
-            # Files are not opened, since a pipe can be read only once.
+            # Don't open the file, because it may be a pipe, which can only be read once.
             if path.is_dir():
                 raise IsADirectoryError(EISDIR, strerror(EISDIR))
             path.stat()

@@ -1,4 +1,4 @@
-"""What `quotaapi demo` and `quotaapi observe` share: a stand-alone server whose data are thrown away, and its page."""
+"""Helpers for `quotaapi demo` and `quotaapi observe`, which both run a throwaway stand-alone server and the web UI."""
 
 import argparse
 import asyncio
@@ -49,8 +49,8 @@ def _port(text: str) -> int:
 
 
 def run_command(name: str, main: Coroutine[object, object, None]) -> int:
-    """Runs `main`, and returns the exit code: 0 if it has ended, and 1 if it has failed for a reason that is printed."""
-    # The server's warnings are about keeping data safe, and these data are thrown away.
+    """Runs `main`, and returns the exit code: 0 if it finishes normally, or 1 after printing why it failed."""
+    # Hide the server's warnings. They are about keeping data safe, and this data is thrown away.
     set_up_logging("text", "ERROR")
     code = 0
     try:
@@ -59,7 +59,8 @@ def run_command(name: str, main: Coroutine[object, object, None]) -> int:
         reason = str(next(flatten(errors))) or "the server did not become ready in time"
         print(f"{name}: {reason}", file=sys.stderr)
         code = 1
-    # The event loop's signal handlers ended with it. A second signal must not change the exit code.
+    # The event loop's signal handlers are gone now. Ignore any further signal, so that it can't change the
+    # exit code.
     for signum in stop_signals():
         signal.signal(signum, signal.SIG_IGN)
     return code
@@ -67,7 +68,7 @@ def run_command(name: str, main: Coroutine[object, object, None]) -> int:
 
 @contextmanager
 def workspace(port: int) -> Iterator[tuple[Path, asyncio.Event, socket.socket]]:
-    """Yields an empty directory that is deleted afterwards, an event that signals set, and the page's socket."""
+    """Yields a temporary directory, an event that is set when a stop signal arrives, and the web UI's socket."""
     stop = asyncio.Event()
     for signum in stop_signals():
         asyncio.get_running_loop().add_signal_handler(signum, stop.set)
@@ -79,7 +80,7 @@ def workspace(port: int) -> Iterator[tuple[Path, asyncio.Event, socket.socket]]:
 
 
 def configure(directory: Path, port: int, namespaces: Iterable[Object], *flags: str) -> QuotaConfig:
-    """Returns the configuration of a server that keeps its files in `directory`, and knows these Namespaces."""
+    """Returns the configuration for a server that keeps its files in `directory` and has the given Namespaces."""
     (directory / "namespaces").mkdir()
     write_namespaces(directory, namespaces)
     return parse(
@@ -95,7 +96,7 @@ def configure(directory: Path, port: int, namespaces: Iterable[Object], *flags: 
 
 
 def write_namespaces(directory: Path, namespaces: Iterable[Object]) -> None:
-    """Replaces the Namespaces that the server in `directory` knows."""
+    """Replaces the list of Namespaces of the temporary server in `directory`."""
     new = directory / "namespaces.json"
     new.write_bytes(
         codec.encode({"apiVersion": "v1", "kind": "NamespaceList", "items": list(namespaces)})
@@ -107,7 +108,10 @@ def write_namespaces(directory: Path, namespaces: Iterable[Object]) -> None:
 async def showing_page(
     listener: socket.socket, admin: AdminAccess, notice: str, example: str
 ) -> AsyncIterator[str]:
-    """Serves the page during the block. Yields the directions for people, which end with the command `example`."""
+    """Serves the web UI for the duration of the `with` block.
+
+    Yields instructions for the user, which end with the `example` command.
+    """
     client = await KubeClient.connect(admin.kubeconfig, time.monotonic)
     login = LocalLogin(client, f"http://{HOST}:{listener.getsockname()[1]}", client.namespace)
     async with serving_page(login, listener, notice=notice):

@@ -1,4 +1,7 @@
-"""The command line of `quotaapi ui`. Exit codes: 0 stopped by a signal; 1 cannot start; 2 wrong usage."""
+"""The entry point of `quotaapi ui`.
+
+It exits with 0 when stopped by a signal, 1 if it can't start, and 2 on a usage error.
+"""
 
 import argparse
 import asyncio
@@ -16,7 +19,7 @@ from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.kubeconfig import Overrides
 
 _SHARED_FLAGS: Final = ("server", "certificate-authority")
-"""The flags of kubectl that apply to a page for several people."""
+"""The kubectl flags that also apply when the web UI runs in multi-user mode."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -88,7 +91,7 @@ def _parser() -> CommandParser:
 
 
 def _is_secure(origin: str) -> bool:
-    """Returns whether browsers send cookies with the attribute Secure to an origin."""
+    """Reports whether browsers send cookies with the `Secure` attribute to this origin."""
     url = urlsplit(origin)
     return url.scheme == "https" or url.hostname in ("localhost", "127.0.0.1", "::1")
 

@@ -30,7 +30,10 @@ from storage.interface import Reader
 
 @dataclass(frozen=True, slots=True)
 class CurrentUsageReader:
-    """Implements `admission.plugins.lookups.CurrentUsage` from this replica's cache, after letting it catch up with etcd."""
+    """Reads the current usage from this replica's cache, after letting the cache catch up with etcd.
+
+    It implements `admission.plugins.lookups.CurrentUsage`.
+    """
 
     reader: Reader
     transactor: Transactor

@@ -1,1 +1,1 @@
-"""The command `quotaapi demo`: a temporary server with made-up data, and the web page for it."""
+"""The `quotaapi demo` command, which runs a temporary server with made-up data, and the web UI."""

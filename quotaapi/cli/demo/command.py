@@ -1,4 +1,7 @@
-"""The command line of `quotaapi demo`. Exit codes: 0 stopped by a signal; 1 cannot start; 2 wrong usage."""
+"""The entry point of `quotaapi demo`.
+
+It exits with 0 when stopped by a signal, 1 if it can't start, and 2 on a usage error.
+"""
 
 import argparse
 import asyncio
@@ -29,7 +32,7 @@ async def _serve(options: argparse.Namespace) -> None:
 
 
 async def _show_page(listener: socket.socket, admin: AdminAccess) -> None:
-    """Serves the page until it is cancelled."""
+    """Serves the web UI until cancelled."""
     example = "kubectl quota -n vision-training"
     async with temporary.showing_page(listener, admin, NOTICE, example) as directions:
         print(f"\n{NOTICE}\n\n{directions}\n\nCtrl-C stops the demo.", flush=True)

@@ -1,7 +1,7 @@
-"""The demo's company: its departments, its teams with their limits, and what they run.
+"""The fictional company in the demo: its departments, its teams with their limits, and their workloads.
 
-The Meters and the departments' quotas are in catalog.yaml. The workloads stay within the limits and budgets on any
-date, unless a comment says otherwise.
+The Meters and the departments' quotas are in catalog.yaml. The workloads stay within the limits and budgets
+on any date, unless a comment says otherwise.
 """
 
 from typing import Final, NamedTuple
@@ -10,7 +10,7 @@ T4: Final = "Tesla-T4"
 
 
 class Department(NamedTuple):
-    """A department. Its `admin` divides its quota among the teams, and keeps their quotas in `namespace`."""
+    """A department. Its `admin` divides its quota among the teams, and stores the teams' quotas in `namespace`."""
 
     namespace: str
     admin: str
@@ -18,9 +18,10 @@ class Department(NamedTuple):
 
 
 class Team(NamedTuple):
-    """A team with its limits and its monthly budget in euros. A team without a limit for CPUs has no quota.
+    """A team, with its limits and its monthly budget in euros. A team without a CPU limit has no quota.
 
-    The limit for memory is 4Gi for each CPU. Unless `namespaces` are given, the team has one that is named after it.
+    The memory limit is 4Gi per CPU. Unless `namespaces` is given, the team has one namespace with the team's
+    name.
     """
 
     name: str
@@ -32,9 +33,10 @@ class Team(NamedTuple):
 
 
 class Workload(NamedTuple):
-    """Equal pods that were created `age` days ago, and ended after `days` if that is set.
+    """A set of identical pods that were created `age` days ago, and ran for `days` days if that is set.
 
-    Each pod has 4Gi of memory for each CPU. `pending` more pods have been waiting for a node for an hour.
+    Each pod has 4Gi of memory per CPU. In addition to the `replicas`, `pending` pods have been waiting for a
+    node for an hour.
     """
 
     namespace: str
@@ -60,7 +62,7 @@ class Database(NamedTuple):
 
 
 ADMINISTRATOR: Final = "fatima"
-"""The user who creates the Meters, and the departments' quotas in the namespace `finance`."""
+"""The user who creates the Meters, and also the departments' quotas in the `finance` namespace."""
 
 DEPARTMENTS: Final = {
     "research": Department("research", "rahul", "cc-100"),
@@ -108,7 +110,7 @@ SPECIAL_TERMS: Final[dict[str, dict[str, object]]] = {
     "students": {"budget": {"metrics": {"cost": "1200"}, "period": "Once"}},
     "recommendations": {"action": "Warn"},
 }
-"""Further fields for the spec of some teams' quotas."""
+"""Additional spec fields for some teams' quotas."""
 
 SPECIAL_LIMITS: Final = {
     "shop": {"postgresql.cnpg.io/instances": "8", "postgresql.cnpg.io/storage": "1Ti"},
@@ -128,7 +130,7 @@ WORKLOADS: Final = (
     Workload("speech", "Deployment/transcribe", "omar", 2, 4, 62, gpus=1, gpu_type=T4),
     Workload("speech", "Job/finetune-accents", "yuki", 1, 16, 55, days=17, gpus=2),
     Workload("speech", "Job/finetune-dialects", "yuki", 1, 32, 26, gpus=4),
-    # Somebody forgot these notebooks, and the credit is overdrawn.
+    # Someone forgot about these notebooks, so the team has overspent its budget.
     Workload("summer-school", "Deployment/notebooks", "kofi", 2, 2, 60, gpus=1, gpu_type=T4),
     Workload("multimodal", "Job/caption-video", "aiko", 2, 32, 62, days=27, gpus=8),
     Workload("multimodal", "Job/align-audio", "aiko", 3, 40, 33, gpus=8, pending=1),
@@ -173,7 +175,7 @@ BATCH_JOBS: Final = (
     Workload("genomics", "CronJob/variant-calling", "amara", 1, 64, 62, gpus=4),
     Workload("climate", "CronJob/daily-forecast", "hana", 1, 64, 62, gpus=8),
 )
-"""Jobs that run on working days, with their largest size. They make the spending vary from day to day."""
+"""Jobs that run on working days, listed at their maximum size. They make the spending vary from day to day."""
 
 REFUSED: Final = (
     Workload("speech", "Job/train-dialects", "yuki", 7, 16, 1, gpus=4),
@@ -182,7 +184,7 @@ REFUSED: Final = (
     Workload("summer-school", "Job/homework", "kofi", 2, 2, 1, gpus=1, gpu_type=T4),
     Workload("summer-school", "Job/homework", "kofi", 1, 2, 0, gpus=1, gpu_type=T4),
 )
-"""Pods that a quota refused today (with the `age` 0) or yesterday. `replicas` is the number of attempts."""
+"""Pods that a quota refused today (`age` is 0) or yesterday. `replicas` is the number of attempts."""
 
 DATABASES: Final = (
     Database("shop-prod", "orders", 3, 150, 62),

@@ -1,4 +1,4 @@
-"""Turns the company's workloads into the requests that a meter would have sent for their pods."""
+"""Converts the demo's workloads into the API requests that a meter would have sent for their pods."""
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
@@ -23,7 +23,7 @@ _HOUR: Final = timedelta(hours=1)
 
 
 class Pods:
-    """Builds the requests for pods at these `prices`, in a story that ends `now`."""
+    """Builds the API requests for the demo's pods, using the given `prices`, for a history that ends at `now`."""
 
     def __init__(self, now: datetime, prices: MeterPrices) -> None:
         self._now = now
@@ -59,7 +59,7 @@ class Pods:
             previous = quarters
 
     def of_refused(self, workload: Workload) -> Iterator[StoryRequest]:
-        """Yields the attempts to create a pod. They lead up to the present time of day, `age` days ago."""
+        """Yields refused attempts to create a pod. The last attempt was exactly `age` days ago."""
         last, _ = self._lifetime(workload)
         pause = min(_HOUR, last - last.replace(hour=0, minute=0, second=0)) / workload.replicas
         for index in range(workload.replicas):
@@ -104,7 +104,7 @@ def _node_labels(workload: Workload) -> dict[str, str]:
 
 
 def _load(job: Workload, day: datetime) -> int:
-    """Returns how many quarters of its largest size a job has on a day: 2 to 4, and 0 at weekends."""
+    """Returns a job's size on a given day, in quarters of its maximum size: 2 to 4 on weekdays, and 0 on weekends."""
     if day.weekday() > _FRIDAY:
         return 0
     return 2 + crc32(f"{job.name}{day.toordinal() // 2}".encode()) % 3

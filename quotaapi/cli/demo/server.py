@@ -1,7 +1,8 @@
-"""Runs a stand-alone server that first lives through the demo's story, and then continues in the present.
+"""Runs a stand-alone server that first replays the demo's history, and then continues in real time.
 
-The history consists of ordinary requests under a clock that is set to the time of each. So it is admitted, charged and
-verified like any other. The controllers start afterwards, since the clock's jumps would race with them.
+The history consists of ordinary API requests, and the server's clock is set to the time of each. So these
+requests are admitted, charged and verified like any others. The controllers only start afterwards, because
+they would race with the jumps of the clock.
 """
 
 import asyncio
@@ -39,9 +40,10 @@ async def serve_demo(
     port: int = 0,
     clock: Callable[[], datetime] = utc_now,
 ) -> None:
-    """Serves until `stop` is set, with all files in the empty `directory`.
+    """Runs the demo server until `stop` is set, keeping all files in `directory`, which must be empty.
 
-    `when_ready` runs once the data are complete, and is cancelled at the end. `clock` tells the present.
+    `when_ready` runs once the history has been replayed, and is cancelled on shutdown. `clock` returns the
+    current time.
     """
     writes = story(clock().replace(microsecond=0))
     tokens = {write.user: secrets.token_urlsafe() for write in writes}
@@ -76,7 +78,7 @@ async def play(
     users: Mapping[str, KubeClient],
     set_time: Callable[[datetime], None],
 ) -> None:
-    """Sends each write as its user, after setting the server's clock. Raises KubeError."""
+    """Replays API requests, sending each as its user after setting the server's clock to its time. Raises KubeError."""
     for write in writes:
         set_time(write.at)
         with suppress(Forbidden) if write.is_refused else nullcontext():
@@ -90,7 +92,7 @@ async def play(
 
 
 def _configure(directory: Path, port: int, tokens: Mapping[str, str]) -> QuotaConfig:
-    """Writes the files with the users and the namespaces, and returns the server's configuration."""
+    """Writes the files that define the users and the namespaces, and returns the server's configuration."""
     token_file = directory / "tokens.csv"
     token_file.write_text("".join(f"{token},{user},{user}\n" for user, token in tokens.items()))
     flags = f"--token-auth-file={token_file}", f"--admission-timeout={_TIMEOUT_SECONDS}"
@@ -98,7 +100,7 @@ def _configure(directory: Path, port: int, tokens: Mapping[str, str]) -> QuotaCo
 
 
 async def _until_quotas_are_ready(client: KubeClient) -> None:
-    """Waits until the controllers have caught up, so that the first page does not show them at work."""
+    """Waits until all quotas are ready, so that the web UI doesn't open while the controllers are still catching up."""
     async with asyncio.timeout(_TIMEOUT_SECONDS):
         while True:
             quotas = (await client.request("GET", path_of("quotas"))).body["items"]
@@ -108,7 +110,7 @@ async def _until_quotas_are_ready(client: KubeClient) -> None:
 
 
 async def _until_refusals_are_stored(client: KubeClient, writes: Iterable[StoryRequest]) -> None:
-    """Waits for the server's recorder, which stores refusals in the background."""
+    """Waits until the server has stored the demo's refusals, which it does in the background."""
     expected = sum(write.is_refused for write in writes)
     async with asyncio.timeout(_TIMEOUT_SECONDS):
         while True:

@@ -1,8 +1,8 @@
 """The made-up history of a company with thirty teams, as a list of API requests.
 
-Times are relative to the present, so the story ends in the same state on any date. Monthly budgets need some care for
-that, because they are fresh on the first of a month. So the budget that is spent is a credit that never renews, and the
-budget that will be overrun is computed from the date.
+All times are relative to the present, so the story ends in the same state on any date. That takes some care
+with monthly budgets, which reset on the first of each month. So the exhausted budget is one that never
+renews, and the budget that is about to be exceeded is calculated from the current date.
 """
 
 import math
@@ -27,14 +27,14 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.keys import ApiResource
 
 DAYS: Final = 63
-"""The length of the history. It includes all of last month, even on the 31st."""
+"""The length of the history in days. It covers all of last month, even on the 31st."""
 
 _METERED: Final = {"quota.garden.sapcloud.io/metered": "true"}
 _DATABASES: Final = ApiResource("postgresql.cnpg.io", "v1", "clusters")
 
 
 def story(now: datetime) -> list[StoryRequest]:
-    """Returns all requests up to `now`, in their order."""
+    """Returns all API requests of the demo's history up to `now`, in chronological order."""
     catalog = codec.decode_yaml((files(__package__) / "catalog.yaml").read_bytes()).value
     start = _ago(now, DAYS)
     pods = Pods(now, next(MeterPrices(obj["spec"]) for obj in catalog if "prices" in obj["spec"]))
@@ -57,7 +57,7 @@ def story(now: datetime) -> list[StoryRequest]:
 
 
 def namespaces() -> list[Object]:
-    """Returns the Namespaces, from which a stand-alone server learns their labels."""
+    """Returns the demo's Namespace objects, from which the stand-alone server learns their labels."""
     labels: dict[str, dict[str, str]] = {"finance": {}}
     for team in company.TEAMS:
         department = DEPARTMENTS[team.department]
@@ -84,7 +84,7 @@ def _admin_of(team: Team) -> str:
 
 
 def _quota(team: Team) -> Object:
-    """Returns a team's quota, which is a child of its department's."""
+    """Returns a team's quota, which is a child of its department's quota."""
     limits = {"requests.cpu": str(team.cpus), "requests.memory": f"{4 * team.cpus}Gi"}
     limits |= {GPU: str(team.gpus)} if team.gpus else {}
     spec: Object = {
@@ -104,7 +104,9 @@ def _quota(team: Team) -> Object:
 
 
 def _tight_budget(now: datetime, pods: Pods) -> StoryRequest:
-    """Returns a budget for the team `language` that will run out halfway between now and the end of the month."""
+    """Returns the request that gives the `language` team a budget that runs out halfway between now and the
+    month's end.
+    """
     team = next(team for team in company.TEAMS if team.name == "language")
     workloads = (load for load in company.WORKLOADS if load.namespace in team.namespaces)
     first = now.replace(day=1, hour=0, minute=0, second=0)
@@ -148,7 +150,10 @@ def _requests(now: datetime) -> Iterator[StoryRequest]:
 
 
 def _correction(now: datetime) -> StoryRequest:
-    """Returns a credit for an outage. Unless today is the first of a month, this month's report shows it."""
+    """Returns the request that credits a team for an outage yesterday.
+
+    It appears in this month's bill, unless today is the first of the month.
+    """
     reason = "A failed GPU node kept the assistant's pods idle for six hours."
     day = _ago(now, 1).date()
     credit = writes.correction("gpu-outage", "language-serving", day, {COST: "-60"}, reason)
@@ -156,7 +161,7 @@ def _correction(now: datetime) -> StoryRequest:
 
 
 def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
-    """Yields the status of each Meter, with the number of claims that `past` leaves."""
+    """Yields the status update for each Meter, which reports the number of claims that remain after `past`."""
     claims = (
         request.body
         for request in past

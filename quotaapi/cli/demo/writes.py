@@ -1,4 +1,4 @@
-"""Builds the requests that people and a meter would send. Nothing here sends them."""
+"""Builds the API requests that users and a meter would send. This module doesn't send them."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -23,7 +23,10 @@ _PLURALS: Final = {resource.kind: resource.plural for resource in RESOURCES}
 
 @dataclass(frozen=True, slots=True)
 class StoryRequest:
-    """A request, with its time and its sender. A PATCH is a merge patch. `is_refused` expects a 403."""
+    """An API request in the demo's history, with its time and the user who sends it.
+
+    A PATCH is always a merge patch. If `is_refused` is set, the request is expected to fail with a 403.
+    """
 
     at: datetime
     user: str
@@ -54,7 +57,7 @@ def patch(at: datetime, user: str, obj: Object, changes: Object) -> StoryRequest
 def lifetime(
     start: datetime, end: datetime | None, user: str, obj: Object
 ) -> Iterator[StoryRequest]:
-    """Yields the creation of an object and, if it has an end, its deletion."""
+    """Yields the request that creates an object and, if `end` is given, the request that deletes it."""
     yield create(start, user, obj)
     if end is not None:
         yield StoryRequest(end, user, "DELETE", _path_of(obj))
@@ -65,7 +68,7 @@ def _object(kind: str, namespace: str, name: str, **fields: object) -> Object:
 
 
 def request(namespace: str, name: str, quota: str, reason: str, **terms: object) -> Object:
-    """Returns a QuotaRequest. `quota` is NAMESPACE/NAME."""
+    """Builds a QuotaRequest object. `quota` has the form NAMESPACE/NAME."""
     reference = dict(zip(("namespace", "name"), quota.split("/"), strict=True))
     spec = {"quotaRef": reference, "reason": reason, **terms}
     return _object("QuotaRequest", namespace, name, spec=spec)
@@ -84,7 +87,7 @@ def correction(
 
 
 def metered(resource: ApiResource, key: Key, metrics: Mapping[str, str]) -> Object:
-    """Returns the claim that a meter keeps for an object, without its finalizer."""
+    """Builds the claim that a meter would create for an object, but without the meter's finalizer."""
     reference = {"cluster": _CLUSTER, "group": resource.group, "resource": resource.plural}
     spec = {
         "objectRef": {name: text for name, text in (reference | key._asdict()).items() if text},
@@ -94,9 +97,10 @@ def metered(resource: ApiResource, key: Key, metrics: Mapping[str, str]) -> Obje
 
 
 def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryRequest]:
-    """Yields the `lifetime` of a metered claim. Its object is pending until `set_running` says otherwise.
+    """Yields the requests that create a metered claim and, if `end` is given, delete it.
 
-    Only a claim without an end gets the meter's finalizer, which saves a request for each of the others.
+    The object is pending until `set_running` is used. Only claims that are never deleted get the meter's
+    finalizer, which saves one request for each of the others.
     """
     if end is None:
         claim = {**claim, "metadata": {**claim["metadata"], "finalizers": [METER_FINALIZER]}}
@@ -104,7 +108,7 @@ def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[Stor
 
 
 def refuse(at: datetime, claim: Object) -> StoryRequest:
-    """Returns the attempt to create a metered claim that doesn't fit."""
+    """Returns a request to create a metered claim that is expected to exceed a quota."""
     return replace(create(at, _METER_USER, claim), is_refused=True)
 
 
@@ -114,7 +118,7 @@ def set_running(
     metrics: Mapping[str, str] | None,
     node_labels: Mapping[str, str] | None = None,
 ) -> StoryRequest:
-    """Returns the status which says how much a claim's object spends. None stops the spending."""
+    """Returns the request that sets a claim's `status.running`. If `metrics` is None, the claim stops spending."""
     status: Object = {"running": metrics}
     if node_labels:
         status["node"] = {
@@ -135,7 +139,7 @@ def run(
 
 
 def report(at: datetime, since: datetime, meter: str, objects: int) -> StoryRequest:
-    """Returns the status of a Meter that has been ready `since` a time."""
+    """Returns the request that marks a Meter as having been ready since the given time."""
     ready = {
         "type": "Ready",
         "status": "True",

@@ -183,7 +183,7 @@ CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
     "Deletion policy": check_deletion_policy,
     "Quotas": check_quotas,
 }
-"""All checks, by their titles."""
+"""All checks, keyed by the title under which they are printed."""
 
 NEED_THE_API: Final = (check_meters, check_deletion_policy, check_quotas)
 """These checks can't find anything while the API is unavailable."""

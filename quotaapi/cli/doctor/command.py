@@ -1,4 +1,4 @@
-"""The command line of `quotaapi doctor`."""
+"""The entry point of `quotaapi doctor`."""
 
 import argparse
 import asyncio

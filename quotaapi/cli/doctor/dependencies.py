@@ -14,7 +14,7 @@ from quotaapi.cli.doctor.state import ClusterState
 
 
 def dependencies(state: ClusterState) -> dict[str, str]:
-    """Returns a description of one component that quotaapi depends on, for each namespace that has any."""
+    """Maps each namespace that quotaapi depends on to a description of one component that it needs there."""
     found = {}
     for daemon_set in state.daemon_sets:
         # Network plugins, kube-proxy and storage drivers run with this priority.
@@ -35,7 +35,7 @@ def dependencies(state: ClusterState) -> dict[str, str]:
 
 
 def _can_block_quotaapi(webhook: Object, state: ClusterState) -> bool:
-    """Reports whether an outage of a webhook would refuse quotaapi's own pods, or the meter's claims."""
+    """Reports whether an outage of this webhook would block quotaapi's own pods or the meter's claims."""
     if webhook.get("failurePolicy") != "Fail":
         return False
     selector = LabelSelector.of_object(dict_at(webhook, "namespaceSelector"))

@@ -57,7 +57,7 @@ class ClusterState:
 
 
 async def read_state(client: KubeClient) -> ClusterState:
-    """Reads the state of a cluster. Raises KubeError, except for an outage of quotaapi itself."""
+    """Reads the state of a cluster. Raises KubeError, unless the failure is an outage of quotaapi itself."""
     namespaces = await _items(client, "/api/v1/namespaces")
     configurations = await _items(client, configuration.CONFIGURATIONS)
     configurations += await _items(client, f"{_ADMISSION}/mutatingwebhookconfigurations")

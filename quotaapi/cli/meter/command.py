@@ -1,4 +1,7 @@
-"""Runs the meter as a process. Exit codes: 0 stopped by a signal, or uninstalled; 1 failed; 2 wrong usage."""
+"""The entry point of `quotaapi meter`.
+
+It exits with 0 when stopped by a signal or after uninstalling, 1 on failure, and 2 on a usage error.
+"""
 
 import argparse
 import asyncio
@@ -55,7 +58,8 @@ async def _meter(options: argparse.Namespace) -> None:
         asyncio.get_running_loop().add_signal_handler(signum, stop.set)
     async with AsyncExitStack() as stack:
         cluster = await preflight.connect(stack, options.kubeconfig)
-        # A client of its own even for the same cluster, so that reviews do not use up the connections of watches.
+        # Use a separate client even if it's the same cluster, so that admission reviews don't use up the
+        # connections that the watches need.
         server = await preflight.connect(stack, options.quota_kubeconfig or options.kubeconfig)
         installation = await _unless(stop, preflight.discover(options, cluster, server))
         if installation is None:
@@ -84,7 +88,8 @@ async def _serve(
         options.hold,
     )
     service = MeterService(cluster, server, settings, lambda: reconciler.enqueue())
-    # Health checks need a certificate before the shared one is known, and --observe has no other.
+    # Health checks need a certificate before the shared one has been loaded. With --observe, this is the only
+    # certificate.
     certificate = ServingCertificate(issue_service_certificate(["localhost"], _now()))
     reconciler: WebhookReconciler = WebhookReconciler(
         cluster, installation, service, certificate, _now
@@ -123,7 +128,7 @@ async def _unless(
 
 
 async def _is_uninstalled(cluster: KubeClient, installation: Installation) -> bool:
-    """Returns whether the owner is certainly gone, which tells an uninstallation from a restart."""
+    """Reports whether the `--owner` ClusterRole is definitely gone, which means an uninstall rather than a restart."""
     try:
         return await owner_references(cluster, installation.owner) is None
     except KubeError as error:

@@ -1,4 +1,4 @@
-"""The options of `quotaapi meter`."""
+"""The command-line flags of `quotaapi meter`."""
 
 import argparse
 import os
@@ -29,7 +29,7 @@ _ABOUT = (
 
 
 def parse(arguments: Sequence[str]) -> argparse.Namespace:
-    """Returns the options, or exits with code 2."""
+    """Parses and validates the command line, or exits with code 2."""
     parser = CommandParser("quotaapi meter", description=_ABOUT)
     for add in (_add_what, _add_webhook, _add_process):
         add(parser)
@@ -50,7 +50,10 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
 
 
 def _complete_address(options: argparse.Namespace) -> str:
-    """Fills in how kube-apiserver reaches the meter. Returns what is missing, or an empty string."""
+    """Fills in the defaults for `--listen` and `--url`, which determine how kube-apiserver reaches the meter.
+
+    Returns an error message if a required flag is missing, and otherwise an empty string.
+    """
     if options.service:
         options.listen = options.listen or (ALL_ADDRESSES, 8443)
         return ""

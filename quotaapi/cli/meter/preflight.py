@@ -1,4 +1,4 @@
-"""Finds the cluster and the server of a meter, and explains what is wrong with them."""
+"""Connects to the meter's cluster and quota server at startup, and explains any misconfiguration."""
 
 import argparse
 import asyncio
@@ -33,14 +33,14 @@ USUAL_NAMESPACE: Final = "quotaapi"
 
 
 async def connect(stack: AsyncExitStack, given: Path | None) -> KubeClient:
-    """Connects with the given kubeconfig, or else as kubectl would. Raises ClusterAccessError."""
+    """Connects using the given kubeconfig, or the one that kubectl would use. Raises ClusterAccessError."""
     client = await KubeClient.connect(_kubeconfig(given), time.monotonic)
     stack.push_async_callback(client.close)
     return client
 
 
 def _kubeconfig(given: Path | None) -> Kubeconfig | None:
-    # Not with all of the meter's options, since its --cluster is not kubectl's.
+    # Don't pass all of the meter's options, because its --cluster means something else than kubectl's.
     return kubeconfig_of(argparse.Namespace(kubeconfig=given))
 
 
@@ -55,7 +55,7 @@ def own_namespace(options: argparse.Namespace, cluster: KubeClient) -> str:
 
 
 async def default_name(cluster: KubeClient) -> str:
-    """Returns the uid of kube-system. Raises InstallationError or KubeError."""
+    """Returns the cluster's default name, which is the uid of kube-system. Raises InstallationError or KubeError."""
     system = await find_by_list(cluster, "/api/v1/namespaces", SYSTEM)
     if system is None:
         raise InstallationError(
@@ -68,7 +68,10 @@ async def default_name(cluster: KubeClient) -> str:
 async def discover(
     options: argparse.Namespace, cluster: KubeClient, server: KubeClient
 ) -> Installation:
-    """Returns how the meter is to be installed. Waits while the cluster is down, and raises InstallationError for a mistake."""
+    """Inspects the cluster and the server, and returns a description of how to install the meter.
+
+    It waits while the cluster is down, and raises InstallationError if something is misconfigured.
+    """
     uid, server_namespace = await _ask_cluster(cluster, observes=options.observe)
     await _check_server(
         server, is_registered=bool(server_namespace) and not options.quota_kubeconfig
@@ -90,7 +93,7 @@ async def discover(
 
 
 async def _ask_cluster(cluster: KubeClient, *, observes: bool) -> tuple[str, str]:
-    """Returns the cluster's default name and the server's namespace, as soon as the cluster responds."""
+    """Returns the cluster's default name and the server's namespace, retrying until the cluster responds."""
     retry = RetryPauses(f"the cluster at {cluster.server}")
     while True:
         try:
@@ -108,14 +111,14 @@ async def _server_namespace(cluster: KubeClient, *, observes: bool) -> str:
         registered = await find_by_list(cluster, api_services, f"{VERSION}.{GROUP}")
     except Refused as error:
         _log.info("the namespace %s is excluded, in case the server runs there", USUAL_NAMESPACE)
-        if not observes:  # An observer is not expected to have this right.
+        if not observes:  # With --observe, this permission isn't expected.
             _log.warning("cannot determine which namespace the server runs in: %s", error)
         return USUAL_NAMESPACE
     return str(((registered or {}).get("spec", {}).get("service") or {}).get("namespace", ""))
 
 
 async def _warn_of_webhook(cluster: KubeClient, name: str) -> None:
-    with suppress(KubeError):  # An observer needs no right to see it.
+    with suppress(KubeError):  # With --observe, the permission to see it is optional.
         if await find_by_list(cluster, configuration.CONFIGURATIONS, name):
             _log.warning(
                 "the cluster has the webhook %s, which this meter does not serve. Unless another "
@@ -126,7 +129,7 @@ async def _warn_of_webhook(cluster: KubeClient, name: str) -> None:
 
 
 async def _check_server(server: KubeClient, *, is_registered: bool) -> None:
-    """Raises InstallationError if waiting for the server would not help."""
+    """Checks that the meter can use the quota server. Raises InstallationError only if waiting wouldn't help."""
     try:
         await server.request("GET", METERS.path(), query={"limit": "1"})
     except Unauthorized as error:

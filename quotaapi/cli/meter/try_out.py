@@ -1,4 +1,4 @@
-"""Runs `quotaapi meter --try`, which prints what objects in files would be charged. It needs no cluster and no server."""
+"""Implements `quotaapi meter --try`, which prints the charges of objects in files, without a cluster or a server."""
 
 import sys
 from collections.abc import Iterator, Sequence
@@ -20,13 +20,15 @@ from quotaapi.meter.pricing.pricer import Price, Pricer
 
 
 class InvalidFile(Exception):
-    """A file cannot be used. The message says why."""
+    """Raised when an input file can't be used. The message says why."""
 
 
 def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
-    """Prints the charge of each object that has a Meter. Returns 1 if any has no price, and otherwise 0.
+    """Prints the charge of each object that has a Meter, and returns the exit code: 1 if any can't be priced,
+    else 0.
 
-    References and the nodes of running pods are looked up among all objects. Raises InvalidFile or OSError.
+    Referenced objects, and the nodes of running pods, are looked up among the objects in all files. Raises
+    InvalidFile or OSError.
     """
     meters = _read_meters(meter_file)
     objects = [obj for file in object_files for obj in _read(file)]
@@ -57,9 +59,11 @@ def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
 
 def _price(meter: Object, obj: Object, objects: Sequence[Object]) -> Price:
     def find(group: str, resource: str, namespace: str, name: str) -> Object | None:
-        named = (it for it in objects if text_at(it, "metadata", "name") == name)
-        found = (it for it in named if own_namespace(it) == namespace)
-        return next((it for it in found if _is_of(it, group, resource)), None)
+        named = (
+            candidate for candidate in objects if text_at(candidate, "metadata", "name") == name
+        )
+        found = (candidate for candidate in named if own_namespace(candidate) == namespace)
+        return next((candidate for candidate in found if _is_of(candidate, group, resource)), None)
 
     def lookup(key: ObjectKey) -> Object | None:
         return find(key.resource.group, key.resource.resource, key.namespace, key.name)
@@ -74,7 +78,7 @@ def _price(meter: Object, obj: Object, objects: Sequence[Object]) -> Price:
             obj["spec"] = with_default_requests(obj.get("spec") or {})
         price = pricer.price(obj, 0, lookup)
     except (AttributeError, KeyError, TypeError, ValueError) as error:
-        # No kube-apiserver has validated this object.
+        # The object comes from a file, so kube-apiserver hasn't validated it.
         raise Unpriceable(f"it is not a valid {obj['kind']}: {error}") from None
     node = find("", "nodes", "", price.node) if price.node else None
     return price if node is None else pricer.on_node(price, dict_at(node, "metadata", "labels"))
@@ -88,13 +92,13 @@ def _is_of(obj: Object, group: str, resource: str) -> bool:
 
 
 def _read_meters(file: Path) -> list[Object]:
-    """Returns the Meters of a file with their defaults, and prints the warnings that the server would give."""
-    meters = [each for each in _read(file) if each.get("kind") == METER.kind]
+    """Reads the Meters in a file, applies their defaults, and prints the warnings that the server would return."""
+    meters = [document for document in _read(file) if document.get("kind") == METER.kind]
     if not meters:
         raise InvalidFile(f"{file} contains no Meter; the first file must contain the Meters")
     warnings = []
     for meter in meters:
-        # A misspelt field is often why the Meter is invalid, so this cannot wait.
+        # Warn before validating, because a misspelled field is often the reason why the Meter is invalid.
         for path in METER.schema.prune(meter):
             print(f'Warning: unknown field "{path}"', file=sys.stderr)
         METER.schema.default(meter)
@@ -112,9 +116,9 @@ def _read_meters(file: Path) -> list[Object]:
 
 
 def _read(file: Path) -> Iterator[Object]:
-    """Yields the objects of a file, including the items of a List such as `kubectl get -o yaml` prints."""
+    """Yields the objects in a file. A List, as printed by `kubectl get -o yaml`, is expanded into its items."""
     try:
-        values = [each.value for each in codec.decode_yaml_stream(file.read_bytes())]
+        values = [document.value for document in codec.decode_yaml_stream(file.read_bytes())]
     except codec.DecodeError as error:
         raise InvalidFile(f"{file}: {error}") from None
     for value in filter(None, values):

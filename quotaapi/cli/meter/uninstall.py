@@ -18,14 +18,19 @@ from quotaapi.meter.installation.uninstall import (
 )
 
 _REPAIR_SECONDS: Final = 1.0
-"""A meter that runs has restored its objects after this time."""
+"""The time within which a meter that is still running would recreate its deleted objects."""
 
 
 async def uninstall(options: argparse.Namespace) -> None:
-    """Raises InstallationError, KubeError or ClusterAccessError."""
+    """Removes the meter's webhook and Secret from the cluster, and its claims and status entries from the
+    server.
+
+    Raises InstallationError, KubeError or ClusterAccessError.
+    """
     async with AsyncExitStack() as stack:
         name = options.cluster
-        # The default kubeconfig of somebody who names only a cluster and its server may lead anywhere.
+        # If only --cluster and --quota-kubeconfig are given, leave the default kubeconfig alone, because it
+        # may point to an unrelated cluster.
         if options.kubeconfig or not (name and options.quota_kubeconfig):
             name = await _clear(options, await preflight.connect(stack, options.kubeconfig))
         server = await preflight.connect(stack, options.quota_kubeconfig or options.kubeconfig)
@@ -60,15 +65,15 @@ async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> s
     own = preflight.object_name(options)
     namespace = preflight.own_namespace(options, cluster)
     paths = {f"ValidatingWebhookConfiguration {own}": f"{CONFIGURATIONS}/{own}"}
-    for each in (namespace, options.namespace or preflight.USUAL_NAMESPACE):
-        paths[f"Secret {each}/{own}"] = f"/api/v1/namespaces/{each}/secrets/{own}"
+    for candidate in (namespace, options.namespace or preflight.USUAL_NAMESPACE):
+        paths[f"Secret {candidate}/{own}"] = f"/api/v1/namespaces/{candidate}/secrets/{own}"
     name = options.cluster
     removed = []
     for what, path in paths.items():
         try:
             found = await installed_for(cluster, path)
         except Refused as error:
-            # Whoever has only observed has no rights here, and nothing to remove.
+            # A meter that only ran with --observe has no permissions here, and nothing to remove.
             print(f"{what} not checked: {error}")
             continue
         name = name or found

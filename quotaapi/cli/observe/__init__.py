@@ -1,1 +1,3 @@
-"""The command `quotaapi observe`: a temporary server that counts what a cluster uses, and the web page for it."""
+"""The `quotaapi observe` command, which measures a cluster's usage with a temporary server and shows it in
+the web UI.
+"""

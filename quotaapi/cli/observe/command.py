@@ -1,6 +1,7 @@
-"""The command line of `quotaapi observe`. Exit codes: 0 stopped by a signal; 1 cannot start; 2 wrong usage.
+"""The entry point of `quotaapi observe`.
 
-Server, meter and page run in one process. The meter is the only part that talks to the cluster.
+The server, the meter and the web UI all run in one process. The meter is the only part that talks to the
+cluster. The command exits with 0 when stopped by a signal, 1 if it can't start, and 2 on a usage error.
 """
 
 import argparse
@@ -68,7 +69,8 @@ def run(arguments: Sequence[str]) -> int:
         help="the namespace of the suggested quotas; default: that of the context",
     )
     add_connection_flags(parser)
-    # These warnings say that the cluster can no longer be read, as when credentials expire.
+    # Show these warnings, because they mean that the cluster can no longer be read, for example because the
+    # credentials have expired.
     logging.getLogger("quotaapi.kube").setLevel(logging.WARNING)
     return temporary.run_command(parser.prog, _observe(parser.parse_args(arguments)))
 
@@ -98,7 +100,9 @@ async def _observe(options: argparse.Namespace) -> None:
 
 
 async def _copy_namespaces(cluster: KubeClient, directory: Path) -> None:
-    """Keeps the server's namespaces and their labels equal to the cluster's, until it is cancelled."""
+    """Copies the cluster's namespaces and their labels to the temporary server, and keeps them in sync until
+    cancelled.
+    """
 
     def reduced(namespace: Object) -> Object:
         labels = dict_at(namespace, "metadata", "labels")
@@ -121,10 +125,10 @@ async def _show(
     listener: socket.socket,
     options: argparse.Namespace,
 ) -> None:
-    """Runs the meter and, once everything is counted, the page, until it is cancelled."""
+    """Runs the meter, and starts the web UI once everything has been counted. Runs until cancelled."""
     name = urlsplit(cluster.server).netloc
     since = time_words(utc_now())
-    # Nothing is refused, so kube-system need not be spared.
+    # Nothing is refused, so there is no need to exclude kube-system.
     settings = MeterSettings(name, observe=True, excluded_namespaces=frozenset())
     async with AsyncExitStack() as stack:
         server = await KubeClient.connect(admin.kubeconfig, time.monotonic)
@@ -148,7 +152,7 @@ async def _show(
 
 
 async def _suggest(server: KubeClient, cluster: KubeClient, options: argparse.Namespace) -> str:
-    """Writes the file that `--suggest` names, and returns a paragraph about it. Raises OSError and KubeError."""
+    """Writes suggested quotas to the `--suggest` file, and returns a message about it. Raises OSError and KubeError."""
     namespace = options.namespace or cluster.namespace
     query = SuggestionQuery(options.by, namespace, options.headroom, options.metric)
     suggestions = await read_suggestions(Session(server, ""), Session(cluster, ""), query)

@@ -1,10 +1,11 @@
-"""Makes a temporary server count everything in a cluster, and limit nothing.
+"""Configures a temporary server to count everything in a cluster without limiting anything.
 
-The bill covers every namespace without any quota. But the rankings by workload and by label are part of a quota's usage
-report, so there is one quota without limits, which selects all namespaces.
+The bill covers every namespace even without a quota. But the rankings by workload and by label are part of a
+quota's usage report, so there is one quota without limits, which selects all namespaces.
 
-A meter drops the metrics whose names tenants choose, such as `requests.example.com/fpga`, unless a quota or a price names
-them. So each device that the meter comes across gets a price: that of a GPU, or else zero.
+A meter ignores metrics whose names are chosen by tenants, such as `requests.example.com/fpga`, unless a quota
+or a price refers to them. So each device that the meter finds is given a price: the GPU price for a GPU, and
+zero for anything else.
 """
 
 import asyncio
@@ -30,7 +31,7 @@ from quotaapi.meter.keys import METERS
 from quotaapi.meter.service import MeterService
 
 QUOTA_KEY: Final = ("observed", "cluster")
-"""The namespace and the name of the quota."""
+"""The namespace and name of the quota that selects all namespaces."""
 
 _CPU = "0.04"
 _MEMORY = "0.005"
@@ -66,7 +67,7 @@ async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> Non
 
 
 async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
-    """Adds prices for the devices that the meter has seen and that have none yet. Returns whether there were any."""
+    """Adds a price for each device that the meter has seen and that has no price yet. Returns whether it added any."""
     is_changed = False
     for name, inventory in list(service.inventories.items()):
         prices = list_at(inventory.meter, "spec", "prices")
@@ -74,12 +75,15 @@ async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
         for found in inventory.objects.values.values():
             seen.update(found.price.dynamic)
             seen.update(metric for metric in found.price.usage if counts_as(metric, "gpu"))
-        # A slice pays its share of the GPU's price, unless it gets a price of its own.
+        # A GPU slice is charged its share of the GPU's price, unless it is given a price of its own.
         seen = {metric for metric in seen if not DEFAULT_WEIGHTS.weight(metric)}
         seen.difference_update(price["metric"] for price in prices)
-        # The storage classes would only repeat the sum of all volumes.
-        devices = sorted(it for it in seen if meter_for(it) != VOLUME_CLAIMS)
-        new = [{"metric": it, "perHour": _GPU if counts_as(it, "gpu") else "0"} for it in devices]
+        # Skip the metrics for storage classes, which would only duplicate the total of all volumes.
+        devices = sorted(metric for metric in seen if meter_for(metric) != VOLUME_CLAIMS)
+        new = [
+            {"metric": device, "perHour": _GPU if counts_as(device, "gpu") else "0"}
+            for device in devices
+        ]
         if new and len(prices) < MAX_PRICES:
             is_changed, patch = True, {"spec": {"prices": [*prices, *new][:MAX_PRICES]}}
             path = f"{METERS.path()}/{name}"
@@ -88,22 +92,31 @@ async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
 
 
 async def until_counted(server: KubeClient, service: MeterService) -> list[str]:
-    """Waits until all objects are counted, and prints the progress. Returns sentences about objects that cannot be."""
+    """Waits until all objects have been counted, and prints the progress.
+
+    Returns a message for each Meter that couldn't count some of its objects.
+    """
     due = time.monotonic() + _PROGRESS_SECONDS
     while True:
         await asyncio.sleep(_POLL_SECONDS)
         meters = (await server.request("GET", METERS.path())).body["items"]
         if not await price_new_devices(server, service) and all(map(_is_done, meters)):
-            conditions = (ready_condition(each["status"]) for each in meters)
-            return [f"Not counted: {it['message']}." for it in conditions if it["status"] != "True"]
+            conditions = (ready_condition(meter["status"]) for meter in meters)
+            return [
+                f"Not counted: {condition['message']}."
+                for condition in conditions
+                if condition["status"] != "True"
+            ]
         if time.monotonic() >= due:
             due = time.monotonic() + _PROGRESS_SECONDS
-            inventories = (service.inventories[it] for it in NOUNS if it in service.inventories)
+            inventories = (
+                service.inventories[name] for name in NOUNS if name in service.inventories
+            )
             print(f"  {', '.join(map(_progress, inventories)) or 'reading namespaces'}", flush=True)
 
 
 def _is_done(meter: Object) -> bool:
-    """Reports whether a Meter has charged what it can under its present spec."""
+    """Reports whether a Meter has finished counting everything that it can under its current spec."""
     condition = ready_condition(next(iter(clusters_of(meter)), None))
     is_current = condition.get("observedGeneration") == meter["metadata"]["generation"]
     is_over = condition.get("status") == "True" or condition.get("reason") == "NotCharged"

@@ -1,4 +1,4 @@
-"""Finds out what a person may count in a cluster. It only lists and watches, as the meter will."""
+"""Finds out which resources the user is allowed to observe, by trying to list and watch them as the meter will."""
 
 import asyncio
 from contextlib import aclosing
@@ -12,20 +12,23 @@ from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.meter.keys import ApiResource
 
 NOUNS: Final = {PODS: "pods", VOLUME_CLAIMS: "volumes", RESOURCE_CLAIMS: "DRA claims"}
-"""The Meters of an observation, and what people call their objects."""
+"""Maps each Meter that `quotaapi observe` creates to the everyday name for its objects."""
 
 
 class _LeftOut(Exception):
-    """A resource cannot be counted. The text says why."""
+    """Raised when a resource can't be counted. The message says why."""
 
 
 async def readable(cluster: KubeClient) -> tuple[dict[str, str], list[str]]:
-    """Returns the API version for each Meter whose objects can be read, and a sentence about each other Meter.
+    """Checks which resources the user can read.
 
-    Raises ClusterAccessError if namespaces or pods cannot be read.
+    Returns the API version for each Meter whose objects are readable, and a message about each of the other
+    Meters. Raises ClusterAccessError if namespaces or pods can't be read.
     """
     names = ("namespaces", *NOUNS)
-    found = await asyncio.gather(*(_version(cluster, it) for it in names), return_exceptions=True)
+    found = await asyncio.gather(
+        *(_version(cluster, name) for name in names), return_exceptions=True
+    )
     versions = {}
     left_out = []
     for name, result in zip(names, found, strict=True):
@@ -48,7 +51,10 @@ async def readable(cluster: KubeClient) -> tuple[dict[str, str], list[str]]:
 
 
 async def _version(cluster: KubeClient, name: str) -> str:
-    """Returns the preferred version of a resource, after a list and a watch of it. Raises _LeftOut or KubeError."""
+    """Checks that a resource can be listed and watched, and returns its preferred version.
+
+    Raises _LeftOut or KubeError.
+    """
     group, plural = group_and_resource(name)
     try:
         for version in versions_of(plural, await discover_group(cluster, group)):

@@ -1,4 +1,4 @@
-"""Prints what is running in the most expensive namespaces of an observed cluster, and what that costs."""
+"""Prints the usage and the cost of the most expensive namespaces in an observed cluster."""
 
 from dataclasses import replace
 from typing import Final
@@ -17,7 +17,7 @@ _METRICS: Final = ("pods", "cpu", "memory", "gpu", "requests.storage")
 
 
 def print_summary(bill: Bill) -> None:
-    """Prints the running amounts of a bill's namespaces, the most expensive first, with their total."""
+    """Prints a table of the running amounts per namespace, with the most expensive first and a total at the end."""
     ranking = of_namespaces(bill, COST, _SHOWN)
     parts = [_per_month(row) for row in (*ranking.consumers, ranking.remainder) if row]
     total = _per_month(ranking.total or Consumer("", {}))

@@ -1,7 +1,7 @@
 """Checks, before anything is changed, that kube-apiserver will accept the server's certificate.
 
-kube-apiserver verifies the chain with the APIService's caBundle only, and expects the DNS name of the
-Service, even if the Service points to an external host. As in Go, common names do not count.
+kube-apiserver verifies the chain using only the APIService's caBundle. It expects the DNS name of the
+Service, even if the Service points to an external host. As in Go, a certificate's common name is ignored.
 """
 
 import asyncio
@@ -16,14 +16,14 @@ TIMEOUT_SECONDS: Final = 3.0
 
 
 class RejectedCertificate(Exception):
-    """kube-apiserver would not accept the certificate; the message says why."""
+    """Raised when kube-apiserver wouldn't accept the certificate. The message says why."""
 
 
 def check_bundle(pem: bytes, name: str, source: str) -> None:
-    """Checks a file of CAs, which messages call `source`. Raises RejectedCertificate.
+    """Checks a PEM bundle of CAs. `source` names the file in error messages. Raises RejectedCertificate.
 
-    If all of its certificates have alternative names, they are self-signed serving certificates and not
-    CAs, so one of them must be valid for `name`.
+    If all certificates in the bundle have subject alternative names, they are self-signed serving
+    certificates rather than CAs, so one of them must be valid for `name`.
     """
     try:
         found = ServerCertificate.all_of(pem)
@@ -33,12 +33,16 @@ def check_bundle(pem: bytes, name: str, source: str) -> None:
         ) from error
     if not found:
         raise RejectedCertificate(f"{source} contains no certificate")
-    if all(each.names for each in found) and not any(each.is_valid_for(name) for each in found):
+    if all(cert.names for cert in found) and not any(cert.is_valid_for(name) for cert in found):
         raise RejectedCertificate(_misnamed(f"the certificate in {source}", found[0].names, name))
 
 
 def check_chain(chain: bytes, bundle: bytes, name: str, source: str, now: datetime) -> None:
-    """Checks a PEM serving certificate with its intermediate CAs. Raises RejectedCertificate."""
+    """Checks that a PEM serving certificate is valid for `name` and trusted by `bundle`. Raises
+    RejectedCertificate.
+
+    `chain` contains the certificate, followed by any intermediate CAs.
+    """
     try:
         found = ServerCertificate.all_of(chain)
     except ValueError:
@@ -47,8 +51,8 @@ def check_chain(chain: bytes, bundle: bytes, name: str, source: str, now: dateti
         raise RejectedCertificate(f"{source} contains no certificate")
     if not found[0].is_valid_for(name):
         raise RejectedCertificate(_misnamed(f"the certificate in {source}", found[0].names, name))
-    ders = [each.der for each in found]
-    itself = ders[0] in {each.der for each in ServerCertificate.all_of(bundle)}
+    ders = [cert.der for cert in found]
+    itself = ders[0] in {cert.der for cert in ServerCertificate.all_of(bundle)}
     if not itself and not Authorities(bundle).vouch_for_server(ders, now):
         raise RejectedCertificate(
             f"the certificate in {source} is not signed by one of the given CAs"

@@ -195,7 +195,7 @@ async def _with_client(
 
 
 async def _require_kube_apiserver(client: KubeClient, source: object) -> None:
-    """Checks that a kube-apiserver responds at the address from `source`."""
+    """Checks that the client is connected to a kube-apiserver. `source` says where its address came from."""
     try:
         if at((await client.request("GET", _AGGREGATION)).body, "resources") is not None:
             return
@@ -211,7 +211,9 @@ async def _require_kube_apiserver(client: KubeClient, source: object) -> None:
 
 
 async def _apply(client: KubeClient, obj: Object) -> str:
-    """Applies an object, and returns the result in the words of kubectl."""
+    """Applies an object, and returns a kubectl-style result line that ends in "created", "configured" or
+    "unchanged".
+    """
     path = path_of(obj)
     query = {"fieldManager": NAME, "force": "true"}
     before = await find(client, path)
@@ -232,7 +234,8 @@ async def _register(client: KubeClient, location: ServiceLocation, given: bytes)
     for obj in objects:
         print(await _apply(client, obj))
     if not given:
-        # Last, since kube-apiserver has to trust a new certificate before servers use it.
+        # Apply the Secret last, because kube-apiserver must trust a new certificate before the servers use
+        # it.
         print(await _apply(client, serving_secret(location, serving)))
     if not location.external_name:
         stored = await find(client, path_of(etcd_secret(location, {})))
@@ -253,7 +256,7 @@ async def _renew(client: KubeClient, location: ServiceLocation) -> None:
 
 
 async def _check_given(client: KubeClient, location: ServiceLocation, bundle: bytes) -> None:
-    """Checks the certificate that the given CAs signed, if it exists already. Raises RejectedCertificate."""
+    """Checks the user's own serving certificate against `--ca-file`, if it exists yet. Raises RejectedCertificate."""
     name = location.server_names[0]
     if location.external_name:
         if await certificate_check.check_server(
@@ -277,7 +280,7 @@ async def _unregister(client: KubeClient, location: ServiceLocation) -> None:
 
 
 def _created_objects(location: ServiceLocation) -> Sequence[Object]:
-    """Returns all that `register` creates except the namespace, which may contain other objects."""
+    """Returns the objects that `register` creates, except for the namespace, which may contain other objects."""
     _, *objects = registration(location, b"")
     secrets = serving_secret(location, ServiceCertificate()), etcd_secret(location, {})
     return [*reversed(objects), *secrets]

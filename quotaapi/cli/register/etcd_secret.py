@@ -1,8 +1,8 @@
-"""The certificate of the Helm chart's etcd, which `quotaapi register` keeps in a Secret, and its renewal.
+"""Issues and renews the certificate for the Helm chart's etcd, which `quotaapi register` stores in a Secret.
 
-Members and clients share one certificate: a client may write every key, so passing for a member gains it nothing.
-etcd reads its certificate for each connection, but its CA only when it starts. So the CA keeps its name and key for
-good, and the key is in the Secret, where no pod mounts it.
+etcd members and clients share one certificate. A client can already write every key, so it gains nothing by
+posing as a member. etcd reloads its certificate for each connection, but only reads its CA at startup. So the
+CA keeps the same name and key permanently. That key is stored in the Secret, but isn't mounted into any pod.
 """
 
 from base64 import b64decode, b64encode
@@ -22,7 +22,7 @@ _MEMBERS: Final = 3
 def current_or_new_etcd_secret(
     stored: Object | None, location: ServiceLocation, now: datetime
 ) -> Object:
-    """Returns the Secret to apply, given the stored one, if any. Raises RegistrationFailed."""
+    """Returns the etcd Secret to apply, reusing the `stored` certificate if possible. Raises RegistrationFailed."""
     found = {name: b64decode(text) for name, text in dict_at(stored, "data").items()}
     try:
         files = etcd_files(found, location.namespace, now)
@@ -35,7 +35,7 @@ def current_or_new_etcd_secret(
 
 
 def etcd_files(found: Mapping[str, bytes], namespace: str, now: datetime) -> dict[str, bytes]:
-    """Returns `current_or_new_files` for the names of the members in a namespace."""
+    """Calls `current_or_new_files` with the DNS names of the etcd members in the given namespace."""
     members = [f"{ETCD}-{number}" for number in range(_MEMBERS)]
     services = [f"{name}{suffix}.{namespace}.svc" for name in members for suffix in ("", "-peer")]
     return current_or_new_files(found, [*services, "localhost"], now)

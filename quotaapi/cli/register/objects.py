@@ -19,7 +19,7 @@ ETCD: Final = f"{NAME}-etcd"
 
 @dataclass(frozen=True, slots=True)
 class ServiceLocation:
-    """The server's address for kube-apiserver: an external host, or pods if `external_name` is empty."""
+    """Describes where kube-apiserver reaches the server: at the host `external_name`, or in pods if that is empty."""
 
     namespace: str = NAME
     external_name: str = ""
@@ -34,7 +34,10 @@ class ServiceLocation:
 
 
 def registration(location: ServiceLocation, bundle: bytes) -> Sequence[Object]:
-    """Returns the objects to apply. `bundle` has the serving certificate's CAs as PEM, and may be empty."""
+    """Returns the objects that register the server, in the order in which to apply them.
+
+    `bundle` contains the serving certificate's CAs in PEM format, and may be empty.
+    """
     return (
         _object("v1", "Namespace", location.namespace),
         _object("v1", "ServiceAccount", NAME, location.namespace),
@@ -53,7 +56,7 @@ def serving_secret(location: ServiceLocation, serving: ServiceCertificate) -> Ob
 
 
 def etcd_secret(location: ServiceLocation, data: Mapping[str, str]) -> Object:
-    """Returns the Secret of the Helm chart's etcd. The values of `data` are base64."""
+    """Builds the Secret for the Helm chart's etcd. The values in `data` must be base64-encoded."""
     return {**_object("v1", "Secret", ETCD, location.namespace), "data": data}
 
 
@@ -63,7 +66,7 @@ def secret_data(serving: ServiceCertificate) -> Mapping[str, str]:
 
 
 def path_of(obj: Mapping[str, Any]) -> str:
-    """Returns the URL path of an object at kube-apiserver."""
+    """Returns an object's URL path in the Kubernetes API."""
     version = obj["apiVersion"]
     kind = obj["kind"]
     metadata = obj["metadata"]
@@ -105,7 +108,7 @@ def _api_service(location: ServiceLocation, bundle: bytes) -> Object:
 
 
 def describe(obj: Object) -> str:
-    """Returns the kind and name of an object, for the user."""
+    """Returns an object's kind and name for use in messages, such as `Secret quotaapi/quotaapi-serving`."""
     metadata = obj["metadata"]
     where = f"{metadata['namespace']}/" if "namespace" in metadata else ""
     return f"{obj['kind']} {where}{metadata['name']}"

@@ -1,7 +1,7 @@
-"""The RBAC objects of the server itself, of the cluster's users, and of operators.
+"""Builds the RBAC objects for the server itself, for the cluster's users, and for operators.
 
-The rules for users follow from each kind's `readers` and `writers` (`apis.meta.resource.Resource`).
-A kind that states neither can be read by holders of `view` and written only by operators.
+The rules for users are derived from each kind's `readers` and `writers` (see `apis.meta.resource.Resource`).
+If a kind specifies neither, anyone with the `view` role can read it, and only operators can write it.
 """
 
 from collections.abc import Mapping, Sequence
@@ -32,9 +32,9 @@ _WRITE = ("create", "update", "patch", "delete", "deletecollection")
 
 
 def roles(name: str, namespace: str) -> Sequence[Object]:
-    """Returns all RBAC objects. `name` is the server's service account, and the prefix of their names."""
+    """Returns all RBAC objects. `name` is the name of the server's service account, and the prefix of their names."""
     account = {"kind": "ServiceAccount", "name": name, "namespace": namespace}
-    visible = [each for each in RESOURCES if each.readers == "view"]
+    visible = [resource for resource in RESOURCES if resource.readers == "view"]
     return (
         _role(name, _server_rules()),
         _binding(name, name, account),
@@ -46,25 +46,26 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
         _role(f"{name}:edit", _writable("edit"), aggregated_to="edit"),
         _role(f"{name}:admin", _writable("admin"), aggregated_to="admin"),
         *_public_readers(name),
-        # It does not suffice for a decision: that needs the verb approve on the quota, too.
+        # This role alone isn't enough to approve or deny a request. The user also needs the `approve` verb on
+        # the quota.
         _role(f"{name}:approver", _approver_rules()),
-        # Without the right to read all requests, for those who must not see other departments.
+        # This role can't read all requests, so it suits approvers who must not see other departments.
         _role(
             f"{name}:department-approver",
             (_rule((f"{QUOTA_REQUEST.plural}/approval",), ("update",)),),
         ),
-        # For a RoleBinding in the namespace that has the children of a divided quota.
+        # Bind this role with a RoleBinding in the namespace that contains a department's child quotas.
         _role(f"{name}:department-admin", _department_admin_rules()),
         _role(
             f"{name}:claimant", (*_readable([APPLIED_QUOTA, QUOTA_CLAIM]), *_writable("claimant"))
         ),
-        # What is written here is charged whatever the limits.
+        # Amounts that are written to a claim's status are charged regardless of any limits.
         _role(
             f"{name}:claim-observer",
             (_rule((f"{QUOTA_CLAIM.plural}/status",), ("update", "patch")),),
         ),
         _role(f"{name}:meter", (*_meter_rules(), *_meter_reporter_rules())),
-        # Meters have no namespace, so a RoleBinding of the role above does not grant this part.
+        # Meters are cluster-scoped, so a RoleBinding for the role above doesn't grant these rules.
         _role(f"{name}:meter-reporter", _meter_reporter_rules()),
         _role(f"{name}:operator", (_rule(("*",), ("*",)),)),
     )
@@ -73,7 +74,9 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
 def _paths(resource: Resource) -> Sequence[str]:
     """Returns the RBAC names of a resource and its readable subresources."""
     subresources = [
-        each.name for each in API_GROUP.subresources_of(resource) if "get" in each.verbs
+        subresource.name
+        for subresource in API_GROUP.subresources_of(resource)
+        if "get" in subresource.verbs
     ]
     if resource.has_status:
         subresources.insert(0, "status")
@@ -81,21 +84,31 @@ def _paths(resource: Resource) -> Sequence[str]:
 
 
 def _readable(resources: Sequence[Resource]) -> Sequence[Object]:
-    return _rules([(path, _answered(each)) for each in resources for path in _paths(each)], _READ)
+    return _rules(
+        [(path, _answered(resource)) for resource in resources for path in _paths(resource)], _READ
+    )
 
 
 def _answered(resource: Resource) -> Sequence[str]:
-    """Returns the verbs that should reach the server. Only there can a client learn what to watch instead."""
+    """Returns the verbs that RBAC should let through to the server for a resource.
+
+    They can include an unsupported `watch`, because only the server can tell a client what to watch instead.
+    """
     return (*resource.verbs, "watch") if resource.watch_instead else resource.verbs
 
 
 def _writable(writers: Writers) -> Sequence[Object]:
-    written = [(each.plural, each.verbs) for each in RESOURCES if each.writers == writers]
+    written = [
+        (resource.plural, resource.verbs) for resource in RESOURCES if resource.writers == writers
+    ]
     return _rules(written, _WRITE)
 
 
 def _rules(paths: Sequence[tuple[str, Sequence[str]]], verbs: Sequence[str]) -> Sequence[Object]:
-    """Returns rules that grant each path those of `verbs` that it supports. Paths with equal verbs share a rule."""
+    """Returns rules that grant `verbs` on each path, leaving out the verbs that a path doesn't support.
+
+    Paths that end up with the same verbs share a rule.
+    """
     by_verbs: dict[tuple[str, ...], list[str]] = {}
     for path, served in paths:
         by_verbs.setdefault(tuple(verb for verb in verbs if verb in served), []).append(path)
@@ -119,9 +132,10 @@ def _server_rules() -> Sequence[Object]:
         {"apiGroups": [""], "resources": ["namespaces"], "verbs": list(_READ)},
         # To check that a binding's secret exists. Only metadata is requested, and never a list.
         {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]},
-        # To report quotas that are nearly used up, decisions about requests, and clusters that expire.
+        # To create Events about nearly exhausted quotas, decisions on quota requests, and expiring clusters.
         {"apiGroups": [""], "resources": ["events"], "verbs": ["create"]},
-        # To apply the cluster's webhooks and policies, whose params are mostly ConfigMaps, and its object counts.
+        # To enforce the cluster's admission webhooks and policies, whose params are usually ConfigMaps, and
+        # the object counts in its ResourceQuotas.
         {
             "apiGroups": ["admissionregistration.k8s.io"],
             "resources": list(PLURALS.values()),
@@ -149,7 +163,7 @@ def _department_admin_rules() -> Sequence[Object]:
 
 
 def _meter_rules() -> Sequence[Object]:
-    """Returns what `quotaapi meter` needs in the namespaces that it charges."""
+    """Returns the RBAC rules that `quotaapi meter` needs in the namespaces that it meters."""
     claims = QUOTA_CLAIM.plural
     return (
         _rule((QUOTA.plural, SHOOT.plural), _READ),

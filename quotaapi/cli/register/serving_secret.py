@@ -1,9 +1,11 @@
-"""The serving certificate that `quotaapi register` keeps in a Secret, and its renewal.
+"""Issues and renews the serving certificate that `quotaapi register` stores in a Secret.
 
-kube-apiserver has to trust a new certificate before servers use it. So the APIService is always changed first; if the
-command fails in between, nothing is broken, and the next run issues another certificate.
+kube-apiserver must trust a new certificate before the servers use it, so the APIService is always updated
+before the Secret. If the command fails in between, nothing is broken, and the next run issues another
+certificate.
 
-A CronJob renews it, and not the leader, so that servers need no right to change a Secret or the APIService.
+The certificate is renewed by a CronJob rather than by the leader, so that the servers don't need permission
+to change a Secret or the APIService.
 """
 
 from base64 import b64decode, b64encode
@@ -34,7 +36,7 @@ from quotaapi.kube.objects import find
 
 
 class RegistrationFailed(Exception):
-    """The server cannot be registered. The text tells the user why."""
+    """Raised when the server can't be registered. The message tells the user why."""
 
 
 async def find_serving(client: KubeClient, location: ServiceLocation) -> ServiceCertificate:
@@ -58,10 +60,10 @@ async def current_or_new(
 
 
 async def renew(client: KubeClient, location: ServiceLocation, now: datetime) -> str:
-    """Replaces the certificate if it expires soon, and returns a line for the user.
+    """Replaces the certificate if it expires soon, and returns a message for the user.
 
-    This reads and changes nothing but the Secret and the APIService's caBundle.
-    Raises RegistrationFailed or KubeError.
+    This only reads and changes the Secret and the APIService's caBundle. Raises RegistrationFailed or
+    KubeError.
     """
     secret = serving_secret(location, ServiceCertificate())
     stored = await _get(client, secret)

@@ -37,7 +37,7 @@ _OPERATOR_ERRORS: Final = (
     ClusterAccessError,
     EmbeddedEtcdError,
 )
-"""Errors that the operator can correct, so that a message without a stack trace is enough."""
+"""Errors that the operator can fix, which are reported with a message rather than a stack trace."""
 
 
 def run(arguments: Sequence[str], clock: Callable[[], datetime] = utc_now) -> int:
@@ -54,9 +54,10 @@ def run(arguments: Sequence[str], clock: Callable[[], datetime] = utc_now) -> in
         uvloop.run(_serve(config, clock))
     except* _OPERATOR_ERRORS as errors:
         code = 1
-        for each in flatten(errors):
-            _log.error("cannot serve: %s", _with_options(str(each), config))
-    # The event loop's signal handlers ended with it. A second signal must not change the exit code.
+        for failure in flatten(errors):
+            _log.error("cannot serve: %s", _with_options(str(failure), config))
+    # The event loop's signal handlers are gone now. Ignore any further signal, so that it can't change the
+    # exit code.
     for signum in stop_signals():
         signal.signal(signum, signal.SIG_IGN)
     return code
@@ -73,20 +74,21 @@ async def _serve(config: QuotaConfig, clock: Callable[[], datetime]) -> None:
 
 async def _post_start(server: QuotaServer, port: int, *, new_store: bool) -> None:
     announce(server.config, port)
-    # The first resync reads all of etcd, too. At the same time, it would delay the server's readiness.
+    # Wait for the cache before starting the controllers. Their first resync also reads all of etcd, and doing
+    # both at once would delay the server's readiness.
     await server.generic.storage.stack.reflector.filled.wait()
     if new_store:
         _log.info("created a new store in %s", server.config.data_dir.resolve())
     else:
         warn_if_empty(server.config, server.generic.storage.stack.reader)
-    # Modules and the watch cache are here to stay, so later collections need not scan them.
+    # The modules and the watch cache are long-lived, so later garbage collections don't need to scan them.
     gc.collect(1)
     gc.freeze()
     await run_controllers(server)
 
 
 def stop_signals() -> Sequence[signal.Signals]:
-    """Returns the signals that stop the server. SIGHUP is one, unless nohup has turned it off."""
+    """Returns the signals that stop the server. They include SIGHUP unless it's being ignored, as under nohup."""
     signals = (signal.SIGTERM, signal.SIGINT)
     if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
         return signals
@@ -94,13 +96,13 @@ def stop_signals() -> Sequence[signal.Signals]:
 
 
 def _with_options(message: str, config: QuotaConfig) -> str:
-    """Adds to each file name the option that it came from."""
+    """Prefixes each file name in an error message with the flag that specified the file."""
     for option, path in config.files:
         message = message.replace(str(path), f"{option} {path}", 1)
     return message
 
 
 def flatten(group: BaseExceptionGroup[Exception]) -> Iterator[Exception]:
-    """Yields the errors of a group and of the groups in it."""
+    """Yields all exceptions in an exception group, including those in nested groups."""
     for error in group.exceptions:
         yield from flatten(error) if isinstance(error, BaseExceptionGroup) else [error]

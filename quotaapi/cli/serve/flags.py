@@ -1,4 +1,4 @@
-"""The command line of `quotaapi serve`. Options are named as in kube-apiserver where it has them."""
+"""The command-line flags of `quotaapi serve`. Flags that kube-apiserver also has use the same names."""
 
 import argparse
 import re
@@ -26,18 +26,19 @@ _Add = Callable[..., object]
 """The type of `ArgumentParser.add_argument`."""
 
 _MAX_BILLING_LABELS: Final = 8
-"""Every day of every namespace stores their values."""
+"""The number of billing labels is limited because their values are stored for every namespace and every day."""
 
 _LOG_REQUESTS: Final = 3
-"""The verbosity from which every request is logged, as in kube-apiserver."""
+"""The lowest verbosity at which every request is logged, as in kube-apiserver."""
 _LOG_DEBUG: Final = 4
-"""The verbosity from which debug messages are logged."""
+"""The lowest verbosity at which debug messages are logged."""
 
 
 def parse(argv: Sequence[str], environ: Mapping[str, str] | None = None) -> QuotaConfig:
-    """Returns the configuration. Exits with code 2 if an option cannot be parsed, and raises ConfigError for other faults.
+    """Parses the command line, and returns the server's configuration.
 
-    `environ` tells whether the process runs in a pod.
+    Exits with code 2 if a flag can't be parsed, and raises ConfigError for other problems. `environ` is used
+    to detect whether the process runs in a pod.
     """
     parser = CommandParser(
         "quotaapi serve",
@@ -72,7 +73,7 @@ def config_of(options: argparse.Namespace, *, in_pod: bool = False) -> QuotaConf
 
 
 def add_serve_flags(parser: argparse.ArgumentParser) -> None:
-    """Adds all flags. They have no defaults here, so that those of `QuotaConfig` apply."""
+    """Adds all flags of `quotaapi serve`. They have no defaults here, so that the defaults in `QuotaConfig` apply."""
     parser.argument_default = argparse.SUPPRESS
     _add_serving_flags(parser.add_argument_group("serving").add_argument)
     _add_cluster_flags(parser.add_argument_group("authentication and authorization").add_argument)

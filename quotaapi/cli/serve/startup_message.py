@@ -1,4 +1,4 @@
-"""Says at startup how to reach the server, and whether its store is empty."""
+"""Prints the startup messages, which say how to reach the server, and warn if its store is empty."""
 
 import logging
 import shlex
@@ -16,7 +16,7 @@ _log = logging.getLogger(__name__)
 
 
 def announce(config: Config, port: int) -> None:
-    """Prints the server's URL and, if it stands alone, commands that reach it."""
+    """Prints the server's URL and, for a stand-alone server, example commands that connect to it."""
     text = f"quotaapi {__version__} serves {server_url(config, port)} over {_etcd(config)}"
     if config.delegated:
         credentials = config.kubeconfig or "the pod's service account"
@@ -32,13 +32,20 @@ def announce(config: Config, port: int) -> None:
     if config.logging_format == "json":
         _log.info("%s", text)
         return
-    # Standard output may be the audit log, which programs read.
+    # Standard output may be used for the audit log, which is parsed by programs.
     print(text, flush=True, file=sys.stderr if config.audit_log_path == "-" else sys.stdout)
 
 
 def warn_if_empty(config: Config, reader: Reader) -> None:
-    """Warns if the filled watch cache has no object: to clients, a wrong store looks as if all were deleted."""
-    found = (reader.cached(resource_prefix(each.plural)) for each in RESOURCES if each.is_stored)
+    """Logs a warning if the store contains no objects. Call this after the watch cache has been filled.
+
+    If the server is pointed at the wrong store, it looks to clients as if everything had been deleted.
+    """
+    found = (
+        reader.cached(resource_prefix(resource.plural))
+        for resource in RESOURCES
+        if resource.is_stored
+    )
     if all(records is not None and not records for records in found):
         _log.warning(
             "the store is empty: there are no objects under %s in %s. Unless this is a new installation, check %s",

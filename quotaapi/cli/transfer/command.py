@@ -1,4 +1,4 @@
-"""The command line of `quotaapi export` and `quotaapi import`."""
+"""The entry point of `quotaapi export` and `quotaapi import`."""
 
 import argparse
 import asyncio
@@ -85,7 +85,11 @@ async def _import(options: argparse.Namespace) -> int:
 
 
 async def _verify(store: EtcdStore, revision: int) -> int:
-    """Verifies a finished import. It never returns 2, since importing again would only find the store full."""
+    """Verifies a finished import, and returns the exit code.
+
+    It never returns 2, which means "not imported", because a second import would only find that the store
+    isn't empty.
+    """
     try:
         return await verify_whole_store(store, revision)
     except (Unreadable, StorageError, TransactionError) as error:

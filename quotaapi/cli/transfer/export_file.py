@@ -23,15 +23,18 @@ from storage.etcd.records import FORMAT
 _KIND: Final = "QuotaapiExport"
 
 _MAX_LINE_BYTES: Final = 16 * 1024 * 1024
-"""Far more than etcd can store under one key. It bounds the memory that a file of another type can take."""
+"""The maximum length of a line, which is far more than etcd can store under one key.
+
+It limits memory use if the input turns out not to be an export.
+"""
 
 
 class InvalidExport(Exception):
-    """The file is damaged, is not an export, or was written by a newer release."""
+    """Raised when a file is damaged, isn't an export, or was written by a newer release."""
 
 
 class Summary(NamedTuple):
-    """The contents of a file's last line."""
+    """The record count and the checksum in the last line of an export."""
 
     records: int
     sha256: str
@@ -62,7 +65,7 @@ class ExportWriter:
 
 
 def check_export(file: IO[bytes]) -> Summary:
-    """Reads a whole export from its start, and returns its summary. Raises InvalidExport."""
+    """Validates a whole export file, including its checksum, and returns its summary. Raises InvalidExport."""
     digest = hashlib.sha256()
     lines = _lines(file)
     _, line, first = next(lines, (1, b"", {}))

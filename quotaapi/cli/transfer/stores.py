@@ -14,11 +14,11 @@ from storage.paging import read_pages
 
 
 class EmptyStore(Exception):
-    """There is nothing to export."""
+    """Raised when the store contains nothing to export."""
 
 
 def is_exported(key: str) -> bool:
-    """Reports whether a key holds data. Most internal keys don't: they only coordinate the running servers."""
+    """Reports whether a key should be exported. Most internal keys aren't, as they only coordinate running servers."""
     return not key.startswith(INTERNAL) or key == SELECTORS or key.startswith(PENDING_LIFETIMES)
 
 
@@ -52,7 +52,10 @@ async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> i
 
 
 def _work_items_last(records: Iterable[Record]) -> Iterator[Record]:
-    """Moves the pending changes of lifetimes to the end, because each applies only to Shoots that are older than itself."""
+    """Moves the records for pending lifetime changes to the end of the import.
+
+    Each such record only applies to Shoots that were stored before it.
+    """
     work_items = []
     for record in records:
         if record.key.startswith(PENDING_LIFETIMES):

@@ -1,6 +1,6 @@
-"""The command `quotaapi verify`, which recounts every ledger at every revision that etcd still has.
+"""The `quotaapi verify` command, which recomputes every ledger at every revision that etcd still has.
 
-Only `command`, `checkpoint` and `revisions` do I/O. The other modules take only keys, limits and the
-bindings of an object from the server's code. They share no arithmetic with quota admission, so that an error there is not
-repeated here.
+A ledger is a stored sum of charges, such as the usage of a quota or a namespace. Only `command`, `checkpoint`
+and `revisions` do I/O. The other modules use the server's code only for storage keys, limits and an object's
+bindings. They share no arithmetic with quota admission, so that a bug there isn't repeated here.
 """

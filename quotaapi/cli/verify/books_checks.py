@@ -1,11 +1,13 @@
-"""Checks the books of ledgers, and the days that move from them to the history.
+"""Checks the daily spending in ledgers (their *books*), and its move to the history once a day has ended.
 
-Each write of a ledger must add exactly its previous rate, multiplied by the time that has passed on the ledger. A day
-that ends gets the owners that were stored before the write. It may leave the ledger only in a revision that adds the same
-amounts to the history, rounded down to hours, and lists the account under each of the day's quotas. Nothing else may
-change a recorded day, until it is old enough to be pruned.
+Each write of a ledger must add exactly its previous rate, multiplied by the time since the ledger's previous
+timestamp. A day that ends is assigned to the *owners* (quotas and billing labels) that were stored before the
+write. It may only leave the ledger in a revision that adds the same amounts to the history, rounded down to
+the history's unit, and that lists the account under each of the day's quotas. Nothing else may change a
+recorded day until it is old enough to be pruned.
 
-These rules make the history right when it is written, so a periodic verification never has to read it again.
+These rules ensure that the history is correct when it is written, so a periodic verification never has to
+read it again.
 """
 
 from collections import Counter, defaultdict
@@ -26,7 +28,9 @@ TO_STAY = f"to be kept for {KEPT_DAYS} days"
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the history keys that the checks need: the days that a revision records, and their earlier index entries."""
+    """Yields the history keys that these checks need: the days that a revision records, and their existing
+    index entries.
+    """
     for key, record in step.changes.items():
         if key.startswith(DAYS) and record is not None:
             yield key
@@ -34,7 +38,7 @@ def wanted_history(step: Step) -> Iterator[str]:
 
 
 def member_keys(recorded_day: Record) -> list[str]:
-    """Returns the keys that must list the account of a recorded day under the day's quotas."""
+    """Returns the keys of the index entries that must exist for a recorded day, one for each of the day's quotas."""
     day, account = split_dated_key(recorded_day.key)
     return [
         members_prefix(day, quota.name) + account for quota in read_day(recorded_day).owners.quotas
@@ -42,12 +46,15 @@ def member_keys(recorded_day: Record) -> list[str]:
 
 
 def books_in(account: str, read: Callable[[str], Record | None]) -> list[StoredBooks]:
-    """Returns the books of an account, from all records that have them. There should be at most one."""
+    """Returns an account's daily spending from every record that contains it. There should be at most one."""
     return [books for key in keys_of(account) if (books := read_books(read(key)))]
 
 
 def check_books(step: Step, quotas: Mapping[str, StoredQuota], findings: Findings) -> None:
-    """Checks the books and the recorded days that a revision changes. `quotas` are those after it."""
+    """Checks the daily spending that a revision changes, both in ledgers and in the history.
+
+    `quotas` contains the quotas as they are after the revision.
+    """
     recorded: dict[str, dict[date, Record]] = defaultdict(dict)
     for key, record in step.changes.items():
         if key.startswith(DAYS):
@@ -106,9 +113,10 @@ def _check_account(
 
 
 def _is_taken_over(books: StoredBooks, quotas: Mapping[str, StoredQuota]) -> bool:
-    """Returns whether the name of a quota with bindings now belongs to a quota with a selector.
+    """Reports whether a quota with bindings has been replaced by a quota of the same name with a selector.
 
-    Its books then drop their current day, which the namespace's own books already count for that quota name.
+    In that case, the old quota's ledger drops its current day, because the namespace's own ledger already
+    counts that day under the same quota name.
     """
     keys = (object_key("quotas", *owner.name.split("/")) for owner in books.owners.quotas)
     return any(key in quotas and quotas[key].selects for key in keys)
@@ -122,7 +130,7 @@ def _check_ended_days(
     recorded: Collection[date],
     findings: Findings,
 ) -> None:
-    """Checks that each day that has ended is either still in the ledger, or is added to the history."""
+    """Checks that every day that has ended is either still in the ledger, or was added to the history."""
     key = keys_of(account)[0]
     for day in sorted({*expected.ended, *after.ended, *recorded}):
         wanted = expected.ended.get(day, Day(Counter(), expected.owners))
@@ -134,13 +142,13 @@ def _check_ended_days(
 
 
 def _time_of_removal(books: StoredBooks, recorded: Mapping[date, Record]) -> int:
-    """Returns the earliest time at which books can have become empty. The store does not have the actual time."""
+    """Returns the earliest time at which a removed ledger could have become empty. The actual time isn't stored."""
     days = [*recorded, date_of(books.at)] if books.today else [*recorded]
     return max([books.at, *map(end_of, days)])
 
 
 def _check_recorded(step: Step, key: str, added: Day, findings: Findings) -> None:
-    """Checks that a revision adds exactly the amounts of `added` to a day of the history, which may be nothing."""
+    """Checks that a revision adds exactly the amounts in `added`, which may be empty, to a day in the history."""
     day, _ = split_dated_key(key)
     record = step.changes.get(key)
     if record is None:
@@ -148,7 +156,7 @@ def _check_recorded(step: Step, key: str, added: Day, findings: Findings) -> Non
         return
     expected = added
     if (old := step.before(key)) is not None:
-        # A ledger was created again on a day that had been recorded, by a replica whose clock was behind.
+        # A replica whose clock was behind has recreated the ledger on a day that was already recorded.
         earlier = read_day(old)
         expected = Day(earlier.spent + added.spent, earlier.owners)
     _compare_days(key, day, expected, read_day(record), findings)

@@ -1,4 +1,4 @@
-"""Keeps the revision at which `quotaapi verify --continue` goes on."""
+"""Stores the revision from which `quotaapi verify --continue` resumes."""
 
 import logging
 from typing import Final
@@ -9,14 +9,16 @@ from storage.etcd.store import EtcdStore
 from storage.interface import Expired
 
 _CHECKPOINT: Final = INTERNAL + "verified"
-"""Holds the revision at which the last `quotaapi verify --continue` ended. It is kept in etcd, so it
-is still right after a restore, and a CronJob needs no volume."""
+"""The key that stores the revision at which the last `quotaapi verify --continue` ended.
+
+Because it is kept in etcd, it stays correct after a restore, and a CronJob doesn't need a volume for it.
+"""
 
 _log = logging.getLogger(__name__)
 
 
 async def load_checkpoint(store: EtcdStore) -> int:
-    """Returns the revision from which to continue, or 0 if it is absent or compacted.
+    """Returns the revision from which to resume, or 0 if none is stored or it has been compacted.
 
     Raises Unavailable.
     """

@@ -34,7 +34,7 @@ _CHARGED = " and ".join(CHARGED_KINDS)
 
 @dataclass(slots=True)
 class Findings:
-    """The violations at one revision, and the number of comparisons that were made."""
+    """The violations found at one revision, and the number of comparisons that were made."""
 
     revision: int
     violations: list[LedgerViolation] = field(default_factory=list)
@@ -50,13 +50,13 @@ class Findings:
             self.add(subject, what, text_of_sums(expected), text_of_sums(found))
 
     def compare_spent(self, subject: str, what: str, expected: Sums, found: Sums) -> None:
-        """Compares sums over time, which are shown as the integers that are stored."""
+        """Compares two amounts of spending, and reports differences as the raw integers that are stored."""
         for metric in wrong_metrics(expected, found):
             self.add(subject, f"{metric} {what}", expected[metric], found[metric])
 
 
 def check(state: VerifiedState, affected: Affected, findings: Findings) -> None:
-    """Checks everything that the changes of a revision affect."""
+    """Checks all ledgers and objects that are affected by one revision's changes."""
     for key in affected.charged & state.charged.keys():
         findings.checks += 1
         if not state.charged[key].balance.charge:
@@ -135,11 +135,12 @@ def _check_usages(
     written: set[str],
     findings: Findings,
 ) -> None:
-    """Checks that a namespace has one QuotaUsage while it has grants or charges on a quota, and its content.
+    """Checks a namespace's QuotaUsage for one quota.
 
-    Its metrics are compared with the quota's only in revisions that wrote it. When a quota's limits
-    change, the QuotaUsages of its namespaces, which can be very many, are updated in later
-    revisions.
+    There must be exactly one QuotaUsage as long as the namespace has grants or charges on the quota, and its
+    content must be correct. Its metrics are only compared with the quota's metrics in revisions that wrote
+    it. That's because a quota can have very many QuotaUsages, which are updated in later revisions when its
+    limits change.
     """
     findings.checks += 1
     quota, namespace = quota_in_namespace
@@ -147,7 +148,9 @@ def _check_usages(
     limits = state.quotas.get(quota)
     granted = {} if limits and limits.has_total else state.grants_of[quota_in_namespace]
     # The QuotaUsage of a deleted quota stays as long as the namespace's ledger lists that quota.
-    void = {each for each in state.selections.get(namespace, ()) if not state.exists(each)}
+    void = {
+        selected for selected in state.selections.get(namespace, ()) if not state.exists(selected)
+    }
     stored = state.usages_of[quota_in_namespace]
     keys = {key for key in stored if (quota, state.usages[key].quota_uid) not in void}
     if len(keys) != bool(expected.count or granted):
@@ -170,7 +173,7 @@ def _check_usages(
 
 
 def _limits_in(state: VerifiedState, quota: StoredQuota, of: str | QuotaInNamespace) -> Sums:
-    """Returns the limits of a total, or of a namespace on a `project` quota: the quota's own and the grants."""
+    """Returns a quota's limits including grants, for its total or, with `scope: project`, for one namespace."""
     hard = sums_of(quota.hard)
     for terms in state.grants_of[of].values():
         for metric in hard:
@@ -179,7 +182,7 @@ def _limits_in(state: VerifiedState, quota: StoredQuota, of: str | QuotaInNamesp
 
 
 def _near_limit(hard: Sums, warn_at: int, used: Sums, budget_states: frozenset[str]) -> str:
-    """Returns the reason that the condition NearLimit should have, or "" if it should not be True."""
+    """Returns the expected reason of the NearLimit condition, or "" if the condition shouldn't be True."""
     if "Exhausted" in budget_states:
         return "Exhausted"
     expected = "NearLimit" if "NearLimit" in budget_states else ""
@@ -218,10 +221,12 @@ def _check_shown(key: str, expected: Sums, shown: Mapping[str, str], findings: F
 
 
 def check_growth(state: VerifiedState, affected: Affected, findings: Findings) -> None:
-    """Checks that no revision raises a usage above its limit, except by exempt changes (see `Affected`).
+    """Checks that a revision doesn't raise any usage above its limit, except through exempt changes (see
+    `Affected`).
 
-    If a revision has other growth too, that must have been within the limit: before an exempt change that
-    raises the usage, and after one that lowers it. Quotas with `action: Warn` are left out.
+    If a revision also contains an increase that isn't exempt, that increase must have been within the limit.
+    It is assumed to have happened before an exempt change that raises the usage, and after one that lowers
+    it. Quotas with `action: Warn` are skipped.
     """
     for key, before in affected.quotas.items():
         quota = state.quotas.get(key)
@@ -239,7 +244,7 @@ def check_growth(state: VerifiedState, affected: Affected, findings: Findings) -
 
 @dataclass(frozen=True, slots=True)
 class _Grown:
-    """The charge before and after a revision; `exempt` is the part of the change that no limit refuses."""
+    """A charge before and after a revision. `exempt` is the part of the change that isn't subject to limits."""
 
     before: Sums
     after: Sums

@@ -1,4 +1,4 @@
-"""The command line of `quotaapi verify`."""
+"""The entry point of `quotaapi verify`."""
 
 import argparse
 import asyncio
@@ -34,7 +34,7 @@ DESCRIPTION = (
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Returns the exit code."""
+    """Runs the command, and returns its exit code."""
     options = _parse(arguments)
     return asyncio.run(_run(options))
 
@@ -106,7 +106,9 @@ async def verify_whole_store(store: EtcdStore, revision: int) -> int:
 async def _verify(
     store: EtcdStore, wanted: RevisionRange, *, growth: bool, with_history: bool
 ) -> tuple[RevisionRange, Verifier, list[LedgerViolation]]:
-    """Returns the revisions that were checked, the verifier with its statistics, and the first violations."""
+    """Runs a verification. Returns the revisions checked, the verifier with its statistics, and the first
+    violations.
+    """
     now = datetime.now(UTC)
     verifier = Verifier(growth=growth, now_seconds=int(now.timestamp()))
     violations: list[LedgerViolation] = []

@@ -1,7 +1,7 @@
-"""Checks Corrections, and finds the budgets that must follow them.
+"""Checks Corrections, and finds the budgets that each Correction must adjust.
 
-A Correction never changes, and stays as long as its day. The revision that creates it adds its amounts to the sum of that
-day's Corrections, and must not take the day below zero.
+A Correction never changes, and is retained for as long as the day that it corrects. The revision that creates
+it must add its amounts to the sum of that day's Corrections, and must not take the day's spending below zero.
 """
 
 from collections import Counter, defaultdict
@@ -27,7 +27,7 @@ from quotaapi.cli.verify.stored_spending import date_of
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the keys of the days that a revision corrects, and of the sums of their Corrections."""
+    """Yields the history keys that these checks need: the days that a revision corrects, and their Correction sums."""
     for correction in _created(step):
         yield day_key(correction.date, correction.namespace)
         yield corrected_key(correction.date, correction.namespace)
@@ -35,7 +35,7 @@ def wanted_history(step: Step) -> Iterator[str]:
 
 
 def check_corrections(step: Step, findings: Findings) -> None:
-    """Checks the Corrections that a revision changes, and the sums of their days."""
+    """Checks the Corrections that a revision changes, and the stored sum of Corrections for each affected day."""
     added: dict[str, Sums] = defaultdict(Counter)
     for correction in _created(step):
         added[corrected_key(correction.date, correction.namespace)].update(correction.spent)
@@ -59,7 +59,10 @@ def check_corrections(step: Step, findings: Findings) -> None:
 
 
 def check_floor(key: str, day: Day | None, corrected: Sums, findings: Findings) -> None:
-    """Checks that a corrected day, in hours, exists and is not below zero."""
+    """Checks that a corrected day exists, and that its Corrections don't take it below zero.
+
+    `day` must be in the history's unit (see `Day.in_hours`).
+    """
     if day is None:
         findings.add(key, "corrected day", "spending", "none")
         return
@@ -71,7 +74,10 @@ def check_floor(key: str, day: Day | None, corrected: Sums, findings: Findings) 
 
 
 def budget_corrections(step: Step, quotas: Mapping[str, StoredQuota]) -> BudgetCorrections:
-    """Returns the new Corrections of a revision, by the ledger of each of their day's quotas that still exists."""
+    """Returns a revision's new Corrections, keyed by the ledgers whose budgets they must adjust.
+
+    A Correction adjusts each quota that applied on its day and still exists.
+    """
     found: dict[str, list[StoredCorrection]] = defaultdict(list)
     for correction in _created(step):
         day = _find_day(step, correction.date, correction.namespace)
@@ -99,7 +105,10 @@ def _created(step: Step) -> list[StoredCorrection]:
 
 
 def _find_day(step: Step, day: date, namespace: str) -> Day | None:
-    """Returns a day in hours, as a reader finds it after the revision: in the history, or else in the ledger."""
+    """Returns a namespace's spending on one day after the revision, in the history's unit.
+
+    Like any reader, it looks in the history first, and then in the ledger.
+    """
     if (record := step.after(day_key(day, namespace))) is not None:
         return read_day(record)
     for books in books_in(namespace, step.after):

@@ -1,7 +1,8 @@
-"""Checks that the whole stored history agrees with itself, for `quotaapi verify --history`.
+"""Checks that the whole stored history of spending is consistent, for `quotaapi verify --history`.
 
-The amounts of a recorded day can only be checked when it is written (`books_checks.py`), since nothing else stores them.
-What can still be checked later is that reports by quota find every day, and that Corrections and their sums agree.
+The amounts of a recorded day can only be checked when the day is written (see `books_checks.py`), because
+they aren't stored anywhere else. Two things can still be checked later: that the index for reports by quota
+lists every day, and that Corrections match their stored sums.
 """
 
 from collections import Counter, defaultdict
@@ -19,9 +20,10 @@ from quotaapi.cli.verify.stored_objects import Sums
 
 
 class HistoryCheck:
-    """Call `add` with all records of the history in key order, and then `finish`. It keeps no days in memory.
+    """Checks the consistency of the history of spending, without keeping its days in memory.
 
-    Days before `oldest_day` are skipped, because they may have been pruned in part.
+    Call `add` with all records of the history in key order, and then call `finish`. Days before `oldest_day`
+    are skipped, because they may have been partly pruned.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""Reads etcd's history of a prefix, revision by revision, and passes it to a verifier."""
+"""Reads etcd's history for a key prefix, revision by revision, and passes it to a verifier."""
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
@@ -13,22 +13,25 @@ from storage.interface import Backend, Expired, RawEvent
 from storage.paging import read_pages
 
 IDLE_SECONDS = 1.0
-"""After this long without events, the verifier's data is compared with the content of etcd."""
+"""After this long without events, the verifier's data is compared with etcd to see whether it has caught up."""
 LONGEST_IDLE_SECONDS = 8.0
-"""Every new watch makes etcd search its history from the start, which takes a while if it is busy. So each
-further watch without events may take twice as long, up to this. The limit is below the time after which
-`storage.etcd.watch` writes the progress key, since a verification must not write."""
+"""The maximum time to wait for events on one watch.
+
+Every new watch makes etcd search its history from the start, which takes a while if etcd is busy. So the wait
+doubles after each watch without events, up to this limit. The limit is shorter than the time after which
+`storage.etcd.watch` writes the progress key, because a verification must not write anything.
+"""
 IDLE_ROUNDS = 12
-"""Watches in a row without events, after which the verification fails."""
+"""The verification fails after this many consecutive watches without events."""
 
 
 class Unreadable(Exception):
-    """The requested history cannot be read completely."""
+    """Raised when the requested revisions can't be read completely."""
 
 
 @dataclass(frozen=True, slots=True)
 class RevisionRange:
-    """A range of revisions, both included. 0 stands for etcd's oldest as `first`, and its newest as `last`."""
+    """An inclusive range of etcd revisions. A `first` of 0 means the oldest revision, and a `last` of 0 the newest."""
 
     first: int = 0
     last: int = 0
@@ -42,10 +45,10 @@ async def verify(
     *,
     with_history: bool = False,
 ) -> RevisionRange:
-    """Checks every revision of a span. Returns the span with its actual limits.
+    """Checks every revision in `span`, and returns the range that was actually checked.
 
-    `with_history` also reads all recorded days at the last revision, which takes longer the older the store is.
-    Raises Unreadable, StorageError, Unavailable.
+    With `with_history`, it also reads all recorded days at the last revision, which takes longer the older
+    the store is. Raises Unreadable, StorageError and Unavailable.
     """
     newest = await backend.current_revision()
     last = span.last or newest
@@ -74,7 +77,7 @@ async def verify(
 
 
 async def _oldest(backend: Backend, last: int) -> int:
-    """Returns the oldest revision that is not compacted, found by bisection, since etcd does not report it."""
+    """Returns the oldest revision that isn't compacted. etcd doesn't report it, so this uses binary search."""
     low = 1
     high = last
     while low < high:
@@ -89,7 +92,7 @@ async def _oldest(backend: Backend, last: int) -> int:
 
 
 def _read_present(backend: Backend, revision: int) -> AsyncIterator[Sequence[Record]]:
-    """Yields everything but the history of spending, which may be many times as large."""
+    """Yields all records at a revision, except for the history of spending, which can be many times larger."""
     return read_pages(backend, "", revision=revision, end_before=UNCACHED)
 
 
@@ -118,11 +121,10 @@ async def _follow(
     verifier: Verifier,
     report: Callable[[LedgerViolation], None],
 ) -> None:
-    """Applies every revision after the first, up to the last.
+    """Passes every revision after `span.first` to the verifier, up to `span.last`.
 
-    The last revision may have no event, if a client wrote outside the prefix. So the end is also
-    reached when no more events arrive and the verifier's data equals the content of etcd at the last
-    revision.
+    The last revision may have no event, if it was a write outside the prefix. So this also finishes when no
+    more events arrive and the verifier's data matches the content of etcd at the last revision.
     """
     reached = span.first
     idle = 0
@@ -149,7 +151,10 @@ async def _follow(
 async def _check(
     backend: Backend, verifier: Verifier, revision: int, events: Sequence[RawEvent]
 ) -> list[LedgerViolation]:
-    """Returns the violations of a revision, including wrong positions of events, by which watches resume."""
+    """Checks one revision, and returns its violations.
+
+    It also checks the position of each event, because watches rely on positions to resume.
+    """
     if not events:
         return []
     changes = [(event.key, event.record) for event in events]
@@ -167,7 +172,7 @@ async def _check(
 async def _history(
     backend: Backend, after: int, idle_seconds: float
 ) -> AsyncGenerator[tuple[int, Sequence[RawEvent]], None]:
-    """Yields the events after a revision, until there has been none for `idle_seconds`."""
+    """Yields the events after a revision, and stops once no event has arrived for `idle_seconds`."""
     events = backend.events(after)
     while True:
         try:

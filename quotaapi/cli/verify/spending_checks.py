@@ -1,9 +1,12 @@
-"""Checks the running sums of budgets.
+"""Checks the running totals of spending against budgets.
 
-Each write of a ledger must add exactly its previous rate, multiplied by the time that has passed on the ledger. The
-signed term beside those sums changes only by the Corrections of the same revision. The sums of a namespace move between
-its QuotaUsage and two hidden records, and must survive that as long as their quota exists. A namespace and its quota's
-total must change at the same time, so that the total stays the sum of the namespaces.
+Each write of a ledger must add exactly its previous rate, multiplied by the time since the ledger's previous
+timestamp. Corrections are kept in a separate signed sum, which may only change by the Corrections that are
+created in the same revision.
+
+A namespace's sums move between its QuotaUsage and two hidden records, for idle and for retired spending. They
+must survive these moves for as long as their quota exists. A namespace and its quota's total must change with
+the same timestamp, so that the total always equals the sum of the namespaces.
 """
 
 from collections import Counter
@@ -28,11 +31,11 @@ from quotaapi.cli.verify.stored_spending import (
 )
 
 BudgetCorrections = Mapping[str, Sequence[StoredCorrection]]
-"""The Corrections of a revision, by the key of each Quota or QuotaUsage whose running sums they must change."""
+"""A revision's new Corrections, keyed by each Quota or QuotaUsage whose spending they must change."""
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the keys of the retired sums that a revision changes, or that it must take back."""
+    """Yields the history keys that these checks need: the retired sums that a revision changes or must restore."""
     for key, record in step.changes.items():
         if key.startswith(RETIRED_SPENDING):
             yield key
@@ -45,7 +48,10 @@ def wanted_history(step: Step) -> Iterator[str]:
 def check_spending(
     step: Step, corrections: BudgetCorrections, quota_uids: Container[str], findings: Findings
 ) -> None:
-    """Checks the running sums that a revision writes, or should have written. `quota_uids` are those after it."""
+    """Checks the budget spending that a revision writes, or should have written.
+
+    `quota_uids` contains the uids of the quotas that exist after the revision.
+    """
     totals = {key for key in step.changes if key.startswith(QUOTAS)}
     accounts = filter(None, map(account_of, step.changes))
     usages = {USAGES + account for account in accounts if "/" in account}
@@ -71,7 +77,7 @@ def check_spending(
 def _holders(
     keys: Sequence[str], read: Callable[[str], Record | None], quota_uids: Container[str]
 ) -> list[Record]:
-    """Returns the records under `keys` that have running sums, without the retired sums of deleted quotas."""
+    """Returns the records under `keys` that contain budget spending, ignoring the retired sums of deleted quotas."""
     return [
         record
         for record in filter(None, map(read, keys))
@@ -101,7 +107,9 @@ def _check_write(
 
 
 def _corrected(spending: StoredSpending, corrections: Sequence[StoredCorrection]) -> StoredSpending:
-    """Returns the running sums with Corrections added to their signed term. A credit takes no period below zero."""
+    """Returns `spending` with the Corrections added to its `corrected` sums. A credit never takes a period
+    below zero.
+    """
     sums = {period: Counter(amounts) for period, amounts in spending.corrected.items()}
     for correction in corrections:
         amounts = {metric: hours * HOUR for metric, hours in correction.spent.items()}
@@ -113,7 +121,7 @@ def _corrected(spending: StoredSpending, corrections: Sequence[StoredCorrection]
 
 
 def _check_time_of_total(step: Step, key: str, own: StoredSpending, findings: Findings) -> None:
-    """Checks that a change of a QuotaUsage's charge has the same time as the change of its quota's total."""
+    """Checks that a change to a QuotaUsage's charge has the same timestamp as the change to its quota's total."""
     old = step.before(key)
     usage = old or step.after(key)
     if not key.startswith(USAGES) or usage is None:

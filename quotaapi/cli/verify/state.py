@@ -1,14 +1,15 @@
-"""The stored objects and ledgers, and the balances that the ledgers should have.
+"""Tracks the stored objects and ledgers, and computes the balances that the ledgers should have.
 
-The expected balances are computed from charged objects, bindings and selections only:
+The expected balances are computed only from the charged objects, the bindings, and the quotas that each
+namespace's ledger lists:
 
-    of a binding                 the number of its objects, and the sum of their charges
-    of a namespace               the same, for all its objects
-    of a quota                   the sum of the balances of all bindings that refer to it
-    of a quota in a namespace    the same, for the bindings of that namespace
+    for a binding                 the number of its objects, and the sum of their charges
+    for a namespace               the same, for all of its objects
+    for a quota                   the sum of the balances of all bindings that refer to it
+    for a quota in a namespace    the same, for the bindings in that namespace
 
-An object and its bindings are always in the same namespace. For a quota with a selector, the namespaces
-whose ledgers list it, with its uid, take the place of the bindings.
+An object and its bindings are always in the same namespace. A quota with a selector has no bindings. Its
+balance is instead the sum over all namespaces whose ledgers list the quota with its uid.
 """
 
 from collections import Counter, defaultdict
@@ -44,18 +45,19 @@ from quotaapi.cli.verify.stored_objects import (
 )
 
 QuotaInNamespace = tuple[str, str]
-"""(key of a quota, namespace of the objects that are charged to it)"""
+"""A quota's key, and a namespace whose objects are charged to that quota."""
 
 
 @dataclass(slots=True)
 class Affected:
-    """The keys of everything that the changes of one revision affect.
+    """The keys of everything that is affected by one revision's changes.
 
-    `quotas` and `quotas_in_namespaces` also have the expected charge before the revision. `exempt` is
-    the part of its change that no limit refuses: repricing (an object's charge changed, but its body did
-    not), the sums of namespaces that have joined a quota, and what claims have observed.
+    `quotas` and `quotas_in_namespaces` also contain the expected charge before the revision. `namespaces`
+    contains each namespace's charge before the revision, but at the new prices.
 
-    `namespaces` has the charge of each namespace before the revision, but at the new prices.
+    `exempt` is the part of each change that isn't subject to limits. It consists of repricing (an object's
+    charge changed, but its body didn't), the usage of namespaces that have joined a quota, and the `observed`
+    amounts of claims.
     """
 
     charged: set[str] = field(default_factory=set)
@@ -70,7 +72,10 @@ class Affected:
 
 
 class VerifiedState:
-    """The stored records by key, and the expected balances: `by_...` and `references`."""
+    """The verifier's copy of the stored records, and the balances that it expects the ledgers to have.
+
+    The expected balances are in the `by_...` attributes and in `references`.
+    """
 
     def __init__(self) -> None:
         self.counts = dict.fromkeys(CHARGED_KINDS, 0)
@@ -83,31 +88,33 @@ class VerifiedState:
         self.ledgers: dict[str, LedgerBalance] = {}
         self.grants: dict[str, StoredGrant] = {}
         self.grants_of: dict[str | QuotaInNamespace, dict[str, GrantedTerms]] = defaultdict(dict)
-        """What is granted on a quota, in all namespaces or in one, by QuotaRequest."""
+        """The grants on a quota, either in all namespaces or in one. The inner keys are the names of the
+        QuotaRequests.
+        """
         self.usages_of: dict[QuotaInNamespace, set[str]] = defaultdict(set)
         self.by_binding: dict[str, LedgerBalance] = defaultdict(LedgerBalance)
         self.by_namespace: dict[str, LedgerBalance] = defaultdict(LedgerBalance)
         self.selections: dict[str, frozenset[QuotaIdentity]] = {}
-        """The quotas that the ledger of a namespace lists, including deleted ones."""
+        """The quotas that each namespace's ledger lists, including deleted ones."""
         self._selected: dict[QuotaIdentity, set[str]] = defaultdict(set)
         self.by_quota: dict[str, LedgerBalance] = defaultdict(LedgerBalance)
         self.by_quota_in_namespace: dict[QuotaInNamespace, LedgerBalance] = defaultdict(
             LedgerBalance
         )
         self.references: Counter[str] = Counter()
-        """The number of bindings that refer to a quota, and of grants on top of it."""
+        """The number of bindings and grants that refer to each quota."""
         self.waiting: dict[str, set[str]] = defaultdict(set)
-        """The bindings that allow a quota to be missing, by quota."""
+        """For each quota, the bindings that refer to it but allow it to be missing."""
         self._affected = Affected()
 
     def take_affected(self) -> Affected:
-        """Returns what the changes since the last call affect."""
+        """Returns everything that was affected by the changes since the last call, and starts a new collection."""
         affected = self._affected
         self._affected = Affected()
         return affected
 
     def change(self, key: str, record: Record | None) -> None:
-        """Applies the new value of a key, or None for its deletion."""
+        """Applies a change to one key. `record` is the new value, or None if the key was deleted."""
         if key.startswith(LEDGERS):
             self._change_ledger(key, record)
             if key.startswith(NAMESPACE_LEDGERS):
@@ -191,7 +198,8 @@ class VerifiedState:
             self._touch_quota_in_namespace(quota[0], namespace)
             if self.exists(quota):
                 self._add(quota[0], namespace, balance, -1)
-        # Writes of this revision may have preceded a change of the selection, but not the first one.
+        # This revision's other writes may have happened before a change of the selection, but not before the
+        # namespace's first selection.
         moved = self._affected.namespaces[namespace] if is_first else balance.charge
         for quota in new - old:
             self._selected[quota].add(namespace)

@@ -1,4 +1,4 @@
-"""The records before and after one revision, as the checks of spending see them."""
+"""Gives the spending checks access to the records before and after one revision."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -19,17 +19,18 @@ QUOTAS: Final = resource_prefix("quotas")
 USAGES: Final = resource_prefix("quotausages")
 CORRECTIONS: Final = resource_prefix("corrections")
 FOLLOWED: Final = (QUOTAS, USAGES, IDLE_SPENDING, NAMESPACE_LEDGERS, CORRECTIONS)
-"""The prefixes of the records that the verifier keeps in memory. It looks up the history only when it needs a record."""
+"""The key prefixes of the records that the verifier keeps in memory. History records are looked up on demand."""
 
 _USAGE_PREFIXES: Final = (USAGES, IDLE_SPENDING, RETIRED_SPENDING)
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """The `changes` of one revision, in which None is a deletion.
+    """One revision, and the records as they were before it.
 
-    `followed` and `history` have the records before the revision. `history` may be limited to the keys that the
-    checks have asked for. Days before `oldest_day` may have been pruned.
+    `changes` maps each changed key to its new record, or to None if it was deleted. `followed` and `history`
+    contain the records before the revision. `history` may contain only the keys that the checks have asked
+    for. Days before `oldest_day` may have been pruned.
     """
 
     changes: Mapping[str, Record | None]
@@ -45,7 +46,7 @@ class Step:
 
 
 def account_of(key: str) -> str | None:
-    """Returns the account whose sums a record can hold, or None if it is no such record.
+    """Returns the account whose spending is stored under a key, or None if the key isn't used for spending.
 
     An account is `{namespace}` for a namespace's ledger, and `{namespace}/{usage name}` for a QuotaUsage.
     """
@@ -58,13 +59,13 @@ def account_of(key: str) -> str | None:
 
 
 def keys_of(account: str) -> tuple[str, ...]:
-    """Returns the keys under which an account's sums can be stored. Those of a QuotaUsage move between three keys."""
+    """Returns the keys under which an account's spending can be stored. For a QuotaUsage, there are three."""
     if "/" in account:
         return tuple(prefix + account for prefix in _USAGE_PREFIXES)
     return (namespace_ledger_key(account),)
 
 
 def split_dated_key(key: str) -> tuple[date, str]:
-    """Returns the date and the account of a recorded day, or of the sum of its Corrections."""
+    """Extracts the date and the account from the key of a recorded day, or of a day's sum of Corrections."""
     _, day, account = key.split("/", 2)
     return date.fromisoformat(day), account

@@ -1,4 +1,8 @@
-"""Reads the books of ledgers, the recorded days and the Corrections, and advances books in time."""
+"""Parses the daily spending in ledgers and in the history, as well as Corrections, for the verifier.
+
+The daily spending in a ledger is called its *books*. This module also computes how they should change over
+time.
+"""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -13,7 +17,7 @@ from quotaapi.cli.verify.stored_spending import DAY, HOUR, daily_steps, date_of
 
 
 class OwningQuota(NamedTuple):
-    """A quota that a day belongs to. `name` and `parent` have the form `namespace/name`."""
+    """A quota that applied on a recorded day. `name` and `parent` have the form `namespace/name`."""
 
     name: str
     uid: str
@@ -22,7 +26,7 @@ class OwningQuota(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Owners:
-    """The quotas and the billing labels that a day belongs to."""
+    """The quotas and billing labels under which a day's spending is recorded."""
 
     quotas: frozenset[OwningQuota]
     labels: Mapping[str, str]
@@ -34,20 +38,23 @@ class Owners:
 
 @dataclass(frozen=True, slots=True)
 class Day:
-    """The spending of one day. It is in nanos times milliseconds in a ledger, and in nanos times hours in the history."""
+    """One day's spending. The unit is nanos times milliseconds in a ledger, and nanos times hours in the history."""
 
     spent: Sums
     owners: Owners
 
     def in_hours(self) -> "Day":
-        """Returns a ledger's day as the history must have it: rounded down, and without metrics that round to zero."""
+        """Converts a day from the ledger's unit to the history's unit, rounding down and dropping any zeros."""
         spent = Counter({metric: amount // HOUR for metric, amount in self.spent.items()})
         return Day(+spent, self.owners)
 
 
 @dataclass(frozen=True, slots=True)
 class StoredBooks:
-    """The days that a ledger has until the time `at`. From then on, `charge` gives the rate and `owners` the owners."""
+    """A ledger's daily spending up to the time `at`.
+
+    After that time, spending accrues at the rate given by `charge`, and is recorded under `owners`.
+    """
 
     at: int
     owners: Owners
@@ -56,7 +63,7 @@ class StoredBooks:
     ended: Mapping[date, Day] = field(default_factory=dict)
 
     def carried_to(self, until: int) -> "StoredBooks":
-        """Returns the books that the ledger must have at the time `until`, before any day is moved to the history."""
+        """Returns the daily spending that the ledger should have at `until`, before any day moves to the history."""
         today = Counter(self.today)
         ended = dict(self.ended)
         for end, amounts in daily_steps(rate_of(self.charge), self.at, until):
@@ -69,7 +76,7 @@ class StoredBooks:
 
 @dataclass(frozen=True, slots=True)
 class StoredCorrection:
-    """A Correction. `spent` is signed, and in nanos times hours."""
+    """A stored Correction. `spent` can be negative, and its unit is nanos times hours."""
 
     namespace: str
     date: date
@@ -77,7 +84,7 @@ class StoredCorrection:
 
 
 def read_books(record: Record | None) -> StoredBooks | None:
-    """Returns the books in the header of a record, or None if it has none."""
+    """Parses the daily spending in a record's header. Returns None if the record has none."""
     if record is None or (stored := record.header.books) is None:
         return None
     ended: dict[date, Day] = {}
@@ -98,7 +105,7 @@ def read_books(record: Record | None) -> StoredBooks | None:
 
 
 def read_day(record: Record) -> Day:
-    """Returns a day of the history."""
+    """Parses the record of one day in the history."""
     body = record.object()
     return Day(read_amounts(body["spent"]), _read_owners(body))
 

@@ -19,7 +19,7 @@ from apis.meta.types.quantity import NANOS, nanos_of, text_of
 from apis.meta.values import Object
 
 Sums = Counter[str]
-"""Canonical name of a metric -> amount in billionths. Zeros may be absent."""
+"""Maps canonical metric names to amounts in nanos (billionths of a unit). Zeros may be omitted."""
 
 _NOTHING: Sums = Counter()
 
@@ -34,7 +34,7 @@ Change = tuple[str, Record | None]
 
 @dataclass(frozen=True, slots=True)
 class LedgerViolation:
-    """A wrong value: `subject` is a key in etcd, and `what` the part of its value that is wrong."""
+    """An incorrect value that the verifier has found. `subject` is the key in etcd, and `what` names the wrong part."""
 
     revision: int
     subject: str
@@ -51,7 +51,7 @@ class LedgerViolation:
 
 @dataclass(slots=True)
 class LedgerBalance:
-    """The sum of charges, and the number of objects that they belong to."""
+    """A sum of charges, and the number of objects that contribute to it."""
 
     charge: Sums = field(default_factory=Counter)
     count: int = 0
@@ -64,10 +64,11 @@ class LedgerBalance:
 
 @dataclass(frozen=True, slots=True)
 class StoredCharge:
-    """An object of a charged kind. `body` is a hash of the object, to recognise repricing.
+    """The verifier's view of a charged object, such as a claim or a Shoot.
 
-    `observed` is the part of a claim's charge that no limit applies to. `spends` is what the object says that it
-    spends, or None if that is its charge. Equal values are shared between objects, and must not be changed.
+    `body` is a hash of the object, which is used to recognize repricing. `observed` is the part of a claim's
+    charge that isn't subject to limits. `spends` is the spending that the object declares, or None if it
+    spends its whole charge. Equal values are shared between objects, so they must not be modified.
     """
 
     bindings: tuple[str, ...]
@@ -79,10 +80,11 @@ class StoredCharge:
 
 @dataclass(frozen=True, slots=True)
 class StoredQuota:
-    """A Quota. `hard` is spec.metrics; `used` and `shown_hard` are status.used and status.hard.
+    """The verifier's view of a Quota.
 
-    `near_limit` is the reason of the condition NearLimit if that is True, and otherwise empty.
-    `budget_states` are those in status.budget.
+    `hard` is spec.metrics, `used` is status.used, and `shown_hard` is status.hard. `near_limit` is the reason
+    of the NearLimit condition if that is True, and is otherwise empty. `budget_states` contains the states in
+    status.budget.
     """
 
     uid: str
@@ -101,7 +103,7 @@ class StoredQuota:
 
 @dataclass(frozen=True, slots=True)
 class GrantedTerms:
-    """The amounts and days that are granted on top of a quota's limits, lifetime and budget."""
+    """The additions that a grant makes to a quota's limits (`metrics`), lifetime (`days`) and `budget`."""
 
     metrics: Sums
     days: int
@@ -114,9 +116,10 @@ class GrantedTerms:
 
 @dataclass(frozen=True, slots=True)
 class StoredUsage:
-    """A QuotaUsage, with the key of its `quota`. `granted` is keyed by QuotaRequest.
+    """The verifier's view of a QuotaUsage.
 
-    `quota_uid` is empty unless the quota has a selector.
+    `quota` is the key of its quota. `quota_uid` is empty unless the quota has a selector. `granted` is keyed
+    by QuotaRequest.
     """
 
     quota: str
@@ -131,7 +134,7 @@ class StoredUsage:
 
 @dataclass(frozen=True, slots=True)
 class StoredGrant:
-    """A granted QuotaRequest, with the key of its `quota`. `name` is `namespace/name`."""
+    """A QuotaRequest that has been granted. `quota` is the key of its quota, and `name` is its `namespace/name`."""
 
     quota: str
     name: str
@@ -151,7 +154,10 @@ def read_charged(kind: ChargedKind, record: Record) -> StoredCharge:
 
 
 def _shared(sums: Sums) -> LedgerBalance:
-    """Returns the balance of one object. The pods of a workload have equal amounts, so sharing them saves most memory."""
+    """Returns a cached balance for one object.
+
+    The pods of a workload have equal amounts, so sharing their balances saves most of the memory.
+    """
     return _balance_of(tuple(sums.items()))
 
 
@@ -161,7 +167,10 @@ def _balance_of(amounts: tuple[tuple[str, int], ...]) -> LedgerBalance:
 
 
 def _running(claim: Object) -> Sums | None:
-    """Returns what a claim of a cluster must spend: status.running, and then also the claim itself."""
+    """Returns the amounts that a cluster's claim should be spending, or None for any other claim.
+
+    These are its status.running and, if that isn't empty, a count of one for the claim itself.
+    """
     if not (claim["spec"].get("objectRef") or {}).get("cluster"):
         return None
     running = +sums_of(_status(claim, "running"))
@@ -169,7 +178,7 @@ def _running(claim: Object) -> Sums | None:
 
 
 def _observed(claim: Object) -> Sums:
-    """Returns status.observed, and the claim itself if it asks for nothing."""
+    """Returns a claim's status.observed, plus a count of one for the claim itself if its spec asks for nothing."""
     observed = sums_of(_status(claim, "observed"))
     if not sums_of(claim["spec"].get("metrics")).total():
         observed[CLAIM_COUNT] = NANOS
@@ -230,7 +239,7 @@ def _granted(ledger: Record) -> dict[str, GrantedTerms]:
 
 
 def read_grant(record: Record) -> StoredGrant | None:
-    """Returns None for a QuotaRequest that is not granted, or is being deleted."""
+    """Parses the grant in a QuotaRequest. Returns None if the request isn't granted, or is being deleted."""
     obj = record.object()
     if _status(obj, "phase") != GRANTED or "deletionTimestamp" in obj["metadata"]:
         return None
@@ -250,7 +259,7 @@ def _status(obj: Object, name: str) -> Any:
 
 
 def _budget_states(obj: Object) -> frozenset[str]:
-    return frozenset(each["state"] for each in _status(obj, "budget").get("metrics", {}).values())
+    return frozenset(use["state"] for use in _status(obj, "budget").get("metrics", {}).values())
 
 
 def _near_limit(obj: Object) -> str:
@@ -265,7 +274,7 @@ def sums_of(charge: Charge | None) -> Sums:
 
 
 def rate_of(charge: Sums) -> Sums:
-    """Returns what a stored charge spends: for `cpu`, that entry less `-cpu` plus `+cpu`."""
+    """Returns the spending rate of a stored charge. For `cpu`, that is the entry `cpu`, minus `-cpu`, plus `+cpu`."""
     rate: Sums = Counter()
     for name, nanos in charge.items():
         rate[name.lstrip("+-")] += -nanos if name.startswith("-") else nanos

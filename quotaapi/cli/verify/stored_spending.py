@@ -1,6 +1,7 @@
-"""Reads the running sums of budgets, and advances them in time.
+"""Parses the running totals of budget spending, and computes how they should change over time.
 
-This repeats the server's arithmetic in a different way on purpose, so that it finds the server's errors.
+This deliberately reimplements the server's arithmetic in a different way, so that it can find the server's
+bugs.
 """
 
 from collections import Counter
@@ -15,7 +16,7 @@ from apis.meta.storage.record import Record
 from quotaapi.cli.verify.stored_objects import Sums, rate_of, sums_of
 
 HOUR: Final = 3_600_000
-"""In milliseconds, like all times of spending."""
+"""One hour in milliseconds, which is the unit of all times in spending records."""
 DAY: Final = 24 * HOUR
 _EPOCH: Final = date(1970, 1, 1).toordinal()
 
@@ -28,10 +29,10 @@ PERIODS: Final = (
     "in the year",
     "in total",
 )
-"""The periods of budgets, in the order of the stored columns."""
+"""The budget periods, in the order in which their values are stored."""
 
 PeriodSums = Mapping[str, Sums]
-"""The amounts of each of the current `PERIODS`, in nanos times milliseconds."""
+"""The amounts for each of the current `PERIODS`, in nanos times milliseconds."""
 
 
 def no_sums() -> PeriodSums:
@@ -39,7 +40,7 @@ def no_sums() -> PeriodSums:
 
 
 def shared_periods(first: date, second: date) -> list[str]:
-    """Returns those of the `PERIODS` in which two days fall together."""
+    """Returns the `PERIODS` that contain both days, for example the month if they are in the same month."""
 
     def numbers(day: date) -> tuple[object, ...]:
         quarter = day.year, (day.month - 1) // 3
@@ -51,9 +52,9 @@ def shared_periods(first: date, second: date) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class StoredSpending:
-    """What was spent under the quota with `uid` until the time `at`. `corrected` is the signed sum of Corrections.
+    """The spending under the quota with this `uid`, up to the time `at`.
 
-    `charge` gives the rate from `at` on.
+    `corrected` is the signed sum of Corrections. `charge` determines the spending rate after `at`.
     """
 
     uid: str
@@ -65,7 +66,7 @@ class StoredSpending:
 
 
 def read_spending(record: Record | None) -> StoredSpending | None:
-    """Returns the running sums in the header of a record, or None if it has none."""
+    """Parses the budget spending in a record's header. Returns None if the record has none."""
     if record is None or (stored := record.header.spending) is None:
         return None
     spent = no_sums()
@@ -93,7 +94,7 @@ def _read_periods(stored: Mapping[str, str]) -> PeriodSums:
 
 
 def carried_to(before: StoredSpending, until: int) -> StoredSpending:
-    """Returns the running sums that a ledger must have at the time `until`, if nothing is corrected."""
+    """Returns the spending that a ledger should have at the time `until`, assuming no new Corrections."""
     spent = {period: Counter(sums) for period, sums in before.spent.items()}
     corrected = dict(before.corrected)
     for end, amounts in daily_steps(rate_of(before.charge), before.at, until):
@@ -108,7 +109,7 @@ def carried_to(before: StoredSpending, until: int) -> StoredSpending:
 
 
 def daily_steps(rate: Sums, start: int, until: int) -> Iterator[tuple[int, Sums]]:
-    """Cuts a span of time at each midnight. Yields the end of each piece, and what is spent in it at `rate`."""
+    """Splits a time span at each midnight, and yields each piece's end time and the amounts spent in it at `rate`."""
     while start < until:
         end = min(until, start - start % DAY + DAY)
         yield end, Counter({metric: nanos * (end - start) for metric, nanos in rate.items()})
@@ -125,7 +126,11 @@ def end_of(day: date) -> int:
 
 
 def wrong_metrics(expected: Sums, found: Sums) -> list[str]:
-    """Returns the metrics in which two sums differ. A sum that has reached its limit of names may have dropped some."""
+    """Returns the metrics for which two sums differ.
+
+    If `found` has reached the maximum number of metric names, it is allowed to lack metrics whose names
+    aren't fixed.
+    """
     has_dropped = count_names(found) >= MAX_IDLE_NAMES
     return [
         metric

@@ -1,9 +1,10 @@
-"""Checks that at every revision each ledger equals the sum of the charges that it stands for, also over time.
+"""Checks that, at every revision, each ledger equals the sum of its objects' charges, and of their spending
+over time.
 
-The verifier starts with the content of etcd at one revision and applies the changes of each later one.
-After each revision it checks only what the revision affects, so the work depends on the number of changes
-and not on the size of the data. It does not load the history of spending, which grows with the age of the store.
-Instead it names the few records of the history that it needs for a revision, and its caller looks them up.
+The verifier starts with the content of etcd at one revision, and applies the changes of each later revision.
+After each revision, it only checks what that revision affects, so the work depends on the number of changes
+rather than on the size of the data. It doesn't load the history of spending, which grows with the age of the
+store. Instead, it lists the few history records that it needs for a revision, and its caller looks them up.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -38,30 +39,33 @@ class Statistics:
 
 
 class Verifier:
-    """Checks a sequence of revisions: call `load` once, then `apply` for each revision. Both return violations.
+    """Checks a sequence of etcd revisions. Call `load` once, and then `apply` for each revision. Both return
+    violations.
 
-    With `growth`, it also reports revisions that raised a usage above its limit, except by repricing
-    or by a namespace that joins a quota. A day may be pruned once it is too old at `now_seconds`, in Unix seconds,
-    or at the time of any ledger.
+    With `growth`, it also reports revisions that raised a usage above its limit, unless the cause was
+    repricing or a namespace joining a quota. A day is allowed to be pruned once it is too old, judged by the
+    Unix time `now_seconds` or by the timestamp of any ledger.
     """
 
     def __init__(self, *, growth: bool = False, now_seconds: int = 0) -> None:
         self.statistics = Statistics()
         self.state = VerifiedState()
         self.versions: dict[str, int] = {}
-        """Key -> mod_revision of everything that is stored, except the history of spending."""
+        """Maps each stored key to its mod_revision, except for the keys in the history of spending."""
         self._growth = growth
         self._now_millis = now_seconds * 1000
         self._followed: dict[str, Record] = {}
 
     def add(self, records: Iterable[Record]) -> None:
-        """Takes a page of the first revision's records before `load`, so that they need not all be in memory at once."""
+        """Adds a page of the first revision's records. Calling this before `load` avoids reading them all
+        into memory.
+        """
         for record in records:
             self._change(record.key, record)
             self._follow(record.key, record)
 
     def load(self, revision: int, records: Iterable[Record] = ()) -> list[LedgerViolation]:
-        """Starts with `records` and those that were added as the content of etcd at `revision`, and checks all balances."""
+        """Checks all balances at the first `revision`, which consists of `records` and everything passed to `add`."""
         self.add(records)
         findings = Findings(revision)
         check(self.state, self.state.take_affected(), findings)
@@ -69,7 +73,7 @@ class Verifier:
         return self.counted(findings)
 
     def history_check(self, revision: int) -> HistoryCheck:
-        """Returns a check of the whole history at the revision that was loaded or applied last."""
+        """Returns a checker for the whole history of spending, as of the revision that was last loaded or applied."""
         records = (record for key, record in self._followed.items() if key.startswith(CORRECTIONS))
         return HistoryCheck(map(read_correction, records), self._oldest_day, Findings(revision))
 
@@ -85,9 +89,10 @@ class Verifier:
     def apply(
         self, revision: int, changes: Sequence[Change], history: Mapping[str, Record] = _NO_HISTORY
     ) -> list[LedgerViolation]:
-        """Applies all changes of one revision, and checks what they affect.
+        """Applies all changes of one revision, and checks everything that they affect.
 
-        `history` has the records before the revision, at least those under the keys of `wanted_history`.
+        `history` contains the history records as they were before the revision. It must cover at least the
+        keys that `wanted_history` returned.
         """
         findings = Findings(revision)
         for key, record in changes:

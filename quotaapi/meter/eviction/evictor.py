@@ -230,7 +230,10 @@ class Evictor:
         return dict(by_pod)
 
     async def _run_jobs(self, jobs: list[Job]) -> None:
-        """Runs jobs for a limited time. Their order is random, so that one team's failing pods can't starve the others."""
+        """Runs jobs for a limited time.
+
+        Their order is random, so that one team's failing pods can't starve the others.
+        """
         random.shuffle(jobs)
         deadline = self._monotonic() + _WORK_SECONDS
 
