@@ -169,6 +169,24 @@ def test_all_objects_are_in_the_namespace_of_the_release() -> None:
     assert "--namespace=other" in moved
 
 
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"action": "Warn"},
+        {"failurePolicy": "Ignore"},
+        {"prices": {"pods": [PRICE]}},
+        {"confirmPrices": "requests.cpu=0.04"},
+    ],
+)
+def test_a_tool_that_ignores_hooks_notices_a_change_to_the_meters(change: Object) -> None:
+    before = by_name(helm({}, "--no-hooks").stdout)
+
+    after = by_name(helm({"meter": change}, "--no-hooks").stdout)
+
+    changed = [key for key in before if before[key] != after[key]]
+    assert changed == [("ServiceAccount", "quotaapi-install-meters")]
+
+
 def test_the_servers_get_the_currency() -> None:
     server = rendered({**TRIAL, "currency": "EUR"})["Deployment", "quotaapi"]
 

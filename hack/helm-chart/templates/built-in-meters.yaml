@@ -24,6 +24,9 @@ kind: ServiceAccount
 metadata:
   name: quotaapi-install-meters
   namespace: {{ .Release.Namespace }}
+  annotations:
+    # Argo CD ignores hooks when it looks for changes, so it wouldn't sync if only the Job's arguments changed.
+    checksum/settings: {{ pick .Values.meter "action" "failurePolicy" "prices" "confirmPrices" | toJson | sha256sum | quote }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
