@@ -39,7 +39,7 @@ def parse_rfc3339(text: str) -> datetime:
     """
     match = _RFC3339.fullmatch(text) if len(text) <= 64 else None
     if match is None:
-        raise ValueError(f"{_shown(text)} is no RFC 3339 time")
+        raise ValueError(f"{_shown(text)} is not an RFC 3339 time")
     *numbers, fraction, sign, hours, minutes = match.groups()
     try:
         zone = _zone(sign, hours, minutes) if sign else UTC
@@ -48,7 +48,7 @@ def parse_rfc3339(text: str) -> datetime:
         moment = datetime(year, month, day, hour, minute, second, microsecond, tzinfo=zone)
         moment.astimezone(UTC)
     except (ValueError, OverflowError) as e:
-        raise ValueError(f"{_shown(text)} is no RFC 3339 time: {e}") from e
+        raise ValueError(f"{_shown(text)} is not an RFC 3339 time: {e}") from e
     return moment
 
 

@@ -19,7 +19,7 @@ NOTICE: Final = "This is a demo. All data are made up, and are deleted when it s
 
 
 def run(arguments: Sequence[str]) -> int:
-    about = f"Run a temporary server with made-up data, and its web page, on {temporary.HOST}."
+    about = f"Run a temporary server with sample data and the web UI on {temporary.HOST}."
     parser = CommandParser("quotaapi demo", description=about)
     temporary.add_port_flags(parser)
     return temporary.run_command(parser.prog, _serve(parser.parse_args(arguments)))
