@@ -1,4 +1,4 @@
-"""The smallest valid objects of admissionregistration.k8s.io, and their params."""
+"""Builders for minimal valid objects of admissionregistration.k8s.io, and for their parameter objects."""
 
 from typing import Any
 
@@ -23,7 +23,7 @@ def a_resource_quota(namespace: str, shoots: str, name: str = "objects", **spec:
 
 
 def a_rule(**fields: Any) -> Object:
-    """For the creation of Shoots."""
+    """Returns a rule that matches the creation of Shoots."""
     group = {"apiGroups": ["garden.sapcloud.io"], "apiVersions": ["*"]}
     return {**group, "operations": ["CREATE"], "resources": ["shoots"], **fields}
 

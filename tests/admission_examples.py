@@ -1,4 +1,4 @@
-"""Valid objects for tests of admission plugins, and lookups that read from dictionaries."""
+"""Valid objects and in-memory lookups for the tests of admission plugins."""
 
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
@@ -73,7 +73,7 @@ def a_profile(provider: str = "aws", section: Object | None = None) -> Object:
 
 
 def a_worker(name: str = "cpu-worker", **fields: Any) -> Object:
-    """An aws worker. Fields that are None are omitted."""
+    """Returns an AWS worker group. Fields that are set to None are omitted."""
     worker = {
         "name": name,
         "machineType": "m4.large",
@@ -92,7 +92,7 @@ def shoot_with(
     nginx: bool = False,
     annotations: Mapping[str, str] | None = None,
 ) -> Object:
-    """Returns the Shoot `demo` as admission sees it, with these worker groups at `provider`."""
+    """Returns the Shoot `demo` as admission plugins see it, with the given worker groups on `provider`."""
     shoot = builders.a_shoot("demo", namespace=NAMESPACE, profile=provider)
     shoot["metadata"]["creationTimestamp"] = "2019-04-01T12:00:00Z"
     if annotations:
@@ -129,7 +129,7 @@ def a_quota(name: str, *, days: int | None = None) -> Object:
 def a_binding(
     kind: str = "SecretBinding", *, secret: str = "core", quotas: Sequence[str] = ()
 ) -> Object:
-    """`quotas`: `namespace/name`, or only `name` for the binding's own namespace."""
+    """Returns a binding. Each of the `quotas` is `namespace/name`, or just `name` in the binding's own namespace."""
     refs = [dict(zip(("name", "namespace"), reversed(q.split("/")), strict=False)) for q in quotas]
     return {
         "apiVersion": GROUP,
@@ -150,7 +150,10 @@ def record_of(obj: Object, header: Header | None = None) -> Record:
 def charge_by(
     shoot: Object, profile: Object | None, prices: Mapping[str, Any] | None = None
 ) -> ShootCharge:
-    """The charge by the prices of a stored profile, which may be incomplete otherwise. None: the profile is deleted."""
+    """Returns the Shoot's charge, based on a stored CloudProfile.
+
+    The profile only needs the fields that determine prices. Pass None to simulate a deleted profile.
+    """
     stored = None if profile is None else Record("profile", 5, 0, codec.encode(profile))
     return charge(shoot, stored, prices)
 
@@ -175,7 +178,7 @@ def _target(obj: Object) -> tuple[Resource, str, str]:
 
 
 class FakeLookups:
-    """All lookups of the plugins. Tests fill the attributes that it reads from."""
+    """Implements every lookup that the admission plugins use. Tests supply the data by setting its attributes."""
 
     def __init__(self) -> None:
         self.profiles: dict[str, Object] = {"aws": a_profile()}

@@ -1,4 +1,4 @@
-"""Tasks that belong to the running test. `conftest.py` cancels them when it ends."""
+"""Background tasks that belong to the running test. `conftest.py` cancels them when the test ends."""
 
 import asyncio
 from collections.abc import Coroutine
@@ -13,9 +13,9 @@ def run_during_test(work: Coroutine[Any, Any, None]) -> None:
 
 
 async def cancel_all() -> None:
-    """Ends the tasks, and raises the error of one that has failed."""
+    """Cancels all background tasks. If one of them has failed, raises its exception."""
     tasks, _tasks[:] = [*_tasks], []
-    # A test that runs its own event loop has ended its tasks with that loop.
+    # If the test ran its own event loop, its tasks have already ended together with that loop.
     if running := [task for task in tasks if task.cancel()]:
         await asyncio.wait(running)
     for task in tasks:

@@ -1,4 +1,4 @@
-"""Builders of valid objects. A test only passes the values that matter to it."""
+"""Builders for valid API objects. They have defaults, so a test passes only the values that matter to it."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -29,7 +29,11 @@ def a_quota(
     selects: Mapping[str, str] | None = None,
     parent: str | None = None,
 ) -> Object:
-    """Returns a Quota; with a selector if `selects` has the labels of its namespaces. `parent` is `namespace/name`."""
+    """Returns a Quota.
+
+    If `selects` is given, the quota selects the namespaces with those labels. `parent` has the form
+    `namespace/name`.
+    """
     spec: Object = {"scope": scope, "metrics": dict(metrics or {"cpu": "20"})}
     if selects is not None:
         spec["namespaceSelector"] = {"matchLabels": dict(selects)}
@@ -65,7 +69,7 @@ def a_claim(
     binding: str | None = "binding",
     **more_spec: object,
 ) -> Object:
-    """Returns a QuotaClaim for `metrics`, or for one licence."""
+    """Returns a QuotaClaim for `metrics`. By default, it claims one license."""
     asked = {"example.com/licenses": "1"} if metrics is None else dict(metrics)
     spec: Object = {"metrics": asked, **more_spec}
     if binding is not None:
@@ -82,7 +86,11 @@ def a_binding(
     quota_namespace: str = "garden-trial",
     secret: str = "account",
 ) -> Object:
-    """The secret of a PrivateSecretBinding is in the binding's namespace, other secrets in that of the quotas."""
+    """Returns a binding that refers to the given quotas.
+
+    The secret is in `quota_namespace`, except for a PrivateSecretBinding, whose secret is in its own
+    namespace.
+    """
     secret_ref = {"name": secret}
     if kind != "PrivateSecretBinding":
         secret_ref["namespace"] = quota_namespace
@@ -109,13 +117,13 @@ def a_profile(
 
 
 def a_priced_profile(**prices: str) -> Object:
-    """Returns the default profile, with prices for the machine and volume types that are named."""
+    """Returns the default CloudProfile with prices added. Each keyword names a machine type or a volume type."""
     profile = a_profile()
     constraints = profile["spec"]["aws"]["constraints"]
     for types, field in (("machineTypes", "pricePerHour"), ("volumeTypes", "pricePerGiHour")):
-        for each in constraints[types]:
-            if each["name"] in prices:
-                each[field] = prices[each["name"]]
+        for offer in constraints[types]:
+            if offer["name"] in prices:
+                offer[field] = prices[offer["name"]]
     return profile
 
 
@@ -149,9 +157,10 @@ def a_shoot(
     workers: Sequence[Object] | None = None,
     nginx: bool = False,
 ) -> Object:
-    """Returns a Shoot with `workers`, or with one group that scales from 0 to `machines`.
+    """Returns a Shoot with the given `workers`, or with one worker group that scales from 0 to `machines`.
 
-    The default is one small machine with 10Gi of standard disk: 2 cpu, 8Gi, 1 loadbalancer, 1 shoot.
+    The default is one small machine with a standard disk of 10Gi. That Shoot is charged 2 CPUs, 8Gi of
+    memory, one load balancer and one Shoot.
     """
     if workers is None:
         workers = [a_worker() if machines is None else a_worker(minimum=0, maximum=machines)]
@@ -175,7 +184,7 @@ def a_shoot(
 def a_metered_claim(
     name: str = "claim", *, resource: str = "pods", shoot: Object | None = None
 ) -> Object:
-    """Returns the claim that a meter keeps for an object; with `--shoot` if it gets a stored Shoot."""
+    """Returns the claim that a meter creates for an object. Pass a stored Shoot to simulate a meter with `--shoot`."""
     claim = a_claim(name, objectRef={"cluster": "east", "resource": resource, "name": name})
     claim["metadata"]["finalizers"] = ["quota.garden.sapcloud.io/metered"]
     if shoot is not None:
@@ -203,6 +212,6 @@ def a_core(kind: str, name: str, namespace: str = "", **fields: object) -> Objec
 
 
 def a_pod(name: str, namespace: str, requests: Mapping[str, str] | None = None) -> Object:
-    """Returns a pod. No scheduler runs, so it stays Pending and is deleted at once."""
+    """Returns a pod. The tests run no scheduler, so it stays Pending, and deleting it takes effect immediately."""
     container = {"name": "main", "image": "none", "resources": {"requests": dict(requests or {})}}
     return a_core("Pod", name, namespace, spec={"containers": [container]})

@@ -1,4 +1,4 @@
-"""The expressions of cel_examples.txt, each with its outcome: true, false, error, or invalid."""
+"""Loads the CEL expressions in cel_examples.txt with their expected outcomes: true, false, error or invalid."""
 
 from pathlib import Path
 

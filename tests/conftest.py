@@ -1,4 +1,4 @@
-"""For all tests: their order, a check for leftover asyncio tasks, and hypothesis profiles."""
+"""Setup shared by all tests: the test order, a check for leaked asyncio tasks, and Hypothesis profiles."""
 
 import asyncio
 import inspect
@@ -14,8 +14,8 @@ from tests import background
 from tests.harness.metrics import Counted
 from tests.waiting import idle
 
-# Hypothesis has no deadlines, because they fail on slow machines; pytest-timeout limits each test.
-# CI always uses the same examples, so that a failure is caused by the change.
+# Hypothesis deadlines are disabled because they fail on slow machines. pytest-timeout limits each test
+# instead. CI always uses the same examples, so a new failure there is caused by the change under test.
 hypothesis.settings.register_profile("dev", max_examples=20, deadline=None)
 hypothesis.settings.register_profile("ci", max_examples=100, deadline=None, derandomize=True)
 hypothesis.settings.load_profile("ci" if os.environ.get("CI") else "dev")
@@ -23,14 +23,17 @@ hypothesis.settings.load_profile("ci" if os.environ.get("CI") else "dev")
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Begins with the files that have slow tests, so that no worker is left alone with one at the end."""
+    """Runs the files with slow tests first, so that the run doesn't end with one worker still busy with a slow test."""
     slow = {item.path for item in items if item.get_closest_marker("slow")}
     items.sort(key=lambda item: item.path not in slow)
 
 
 def _abort_tls_shutdowns() -> bool:
-    """Whether there were any. aiohttp does not wait for the end of a connection whose response has said `Connection:
-    close`. If the loop ended first, the socket's ResourceWarning would fail a later test."""
+    """Aborts the TLS connections that are still shutting down, and returns whether there were any.
+
+    After a response with `Connection: close`, aiohttp doesn't wait for the connection to close. If the event
+    loop ended first, the socket's ResourceWarning would fail a later test.
+    """
     transports = getattr(asyncio.get_running_loop(), "_transports", {})
     closing = [
         transport
@@ -44,7 +47,7 @@ def _abort_tls_shutdowns() -> bool:
 
 @pytest.fixture
 def counted() -> Counted:
-    """The growth of metrics during the test: `counted("name_total", label="value")`."""
+    """Reports how much a Prometheus metric has increased during the test: `counted("name_total", label="value")`."""
     return Counted()
 
 
@@ -59,7 +62,7 @@ async def _no_leftover_tasks() -> AsyncIterator[None]:
     await background.cancel_all()
     if _abort_tls_shutdowns():
         await asyncio.sleep(0)
-    # Tasks that have just been cancelled or woken still have to finish.
+    # Tasks that were just cancelled or woken up need a chance to finish.
     if left():
         await idle()
     assert not left(), f"tasks left behind: {sorted(map(repr, left()))}"
@@ -67,6 +70,6 @@ async def _no_leftover_tasks() -> AsyncIterator[None]:
 
 @pytest.fixture(autouse=True)
 def _tasks_are_owned(request: pytest.FixtureRequest) -> None:
-    """Fail a test that leaves asyncio tasks behind."""
+    """Fails any test that leaves asyncio tasks running."""
     if inspect.iscoroutinefunction(getattr(request.node, "function", None)):
         request.getfixturevalue("_no_leftover_tasks")

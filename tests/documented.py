@@ -1,4 +1,4 @@
-"""Finds the examples in the documentation that tests run."""
+"""Extracts examples from the documentation, so that tests can run them."""
 
 import re
 import textwrap

@@ -1,4 +1,4 @@
-"""Fixtures for tests with a real etcd: one process per binary and session, one prefix per test."""
+"""Fixtures that provide a real etcd. Tests share one process per etcd binary, and each test gets its own key prefix."""
 
 import itertools
 from collections.abc import Iterator
@@ -11,17 +11,20 @@ EACH_BINARY = [
     pytest.param(name, id=name, marks=[pytest.mark.slow] if number else [])
     for number, name in enumerate(BINARIES)
 ]
-"""The everyday run uses the first. Without an etcd on the machine there are none, and pytest skips these tests."""
+"""One pytest parameter for each installed etcd binary. All but the first are marked as slow.
+
+If no etcd is installed, the list is empty and pytest skips the tests that use it.
+"""
 
 on_durable_etcds = pytest.mark.parametrize("own_etcd", DURABLE, indirect=True)
-"""For tests that kill their etcd and expect every acknowledged write afterwards."""
+"""Runs a test only on the etcd releases that keep every acknowledged write when they are killed."""
 
 _numbers = itertools.count()
 
 
 @pytest.fixture(scope="session")
 def shared_etcds(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, EtcdProcess]]:
-    """Started on first use by `etcd_process`. Tests must not stop them."""
+    """Holds the shared etcd processes, which `etcd_process` starts on first use. Tests must not stop them."""
     started: dict[str, EtcdProcess] = {}
     yield started
     for process in started.values():
@@ -34,7 +37,7 @@ def etcd_process(
     shared_etcds: dict[str, EtcdProcess],
     tmp_path_factory: pytest.TempPathFactory,
 ) -> EtcdProcess:
-    """A running etcd, shared with other tests."""
+    """Provides a running etcd that is shared with other tests."""
     name = request.param
     if name not in shared_etcds:
         process = EtcdProcess(tmp_path_factory.mktemp(name), binary=BINARIES[name])
@@ -45,7 +48,7 @@ def etcd_process(
 
 @pytest.fixture
 def prefix() -> str:
-    """A prefix in a shared etcd that no other test uses."""
+    """Provides a key prefix that no other test uses in the shared etcd."""
     return f"/test-{next(_numbers)}"
 
 
@@ -53,7 +56,7 @@ def prefix() -> str:
 def own_etcd(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[EtcdProcess]:
-    """A running etcd for one test, which may kill, pause and compact it."""
+    """Provides a dedicated etcd, which the test may kill, pause and compact."""
     process = EtcdProcess(tmp_path_factory.mktemp("etcd"), binary=BINARIES[request.param])
     try:
         process.start()

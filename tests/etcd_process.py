@@ -1,4 +1,4 @@
-"""A real etcd for tests, on free loopback ports and with its own data directory."""
+"""Runs a real etcd for tests, on free loopback ports and with its own data directory."""
 
 import os
 import signal
@@ -16,16 +16,16 @@ _START_SECONDS = 20.0
 
 
 def binaries() -> Mapping[str, str]:
-    """Returns the path of one installed etcd for each minor release, by name.
+    """Returns the paths of the installed etcd binaries by name, with one binary for each minor release.
 
-    The order is that of the PATH, except that releases that can lose writes come last. Tests that
-    need only one take the first. In CI that is the etcd of the container image.
+    They are in PATH order, except that releases that can lose writes come last. Tests that need only one etcd
+    use the first. In CI, that is the etcd from the container image.
     """
-    installed = sorted(installed_binaries(os.environ), key=lambda each: loses_writes(each.version))
+    installed = sorted(installed_binaries(os.environ), key=lambda binary: loses_writes(binary.version))
     chosen: dict[Version, Binary] = {}
-    for each in installed:
-        chosen.setdefault(each.version[:2], each)
-    return {f"etcd-{'.'.join(map(str, each.version))}": str(each.path) for each in chosen.values()}
+    for binary in installed:
+        chosen.setdefault(binary.version[:2], binary)
+    return {f"etcd-{'.'.join(map(str, binary.version))}": str(binary.path) for binary in chosen.values()}
 
 
 BINARIES = binaries()
@@ -37,7 +37,10 @@ DURABLE = [
 
 
 class EtcdProcess:
-    """Call `start`, and always `stop`. A second `start` uses the same ports and data."""
+    """An etcd process. Call `start` to run it, and always call `stop` afterwards.
+
+    If you start it again, it uses the same ports and data.
+    """
 
     def __init__(
         self,
@@ -76,7 +79,7 @@ class EtcdProcess:
 
     @property
     def tool(self) -> str:
-        """The etcdctl of the same release."""
+        """The path of the etcdctl binary from the same release."""
         return str(Path(self.binary).with_name("etcdctl"))
 
     def start(self) -> None:
@@ -98,8 +101,8 @@ class EtcdProcess:
                     f"--initial-advertise-peer-urls={peer}",
                     f"--initial-cluster=test={peer}",
                     "--log-level=warn",
-                    # A single member need not wait for others before it becomes leader. With
-                    # a heartbeat of 10 ms, each idle etcd would take 2% of a core.
+                    # Short timeouts let a single member become the leader quickly. They aren't even shorter
+                    # because, with a heartbeat of 10 ms, each idle etcd would use 2% of a core.
                     "--heartbeat-interval=50",
                     "--election-timeout=250",
                     *self._arguments,
@@ -124,22 +127,23 @@ class EtcdProcess:
                 time.sleep(0.02)
 
     def kill(self) -> None:
-        """Simulate a crash with SIGKILL."""
+        """Simulates a crash by sending SIGKILL."""
         assert self._process is not None
         self._process.kill()
         self._process.wait()
 
     def terminate(self) -> None:
-        """Stop the process in good order with SIGTERM, as kubelet does."""
+        """Shuts etcd down gracefully with SIGTERM, as the kubelet does."""
         assert self._process is not None
         self._process.terminate()
         self._process.wait()
 
     def pause(self) -> None:
-        """Stop the process with SIGSTOP. Its connections stay open."""
+        """Freezes the process with SIGSTOP. Its connections stay open."""
         assert self._process is not None
         self._process.send_signal(signal.SIGSTOP)
-        # Until one thread has taken the signal, the others still answer.
+        # Wait until the process has really stopped. Its threads keep responding until one of them handles the
+        # signal.
         os.waitpid(self._process.pid, os.WUNTRACED)
 
     def resume(self) -> None:
@@ -147,11 +151,11 @@ class EtcdProcess:
         self._process.send_signal(signal.SIGCONT)
 
     def resume_if_paused(self) -> None:
-        """For clean-up after a failed test."""
+        """Resumes the process if it is still alive. Use this to clean up after a failed test."""
         if self._process is not None and self._process.poll() is None:
             self.resume()
 
     def stop(self) -> None:
-        """Uses SIGKILL, because the data are no longer needed."""
+        """Kills the process if it is running. There is no graceful shutdown, because the data is no longer needed."""
         if self._process is not None and self._process.poll() is None:
             self.kill()

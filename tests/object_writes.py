@@ -1,4 +1,4 @@
-"""Writes of objects as the registry hands them to quota admission."""
+"""Builds the `ObjectWrite` values that the registry passes to quota admission."""
 
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.interface import FencingToken, ObjectWrite
@@ -17,7 +17,7 @@ def object_write(
     dry_run: bool = False,
     fencing_token: FencingToken | None = None,
 ) -> ObjectWrite:
-    """Replace `stored` with `obj` under `key`. If `obj` is None, delete the key."""
+    """Returns a write that replaces `stored` with `obj` under `key`, or that deletes the key if `obj` is None."""
     parsed = parse_object_key(key)
     assert parsed is not None
     plural, namespace, name = parsed

@@ -5,9 +5,10 @@ from collections.abc import Callable
 
 
 def times_longer(step: Callable[[], object], yardstick: Callable[[], object]) -> float:
-    """The CPU time of `step()` divided by that of `yardstick()`.
+    """Returns the CPU time of `step()` divided by the CPU time of `yardstick()`.
 
-    Takes the minimum of three alternating rounds, which excludes the influence of other load on the machine.
+    The two functions run alternately, three times each. Only the fastest runs are compared, to filter out
+    other load on the machine.
     """
     steps = []
     yardsticks = []

@@ -1,4 +1,4 @@
-"""The policy plugin without a server, and expressions that try to exhaust it."""
+"""Sets up the ValidatingAdmissionPolicy plugin without a server, and lists CEL expressions that try to overload it."""
 
 import random
 
@@ -28,7 +28,7 @@ def policy_plugin(*objects: Object, runtime: Runtime | None = None) -> Validatin
 
 
 def a_large_shoot() -> Object:
-    """With the fields that HOSTILE reads."""
+    """Returns a Shoot with the large extra fields that the expressions in `HOSTILE` read."""
     return a_shoot() | {
         "numbers": list(range(100_000)),
         "keys": {f"key-{n}": n for n in range(10_000)},

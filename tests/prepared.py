@@ -1,4 +1,4 @@
-"""Prunes, defaults and validates objects like the server does before admission."""
+"""Prunes, defaults and validates objects, as the server does before admission."""
 
 from copy import deepcopy
 
@@ -7,7 +7,7 @@ from apis.meta.values import Object
 
 
 def settle(obj: Object) -> Object:
-    """A copy of `obj` with defaults. Fails if it has unknown fields."""
+    """Returns a copy of `obj` with defaults applied. Fails the test if the object has unknown fields."""
     resource = BY_KIND[obj["kind"]]
     settled = deepcopy(obj)
     assert resource.schema.prune(settled) == []
@@ -17,7 +17,7 @@ def settle(obj: Object) -> Object:
 
 
 def faults(obj: Object, old: Object | None = None) -> list[str]:
-    """All validation errors of a new object, or of an update from `old` to `obj`."""
+    """Returns all validation errors for creating `obj`, or for updating `old` to `obj`."""
     resource = BY_KIND[obj["kind"]]
     new = settle(obj)
     before = None if old is None else settle(old)

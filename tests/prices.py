@@ -1,4 +1,4 @@
-"""Prices objects with Meters, and reads the Meters that are shipped."""
+"""Helpers to compute an object's usage with a Meter, and to load the Meters in hack/meter-catalog."""
 
 from collections.abc import Mapping
 
@@ -15,16 +15,16 @@ SHIPPED = {
     path.stem: list(yaml.safe_load_all(path.read_text()))
     for path in sorted((ROOT / "hack" / "meter-catalog").glob("*.yaml"))
 }
-"""The objects of each file."""
+"""The objects in each file of the catalog, keyed by the file name without its extension."""
 
 
 def shipped_meters() -> dict[str, Object]:
-    found = (each for objects in SHIPPED.values() for each in objects if each["kind"] == "Meter")
+    found = (obj for objects in SHIPPED.values() for obj in objects if obj["kind"] == "Meter")
     return {meter["metadata"]["name"]: meter for meter in found}
 
 
 def lookup_in(*objects: Object) -> Lookup:
-    """Returns a lookup of the objects. The plural of a kind is its name with an s."""
+    """Returns a function that looks up the given objects by key. It forms the plural of a kind by appending "s"."""
 
     def lookup(key: ObjectKey) -> Object | None:
         for obj in objects:
@@ -42,7 +42,7 @@ def nanos(amounts: Mapping[str, object]) -> dict[str, int]:
 
 
 def cost_of(meter: Object, obj: Object, *others: Object) -> dict[str, int]:
-    """Returns the usage of an object, without the count that every object has."""
+    """Returns the usage that a Meter computes for an object, without the `count/` metric that every object gets."""
     usage = dict(Pricer(meter).price(obj, 0, lookup_in(*others)).usage)
     assert usage.pop(f"count/{meter['metadata']['name']}") == nanos_of("1")
     return usage

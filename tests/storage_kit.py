@@ -1,4 +1,4 @@
-"""Objects, transactions and a running storage stack for tests."""
+"""Helpers for storage tests, which build objects and transactions and run a storage stack."""
 
 import asyncio
 import random
@@ -79,7 +79,7 @@ def versions(events: Sequence[Event]) -> list[int]:
 
 
 async def take(subscription: Subscription, count: int, timeout_seconds: float = 5.0) -> list[Event]:
-    """The next `count` events, or fewer after a timeout."""
+    """Returns the next `count` events of a subscription, or fewer if it times out."""
     events: list[Event] = []
     while len(events) < count:
         more = await subscription.next(timeout_seconds)
@@ -119,9 +119,9 @@ async def running(
     limits: CacheLimits = DEFAULT_LIMITS,
     timeouts: ReadTimeouts = READ_TIMEOUTS,
 ) -> AsyncIterator[Stack]:
-    """A stack with a running reflector and a loaded cache."""
+    """Yields a storage stack once its reflector is running and its cache is loaded."""
     stack = a_stack(backend, commit, settings=settings, limits=limits, timeouts=timeouts)
-    # Not a TaskGroup, which would wrap a failed assertion of the test in an exception group.
+    # A TaskGroup isn't used here, because it would wrap the test's failed assertions in an exception group.
     reflecting = asyncio.ensure_future(stack.reflector.run())
     try:
         assert await stack.reflector.wait_until_synced(10.0)

@@ -1,4 +1,7 @@
-"""Updates of metered objects, and whether each may change a price. Unit tests and kube-apiserver judge the same ones."""
+"""Example updates of metered objects, each marked with whether it can change the object's price.
+
+The unit tests and the tests against a real kube-apiserver use the same examples.
+"""
 
 from typing import NamedTuple
 
@@ -7,7 +10,10 @@ from tests.builders import a_core, a_pod
 
 
 class Update(NamedTuple):
-    """A merge patch of the object `old`. `expression` is the amount that the Meter charges, if it has expressions."""
+    """An update that applies the merge patch `patch` to the object `old`.
+
+    If `expression` is set, the Meter uses it to compute the amount to charge.
+    """
 
     resource: str
     old: Object

@@ -1,4 +1,4 @@
-"""Waits for states that no event announces."""
+"""Polling helpers, for conditions that have no event to wait for."""
 
 import asyncio
 import inspect
@@ -14,9 +14,9 @@ async def until(
     seconds: float = 60,
     in_thread: bool = False,
 ) -> None:
-    """Polls `condition`, which may be asynchronous, until its result is true.
+    """Polls `condition`, which may be asynchronous, until it returns a true value.
 
-    Raises TimeoutError after `seconds`. A condition that blocks needs `in_thread`.
+    Raises TimeoutError after `seconds`. Set `in_thread` if the condition makes blocking calls.
     """
     loop = asyncio.get_running_loop()
     began = loop.time()
@@ -25,12 +25,13 @@ async def until(
             result = asyncio.to_thread(condition) if in_thread else condition()
             if await result if inspect.isawaitable(result) else result:
                 return
-            # Short pauses at first catch brief states; longer ones later leave the CPU to servers.
+            # Poll quickly at first to catch short-lived states, then slow down to leave the CPU to the
+            # servers.
             await asyncio.sleep(min((loop.time() - began) / 10, _LONGEST_PAUSE_SECONDS))
 
 
 def wait_until(condition: Callable[[], object], *, seconds: float = 60) -> None:
-    """`until` for tests without an event loop."""
+    """Polls `condition` until it returns a true value. This is the synchronous version of `until`."""
     began = time.monotonic()
     while not condition():
         waited = time.monotonic() - began
@@ -40,9 +41,9 @@ def wait_until(condition: Callable[[], object], *, seconds: float = 60) -> None:
 
 
 async def idle() -> None:
-    """Returns when every other task waits for a timer, a thread, I/O or the test.
+    """Waits until every other task is blocked on a timer, a thread, I/O or the test itself.
 
-    Use it to show that something does *not* happen. To wait for something, use `until`.
+    Use it to show that something does *not* happen. To wait for something to happen, use `until`.
     """
     # asyncio has no public way to ask whether callbacks are ready to run.
     ready = asyncio.get_running_loop()._ready  # type: ignore[attr-defined]

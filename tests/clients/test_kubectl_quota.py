@@ -210,7 +210,7 @@ def test_exit_codes_and_errors(quota: Run) -> None:
     everywhere = quota("deny", "more", "-A")
     away = quota("--context", "none")
 
-    codes = [each.returncode for each in (missing, wrong, everywhere, away)]
+    codes = [result.returncode for result in (missing, wrong, everywhere, away)]
     assert codes == [1, 2, 2, 1]
     assert missing.stderr.startswith("Error: There is no request garden-blue/none.")
     assert "the following arguments are required: [NAMESPACE/]NAME" in wrong.stderr
@@ -228,8 +228,8 @@ def test_a_request_that_was_replaced_is_not_approved(examples: ServerProcess) ->
     current = examples.request("POST", path, request).json()
 
     codes = [
-        main([*approve, "swap", "--yes", "--uid", each["metadata"]["uid"]])
-        for each in (read, current)
+        main([*approve, "swap", "--yes", "--uid", version["metadata"]["uid"]])
+        for version in (read, current)
     ]
     examples.request("DELETE", f"{path}/swap")
 

@@ -39,8 +39,8 @@ def test_the_tree_is_as_documented_and_a_report_adds_no_child_to_its_parent(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     namespaces = [a_core("Namespace", name) for name in TEAMS]
-    for each, team in zip(namespaces, TEAMS.values(), strict=True):
-        each["metadata"]["labels"] = {"team": team}
+    for namespace, team in zip(namespaces, TEAMS.values(), strict=True):
+        namespace["metadata"]["labels"] = {"team": team}
     folder = AdmissionFolder(tmp_path / "manifests")
     folder.write(*namespaces)
     with ServerProcess(tmp_path / "data", arguments=folder.arguments) as server:

@@ -58,7 +58,7 @@ async def history(stack: Stack, after: int, until: int) -> list[tuple[int, Seque
     seen: list[tuple[int, Sequence[HistoryEvent]]] = []
     async with asyncio.timeout(10), aclosing(stack.backend.history(after, until)) as batches:
         async for revision, events in batches:
-            told = [each for each in events if not each.event.key.startswith(INTERNAL)]
+            told = [entry for entry in events if not entry.event.key.startswith(INTERNAL)]
             if told and revision <= until:
                 seen.append((revision, told))
             if revision >= until:
@@ -273,7 +273,7 @@ async def test_a_watch_resumes_after_any_revision(stack: Stack) -> None:
     revisions = [(await put(stack, f"k{n}")).revision for n in range(4)]
     for index, revision in enumerate(revisions[:-1]):
         seen = await events_until(stack, revision, revisions[-1])
-        assert [each for each, _ in seen] == revisions[index + 1 :]
+        assert [change for change, _ in seen] == revisions[index + 1 :]
 
 
 async def test_a_watch_of_a_compacted_revision_is_expired(stack: Stack) -> None:
@@ -320,7 +320,7 @@ async def test_history_has_the_value_before_each_change(stack: Stack) -> None:
         assert [
             (revision, [(e.event.key, e.event.position, e.event.record, e.before) for e in events])
             for revision, events in await history(stack, start, until)
-        ] == [each for each in expected if each[0] <= until]
+        ] == [change for change in expected if change[0] <= until]
 
 
 async def test_history_starts_after_any_revision_that_is_not_compacted(stack: Stack) -> None:

@@ -157,7 +157,7 @@ class Metering:
         if replicas > 1:
             balancer = Balancer()
             self._ending.callback(balancer.close)
-            balancer.backends, port = [each.port for each in started], balancer.port
+            balancer.backends, port = [meter.port for meter in started], balancer.port
         for replica in started:
             config = f"--kubeconfig={kubeconfig or self._home.admin}"
             replica.arguments = [config, address(port), *arguments]
@@ -167,10 +167,10 @@ class Metering:
         return started
 
     def enforce(self, *meters: Object, clusters: int = 1) -> None:
-        """Applies Meters, and returns when their webhook is in force in that many clusters.
+        """Applies Meters, and waits until their webhook is active in the given number of clusters.
 
-        They become Ready only a hold later, and objects that existed before may not be charged yet. If that matters,
-        start the meter with a short `--hold`, and call `wait_ready`.
+        The Meters only become Ready after the lifetime of a reservation, and existing objects may not be
+        charged before then. If that matters, start the meter with a short `--hold`, and call `wait_ready`.
         """
         self._home.apply(*meters)
         for meter in meters:
@@ -181,7 +181,7 @@ class Metering:
 
         def count() -> int:
             found = self.conditions(name)
-            return sum(each["status"] == "True" or each["reason"] == but_for for each in found)
+            return sum(condition["status"] == "True" or condition["reason"] == but_for for condition in found)
 
         try:
             self._home.wait(lambda: count() >= clusters)
@@ -215,6 +215,6 @@ def create_namespaces(team: Team, cluster: RealCluster) -> None:
 
     def have_accounts() -> bool:
         accounts = cluster.get("serviceaccounts", "-A", "--field-selector=metadata.name=default")
-        return {each["metadata"]["namespace"] for each in accounts["items"]} >= {*team.namespaces}
+        return {account["metadata"]["namespace"] for account in accounts["items"]} >= {*team.namespaces}
 
     cluster.wait(have_accounts)

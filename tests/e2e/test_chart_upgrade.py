@@ -37,7 +37,7 @@ def deployed(cluster: RealCluster) -> tuple[str, list[str]]:
     """Returns the servers' image, and their arguments for etcd."""
     pod = cluster.get("deployment", "quotaapi", "-n", "quotaapi")["spec"]["template"]["spec"]
     (container,) = pod["containers"]
-    return container["image"], [each for each in container["args"] if each.startswith("--etcd-")]
+    return container["image"], [argument for argument in container["args"] if argument.startswith("--etcd-")]
 
 
 @pytest.fixture
@@ -105,7 +105,7 @@ def test_the_charts_etcd_needs_its_certificate_and_keeps_its_size(cluster: RealC
         assert run(cluster, UPGRADE) == ""
         assert "etcd.members is 1 and cannot" in run(cluster, f"{UPGRADE} --set etcd.members=3")
         egress = cluster.get("networkpolicy", "quotaapi", "-n", "quotaapi")["spec"]["egress"]
-        assert 16443 in [each["port"] for rule in egress for each in rule["ports"]]
+        assert 16443 in [port["port"] for rule in egress for port in rule["ports"]]
     finally:
         run(cluster, "helm uninstall quotaapi -n quotaapi --no-hooks")
         cluster.kubectl("delete", "endpointslice", "kubernetes", "-n", "default")

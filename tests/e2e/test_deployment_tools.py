@@ -111,9 +111,9 @@ def test_helm_adds_a_quota_to_a_binding_in_use_in_two_upgrades(
     sponsor.run(sponsor.commands("helm")[0])
     bound, unbound = (
         sponsor.write(
-            "chart/templates/sponsor.yaml", *with_share(namespace, bound=each)
+            "chart/templates/sponsor.yaml", *with_share(namespace, bound=bound)
         ).read_text()
-        for each in (True, False)
+        for bound in (True, False)
     )
     template = f"{{{{ if .Values.share.bind }}}}\n{bound}{{{{ else }}}}\n{unbound}{{{{ end }}}}\n"
     (sponsor.folder / "chart/templates/sponsor.yaml").write_text(template)

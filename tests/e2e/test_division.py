@@ -95,7 +95,7 @@ class Company:
         """Applies children as the department admin, waits until they are in force, and returns the warnings."""
         done = self.tries("apply", sent={"apiVersion": "v1", "kind": "List", "items": children})
         assert done.returncode == 0, done.stderr
-        names = (f"{QUOTAS}/{each['metadata']['name']}" for each in children)
+        names = (f"{QUOTAS}/{child['metadata']['name']}" for child in children)
         assert self.tries("wait", "--for=condition=Ready", "-n", self.home, *names).returncode == 0
         return done.stderr.decode()
 
@@ -276,7 +276,7 @@ def assert_her_selectors_reach_no_other_department(company: Company) -> None:
     assert "quotas select namespace" in company.claims("speech", 1)
     assert company.claims("shop", 1) == ""
     applied = company.cluster.get("aq", "-n", company.named("shop"))["items"]
-    assert sorted(each["spec"]["quotaRef"]["name"] for each in applied) == ["sales", "shop"]
+    assert sorted(applied_quota["spec"]["quotaRef"]["name"] for applied_quota in applied) == ["sales", "shop"]
     parent = company.cluster.get(QUOTAS, "research", "-n", company.platform)
     assert parent["status"]["used"] == {GPU: "46"}
     readable = (

@@ -14,15 +14,15 @@ from tests.unit.apis.garden.names_in_other_apis import BUILT_IN
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 WORDS = [
-    (word, each.group_resource)
-    for each in RESOURCES
-    if "get" in each.verbs
-    for word in (each.plural, each.singular, *each.short_names)
+    (word, resource.group_resource)
+    for resource in RESOURCES
+    if "get" in resource.verbs
+    for word in (resource.plural, resource.singular, *resource.short_names)
     if word
 ]
 
 # If two groups have the same name, the first group wins, e.g. events of core.
-SHORT_NAMES = {word: each for each in reversed(BUILT_IN) for word in each.short_names}
+SHORT_NAMES = {word: resource for resource in reversed(BUILT_IN) for word in resource.short_names}
 
 
 def test_quota_without_a_group_is_the_resource_quota_of_core(cluster, namespace) -> None:

@@ -57,13 +57,13 @@ def test_pods_are_admitted_up_to_the_limit_and_free_their_room_when_they_go(
         answers = list(pool.map(lambda n: create(cluster, a_pod(f"p{n}", second)), range(6)))
     admitted, (refusal, *others) = sorted(answers, key=len)[:2], sorted(answers, key=len)[2:]
     assert admitted == ["", f"Warning: quota {first}/{team.name}: used pods 3 of 3 (100%)\n"]
-    assert all("exceeded quota" in each for each in others)
+    assert all("exceeded quota" in message for message in others)
     assert (
         f'" is forbidden: exceeded quota: {team.name}, requested: pods=1, used: pods=3, limited: pods=3'
         in refusal
     )
     assert "quotaclaim" not in refusal.lower()
-    # A pod that lands costs one write of its claim.
+    # Creating a pod successfully costs one write of its claim.
     assert {claim["metadata"]["generation"] for claim in team.claims()} == {1}
 
     finished = '{"status":{"phase":"Succeeded"}}'
@@ -86,7 +86,7 @@ def test_what_exists_stays_charged_whatever_happens_to_its_claim_and_namespace(
     cluster.apply(service)
     metering.start("--observe")
     metering.enforce(team.meter("services"))
-    (claim,) = (each["metadata"] for each in team.claims())
+    (claim,) = (claim["metadata"] for claim in team.claims())
     no_finalizers = ("--type=merge", "-p", '{"metadata":{"finalizers":null}}', "-n", namespace)
 
     cluster.kubectl("delete", "qc", claim["name"], "-n", namespace, "--wait=false")

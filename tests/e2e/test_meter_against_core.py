@@ -116,8 +116,8 @@ class RandomObjects:
         await self._write("POST", "pods", a_core("Pod", name, self._namespace, spec=spec))
         status: Object = {
             "phase": "Running",
-            "containerStatuses": [self._reported(each) for each in spec["containers"]],
-            "initContainerStatuses": [self._reported(each) for each in spec["initContainers"]],
+            "containerStatuses": [self._reported(container) for container in spec["containers"]],
+            "initContainerStatuses": [self._reported(container) for container in spec["initContainers"]],
         }
         await self._write("PATCH", f"pods/{name}/status", {"status": status}, headers=MERGE)
         resources = {"requests": {"cpu": f"{self._random.randint(1, 2000)}m"}}

@@ -1,6 +1,6 @@
-"""Forty writes at once compete for room for five, at two replicas of the meter: exactly five get it.
+"""Forty concurrent requests to two meter replicas compete for a quota that allows five. Exactly five succeed.
 
-The meters keep their real hold, so the result does not depend on the speed of the machine.
+The meters use the real reservation lifetime, so the result doesn't depend on the speed of the machine.
 """
 
 import asyncio
@@ -60,7 +60,7 @@ async def race(writes: Sequence[Write]) -> list[int]:
     """Sends all writes at once, and returns the indexes of the five that must succeed."""
     answers = await asyncio.gather(*map(patiently, writes))
     refusals = [answer for answer in answers if answer.status >= 300]
-    assert [each for each in refusals if "exceeded quota" not in each.message] == []
+    assert [refusal for refusal in refusals if "exceeded quota" not in refusal.message] == []
     assert len(answers) - len(refusals) == ROOM
     return [index for index, answer in enumerate(answers) if answer.status < 300]
 
@@ -142,15 +142,15 @@ async def test_deployments_that_want_forty_pods_get_exactly_five(
     since = current_revision(environment.etcd_url)
 
     async def have_settled(wanted: int) -> bool:
-        """Reports whether every ReplicaSet has its pods or was refused one, and all room is used."""
+        """Returns whether every ReplicaSet has its pods or was refused one, and the quota is used up."""
         every = (await api.request("GET", "/apis/apps/v1/replicasets")).body["items"]
-        own = [each for each in every if each["metadata"]["namespace"] in team.namespaces]
+        own = [replica_set for replica_set in every if replica_set["metadata"]["namespace"] in team.namespaces]
         done = [
-            each["status"]["replicas"]
-            for each in own
-            if each["spec"]["replicas"] == wanted
-            and each["status"].get("observedGeneration") == each["metadata"]["generation"]
-            and (each["status"]["replicas"] == wanted or "exceeded quota" in str(each["status"]))
+            replica_set["status"]["replicas"]
+            for replica_set in own
+            if replica_set["spec"]["replicas"] == wanted
+            and replica_set["status"].get("observedGeneration") == replica_set["metadata"]["generation"]
+            and (replica_set["status"]["replicas"] == wanted or "exceeded quota" in str(replica_set["status"]))
         ]
         return len(done) == len(deployments) and sum(done) >= wanted
 
@@ -192,7 +192,7 @@ class Flocks:
 
     async def total_size(self) -> int:
         every = (await self._request("GET", "/apis/example.com/v1/flocks")).body["items"]
-        return sum(each["spec"]["size"] for each in every)
+        return sum(obj["spec"]["size"] for obj in every)
 
     def _path(self, namespace: str) -> str:
         return f"/apis/example.com/v1/namespaces/{namespace}/flocks"

@@ -50,14 +50,14 @@ def random_requests(pick: random.Random, number: int) -> list[Object]:
         return {"deviceClassName": name, "count": pick.randint(1, most)}
 
     alternatives = [some("large", 7), some("small", 9), some("small", 3)]
-    first_available = [each | {"name": f"a{n}"} for n, each in enumerate(alternatives)]
+    first_available = [alternative | {"name": f"a{n}"} for n, alternative in enumerate(alternatives)]
     choices: list[list[Object]] = [
         [{"exactly": {"deviceClassName": pick.choice(CLASSES)}}],
         [{"exactly": some("large", 3)}, {"exactly": some("small", 3)}],
         [{"exactly": {"deviceClassName": pick.choice(CLASSES), "allocationMode": "All"}}],
         [{"exactly": some("small", 3)}, {"firstAvailable": first_available}],
     ]
-    return [each | {"name": f"r{n}"} for n, each in enumerate(choices[number % len(choices)])]
+    return [request | {"name": f"r{n}"} for n, request in enumerate(choices[number % len(choices)])]
 
 
 def a_consumer(name: str, namespace: str, claim: str) -> Object:
@@ -89,14 +89,14 @@ def test_used_equals_that_of_a_resource_quota(cluster: RealCluster, metering: Me
         for claim in cluster.get("resourceclaims", "-n", namespace)["items"]:
             if allocation := claim.get("status", {}).get("allocation"):
                 results = allocation["devices"]["results"]
-                counts = Counter(DEVICES[it["driver"].partition(".")[0]] for it in results)
+                counts = Counter(DEVICES[result["driver"].partition(".")[0]] for result in results)
                 counts[f"count/{RESOURCE_CLAIMS}"] = 1
                 found[claim["metadata"]["name"]] = {metric: str(n) for metric, n in counts.items()}
         return found
 
     def spending() -> dict[str, dict[str, str]]:
-        statuses = {it["spec"]["objectRef"]["name"]: it["status"] for it in team.claims()}
-        return {name: it["running"] for name, it in statuses.items() if it.get("running")}
+        statuses = {claim["spec"]["objectRef"]["name"]: claim["status"] for claim in team.claims()}
+        return {name: status["running"] for name, status in statuses.items() if status.get("running")}
 
     def core_used() -> Object:
         return dict(cluster.get("resourcequota", "core", "-n", namespace)["status"].get("used", {}))
@@ -108,7 +108,7 @@ def test_used_equals_that_of_a_resource_quota(cluster: RealCluster, metering: Me
     # Two pods share each of these claims. The others stay unallocated.
     consumed = names[:12]
     with cluster.scheduling():
-        cluster.apply(*(a_consumer(f"{it}-{n}", namespace, it) for it in consumed for n in (1, 2)))
+        cluster.apply(*(a_consumer(f"{kind}-{n}", namespace, kind) for kind in consumed for n in (1, 2)))
         cluster.wait(lambda: allocated().keys() == {*consumed})
     cluster.wait(lambda: spending() == allocated())
     assert team.used() == core_used()

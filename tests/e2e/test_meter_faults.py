@@ -113,10 +113,10 @@ def parts_of(stage: Stage, meters: Sequence[MeterProcess]) -> list[Part]:
 
 
 class Load:
-    """Creates pods as fast as the quota allows, and deletes some to make room.
+    """Creates pods as fast as the quota allows, and deletes some to free up quota.
 
-    Names come back, so that a new pod can meet the claim of an old one. `uncharged` has the pods that were seen without
-    a claim.
+    Names are reused, so a new pod can run into the claim of an old one. `uncharged` contains the pods that
+    were seen without a claim.
     """
 
     def __init__(self, api: Api, team: Team, deadline_seconds: int) -> None:
@@ -149,7 +149,7 @@ class Load:
     async def pods(self) -> dict[str, tuple[str, str]]:
         """Returns the namespace and name of each pod by its uid."""
         found = (pod["metadata"] for pod in await self._list("/api/v1/pods"))
-        return {each["uid"]: (each["namespace"], each["name"]) for each in found}
+        return {metadata["uid"]: (metadata["namespace"], metadata["name"]) for metadata in found}
 
     async def _repeat(self, step: Callable[[], Awaitable[None]]) -> None:
         while not self.is_stopped:
@@ -176,7 +176,7 @@ class Load:
     async def _check(self) -> None:
         """Looks for a pod that exists before and after the claims are listed, but has none."""
         before = await self.pods()
-        refs = [each["spec"]["objectRef"] for each in await self._list(f"{GROUP_PATH}/quotaclaims")]
+        refs = [claim["spec"]["objectRef"] for claim in await self._list(f"{GROUP_PATH}/quotaclaims")]
         lasting = {before[uid] for uid in before.keys() & (await self.pods()).keys()}
         self.uncharged |= lasting - {(ref["namespace"], ref["name"]) for ref in refs}
 

@@ -20,7 +20,7 @@ PAGE = "docs/tasks/meter.md"
 
 @pytest.fixture
 def shop(cluster: RealCluster) -> Iterator[None]:
-    """The namespaces and pods with which the page begins."""
+    """The namespaces and pods that the guide starts with."""
     team = Team(cluster, "shop", ["shop", "shop-ci"])
     create_namespaces(team, cluster)
     cluster.apply(a_pod("web", "shop", {"cpu": "1"}), a_pod("build", "shop-ci", {"cpu": "500m"}))
@@ -32,7 +32,7 @@ def shop(cluster: RealCluster) -> Iterator[None]:
 
 
 def follow(name: str, clone: Path, environment: dict[str, str]) -> None:
-    """Runs the commands of a session in one shell, and checks that it prints the lines that the page shows."""
+    """Runs an example's commands in one shell, and checks that they print the lines shown in the guide."""
     lines = example(PAGE, name).splitlines()
     script = "\n".join(line.removeprefix("$ ") for line in lines if line.startswith("$ "))
     done = subprocess.run(

@@ -76,8 +76,8 @@ class Bench:
 
         async def is_watching() -> bool:
             meters = (await self.get(f"{API}/meters"))["items"]
-            own = [each for meter in meters for each in clusters_of(meter) if each["name"] == name]
-            reasons = [ready_condition(each)["reason"] for each in own]
+            own = [cluster for meter in meters for cluster in clusters_of(meter) if cluster["name"] == name]
+            reasons = [ready_condition(cluster)["reason"] for cluster in own]
             return len(own) == len(meters) and {*reasons} <= {"WebhookNotInForce", "Charged"}
 
         await until(is_watching)
@@ -99,7 +99,7 @@ class Bench:
     async def charged(self, namespace: str, metric: str) -> list[str]:
         """Returns what each claim of a namespace that has the metric is charged."""
         found = (claim["status"].get("charged", {}) for claim in await self.claims(namespace))
-        return [each[metric] for each in found if metric in each]
+        return [amounts[metric] for amounts in found if metric in amounts]
 
     async def until_charged(self, namespace: str, metric: str, amounts: list[str]) -> None:
         async def is_charged() -> bool:
@@ -127,7 +127,7 @@ def team(cluster, metering) -> Team:
 async def ask(
     service: MeterService, obj: Object, old: Object | None = None, **fields: object
 ) -> str:
-    """Returns the refusal of a write that never lands, or an empty string."""
+    """Sends a request whose object is never stored. Returns the refusal message, or an empty string."""
     obj = {**obj, "metadata": {"uid": str(uuid4()), **obj["metadata"]}}
     request = {
         "uid": "call",

@@ -140,7 +140,7 @@ def test_a_webhook_that_kube_apiserver_cannot_reach_is_not_in_force(cluster, met
     cluster.apply(team.meter(action="Warn"))
 
     cluster.wait(lambda: "connection refused" in str(cluster.get("meter", "pods")["status"]))
-    assert [each["reason"] for each in metering.conditions("pods")] == ["WebhookNotInForce"]
+    assert [condition["reason"] for condition in metering.conditions("pods")] == ["WebhookNotInForce"]
     assert "the webhook is not active" in meter.log()
 
 
@@ -157,7 +157,7 @@ def test_a_rolling_restart_fails_no_create(cluster, metering) -> None:
         while not done.is_set():
             pods = [a_pod(f"pod-{next(numbers)}", team.namespaces[0]) for _ in range(10)]
             found.append(create(cluster, {"apiVersion": "v1", "kind": "List", "items": pods}))
-        return [each.stderr for each in found if each.returncode]
+        return [result.stderr for result in found if result.returncode]
 
     with ThreadPoolExecutor() as pool:
         writers = [pool.submit(failures) for _ in range(2)]

@@ -28,7 +28,7 @@ def with_gpu(spec: Object) -> None:
 async def failures(api: Api, namespace: str) -> list[str]:
     """Returns the messages of the events in which a controller reports a refused create."""
     events = (await api.request("GET", f"/api/v1/namespaces/{namespace}/events")).body["items"]
-    return [each["message"] for each in events if each["reason"] == "FailedCreate"]
+    return [event["message"] for event in events if event["reason"] == "FailedCreate"]
 
 
 async def create_pods(api: Api, namespace: str, prefix: str, count: int) -> list[Answer]:
@@ -55,7 +55,7 @@ async def test_a_deployment_that_a_resource_quota_refuses_leaves_room_for_its_si
 
     def reviews() -> int:
         lines = (
-            line for each in replicas for line in each.request("GET", "/metrics")[1].splitlines()
+            line for replica in replicas for line in replica.request("GET", "/metrics")[1].splitlines()
         )
         counts = (
             line.split()[-1] for line in lines if line.startswith("quotaapi_meter_reviews_total")
@@ -97,7 +97,7 @@ async def test_a_namespace_that_joins_with_many_pods_takes_no_quota_over_its_lim
 ) -> None:
     team = metering.team({"pods": "310"}, namespaces=2)
     sibling, joining = team.namespaces
-    assert {each.status for each in await create_pods(api, joining, "old", 300)} == {201}
+    assert {answer.status for answer in await create_pods(api, joining, "old", 300)} == {201}
     metering.start("--hold=5s")
     cluster.kubectl("label", "namespace", sibling, f"metered={team.name}")
     cluster.apply(a_meter(namespaceSelector={"matchLabels": {"metered": team.name}}))
@@ -114,8 +114,8 @@ async def test_a_namespace_that_joins_with_many_pods_takes_no_quota_over_its_lim
     await until(lambda: is_ready(api))
     answers += await create_pods(api, sibling, "late", 11)
 
-    assert Counter(each.status for each in answers) == {201: 10, 403: 51}
-    assert all(WAIT in each.message for each in answers if each.status == 403)
+    assert Counter(answer.status for answer in answers) == {201: 10, 403: 51}
+    assert all(WAIT in answer.message for answer in answers if answer.status == 403)
 
 
 async def test_a_full_quota_admits_nothing_after_a_restore_of_the_servers_etcd(

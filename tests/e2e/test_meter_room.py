@@ -1,4 +1,4 @@
-"""When room on a quota comes back, and when it must not."""
+"""Tests when charged quota is released, and when it must not be."""
 
 import asyncio
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ from tests.waiting import until
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
 ENDLESS_RESERVATION = "--hold=1h"
-"""Whatever happens under it has not waited for a hold."""
+"""Anything that happens with this setup can't have waited for a reservation to expire."""
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
 APPLY = {"Content-Type": "application/apply-patch+yaml"}

@@ -142,7 +142,7 @@ def rounded(amount: Decimal, unit: str = "0.01") -> Decimal:
 
 
 def numbers(text: str) -> list[Decimal]:
-    return [Decimal(each.replace(",", "")) for each in re.findall(r"\d[\d,.]*", text)]
+    return [Decimal(number.replace(",", "")) for number in re.findall(r"\d[\d,.]*", text)]
 
 
 def check_page(address: str, sums: Sums, total: Counter[str]) -> None:
@@ -219,7 +219,7 @@ def test_one_command_shows_what_a_cluster_requests(
             path = "/apis/garden.sapcloud.io/v1beta1/namespaces/observed/quotas/blue/usage"
             report = cluster.kubectl("get", "--raw", path, config=run.kubeconfig).stdout
             projects = decode_json(report).value["projects"]
-            return {it["name"]: it["charged"].get("requests.example.com/fpga") for it in projects}
+            return {entry["name"]: entry["charged"].get("requests.example.com/fpga") for entry in projects}
 
         cluster.wait(lambda: selected() == {"shop-dev": "5"})
 

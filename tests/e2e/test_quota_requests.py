@@ -1,4 +1,4 @@
-"""What members see of a sponsor's quotas, and who may decide about a QuotaRequest."""
+"""Tests what users can see of an administrator's quotas, and who may decide on a QuotaRequest."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -21,7 +21,7 @@ READABLE = ",".join(r.group_resource for r in RESOURCES if r.namespaced and "lis
 
 @pytest.fixture
 def projects(cluster: RealCluster, namespace: str) -> Iterator[list[str]]:
-    """Two projects on the quotas of `namespace`; the other one has a cluster of 7 machines."""
+    """Two namespaces that use the quotas in `namespace`. The other one has a cluster of 7 machines."""
     names = [f"garden-{word}-{uuid4().hex[:6]}" for word in ("mine", "other")]
     cluster.apply(
         a_quota(name="total", namespace=namespace, metrics={"cpu": "16"}),

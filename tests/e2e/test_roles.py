@@ -13,7 +13,7 @@ from tests.e2e.people import member, person, refusal, wait_allowed
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 READ_IN_A_NAMESPACE = [
-    each.group_resource for each in RESOURCES if each.namespaced and "list" in each.verbs
+    resource.group_resource for resource in RESOURCES if resource.namespaced and "list" in resource.verbs
 ]
 MAY_NOT = "cannot {} resource"
 

@@ -37,7 +37,7 @@ class Terminal:
     clone: Path
 
     def follow(self, name: str) -> None:
-        """Runs each command of an example, and checks that it prints what the page shows."""
+        """Runs each command of an example, and checks that it prints the output shown in the guide."""
         for step in example(PAGE, name).split("$ ")[1:]:
             command, _, shown = step.partition("\n")
             done = self.run(command)

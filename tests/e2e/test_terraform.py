@@ -54,7 +54,7 @@ STAGE_OF = {"CloudProfile": "first", "Quota": "first", **dict.fromkeys(BINDING_P
 def provider_mirror() -> Path:
     """Returns the folder with the provider. conda-forge installs it in `plugins`, next to `bin`."""
     folders = (Path(folder).parent / "plugins" for folder in os.get_exec_path())
-    found = [each for each in folders if (each / PROVIDER).is_dir()]
+    found = [folder for folder in folders if (folder / PROVIDER).is_dir()]
     if not found:
         missing("terraform-provider-kubernetes is in no conda environment on the PATH")
     return found[0]
@@ -73,7 +73,7 @@ def a_limit_range(namespace: str) -> Object:
 
 @pytest.fixture
 def user(cluster: RealCluster, namespace: str, tmp_path: Path) -> Workplace:
-    """A member with the role `edit` and the page's configuration."""
+    """A user with the role `edit` and the Terraform configuration from the guide."""
     workplace = Workplace(tmp_path, member(cluster, namespace, "edit", namespace), namespace)
     initialize(workplace, example(PAGE, "terraform-configuration"))
     allow_everywhere(cluster, namespace, "list", DEFINITIONS)

@@ -1,7 +1,8 @@
-"""The week's work of a sponsor and a member on the web page, each task in at most four clicks from the start page.
+"""The weekly tasks of an administrator and a user in the web UI. Each takes at most four clicks from the
+start page.
 
-The sponsor uses a kubeconfig, and the others are behind a proxy. A click is a press of a link or a button; typing is not
-counted. No task changes what another one checks.
+The administrator uses a kubeconfig, and everyone else is behind a proxy. Following a link or pressing a
+button counts as a click, but typing doesn't. No task changes anything that another task checks.
 """
 
 import csv
@@ -103,7 +104,9 @@ def cluster(institute: Institute) -> RealCluster:
 
 @pytest.fixture(scope="module")
 def start(institute: Institute, cluster: RealCluster) -> Iterator[Callable[[str], Task]]:
-    """Opens the start page for the first time: with a token behind the proxy, and without one as the sponsor."""
+    """Opens the start page for the first time, either with a token behind the proxy, or without one as the
+    administrator.
+    """
     address = f"127.0.0.1:{reserved_port(cluster)}"
     behind_proxy = (
         *(f"--listen={address}", f"--origin=http://{address}", "--trusted-proxy=127.0.0.1"),
@@ -298,7 +301,7 @@ def test_a_member_gets_from_a_refusal_to_a_sent_request(member, cluster) -> None
     member.click("Send the request")
 
     requests = cluster.get("quotarequests", "-n", "students")["items"]
-    (sent,) = (each for each in requests if each["status"]["phase"] == "Pending")
+    (sent,) = (request for request in requests if request["status"]["phase"] == "Pending")
     assert sent["spec"]["quotaRef"] == {"namespace": "research", "name": "course"}
     assert sent["spec"]["metrics"] == {"cpu": "10", "gpu": "2"}
     assert sent["status"]["requestedBy"] == "system:serviceaccount:students:eve"
@@ -339,7 +342,7 @@ def test_a_sponsor_sets_prices_and_a_budget_for_a_team(sponsor, cluster) -> None
 def test_a_sponsor_learns_that_a_quota_is_not_enforced_and_why(sponsor) -> None:
     sponsor.click("Quotas")
     assert "platform/ml" in [
-        it["Quota"] for it in sponsor.table() if it["Enforcement"] == "Not enforced"
+        row["Quota"] for row in sponsor.table() if row["Enforcement"] == "Not enforced"
     ]
     sponsor.click("platform/ml")
     sponsor.sees("This quota is not enforced: the Meter pods only warns")

@@ -43,13 +43,13 @@ def test_a_sponsor_reads_all_projects_and_a_member_only_the_own(cluster, namespa
     viewer = member(cluster, namespace, "view", f"viewer-{namespace}")
     admin = member(cluster, blue, "admin", f"admin-{blue}")
     whole = f"{namespace}/quotas/trial/usage"
-    own, others = (f"{each}/appliedquotas/{namespace}.trial/usage" for each in (blue, red))
+    own, others = (f"{name}/appliedquotas/{namespace}.trial/usage" for name in (blue, red))
     since = "from=2000-01-01"
 
     report = read(cluster, viewer, whole)
     part = read(cluster, admin, own)
 
-    assert [each["name"] for each in report["projects"]] == [blue, red]
+    assert [entry["name"] for entry in report["projects"]] == [blue, red]
     assert [len(report[name]) for name in ("requests", "bindings", "objects")] == [2, 2, 4]
     assert report["objects"][1]["createdBy"]
     assert "Forbidden" in refused(cluster, sponsor, f"{blue}/shoots")

@@ -1,4 +1,4 @@
-"""kubectl and Helm 4 wait for the decision about a QuotaRequest, as a member with the role `edit`."""
+"""kubectl and Helm 4 can wait for the decision on a QuotaRequest, as a user with the role `edit`."""
 
 import os
 import shutil
@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 @pytest.fixture
 def editor(cluster: RealCluster, namespace: str) -> Path:
-    """A member of a project that has the quota `share`."""
+    """A user in a namespace that has the quota `share`."""
     cluster.apply(
         a_quota(name="share", namespace=namespace, scope="project", metrics={"gpu": "0"}),
         a_binding(name="share", namespace=namespace, quotas=["share"], quota_namespace=namespace),

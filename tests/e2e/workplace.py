@@ -29,7 +29,7 @@ def require(program: str) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Workplace:
-    """A user's working and home directory. `namespace` replaces the one in the page's commands."""
+    """A user's working and home directory. `namespace` replaces the namespace in the guide's commands."""
 
     folder: Path
     kubeconfig: Path

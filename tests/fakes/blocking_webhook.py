@@ -1,4 +1,4 @@
-"""Validating admission that a controller only gets past if it does not wait for one object."""
+"""A validating webhook that hangs on one object, to test that a controller keeps processing the other objects."""
 
 import asyncio
 
@@ -7,7 +7,7 @@ from apis.meta import errors
 
 
 class BlockingWebhook:
-    """Is silent about the object "blocked" until it has allowed so many `others`, and then fails."""
+    """Blocks requests for the object named "blocked" until it has allowed `others` other requests, then fails them."""
 
     def __init__(self, others: int) -> None:
         self.blocks = True

@@ -1,4 +1,4 @@
-"""A clock that only the test moves."""
+"""A fake clock that only advances when the test tells it to."""
 
 import asyncio
 import math
@@ -21,14 +21,14 @@ class Clock:
 
     @classmethod
     def of_event_loop(cls, monkeypatch: pytest.MonkeyPatch) -> Self:
-        """Returns a clock that the timers of the running event loop follow."""
+        """Returns a fake clock that also drives the timers of the running event loop."""
         loop = asyncio.get_running_loop()
         clock = cls(math.ceil(loop.time()))
         monkeypatch.setattr(loop, "time", clock)
         return clock
 
     async def advance(self, seconds: float) -> None:
-        """Moves the clock, and lets tasks run before and after."""
+        """Advances the clock, and lets other tasks run both before and after."""
         await idle()
         self.now += seconds
         await idle()

@@ -1,4 +1,4 @@
-"""Runs the server's controllers in the test's process: step by step, or as a leader does."""
+"""Runs the server's controllers in the test process, either one pass at a time or continuously as on the leader."""
 
 from collections.abc import Callable, Coroutine, Mapping
 from datetime import datetime
@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 
 async def directly(write: Coroutine[Any, Any, T]) -> T:
-    """Awaits a write without a task of its own."""
+    """Runs a write in the current task, instead of starting a separate task for it."""
     return await write
 
 
@@ -46,12 +46,15 @@ def context_of(
 async def reconcile_all(
     make: Callable[..., Controller], context: ControllerContext, *arguments: object
 ) -> dict[str, Again]:
-    """Reconciles every key once, as a new leader does. Returns the results by name, or raises one of the errors."""
+    """Creates a controller and reconciles every key once, as a new leader does.
+
+    Returns the results keyed by object name. If any reconciliation fails, raises one of the errors.
+    """
     return await reconcile_again(make(context, *arguments), context)
 
 
 async def reconcile_again(controller: Controller, context: ControllerContext) -> dict[str, Again]:
-    """Does what `reconcile_all` does, with a controller that may remember earlier calls."""
+    """Like `reconcile_all`, but uses an existing controller, which may have state from earlier calls."""
     results: dict[str, Again] = {}
 
     async def reconcile(key: str) -> None:
@@ -65,7 +68,7 @@ async def reconcile_again(controller: Controller, context: ControllerContext) ->
 async def start(
     make: Callable[..., Controller], context: ControllerContext, *arguments: object
 ) -> None:
-    """Runs a controller until the test ends. Returns once it is idle, so that later changes reach it by its watches."""
+    """Runs a controller until the test ends. Returns once it is idle, so it sees later changes through its watches."""
     await context.reader.current_version()
     run_during_test(make(context, *arguments).run(context))
     await idle()

@@ -1,4 +1,4 @@
-"""A cluster that only accepts events, for tests with the real EventRecorder."""
+"""A fake cluster that only accepts Events, for tests that use the real EventRecorder."""
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping
@@ -13,7 +13,11 @@ from tests.waiting import until
 
 
 class EventSink:
-    """`created`: name of the object and reason. `away`: the number of requests that get no response."""
+    """Collects the Events that a recorder sends.
+
+    `created` lists the object name and the reason of each Event. Set `away` to the number of upcoming
+    requests that should get no response.
+    """
 
     def __init__(self, now: datetime) -> None:
         self.now = now
@@ -44,7 +48,7 @@ class EventSink:
 
     @asynccontextmanager
     async def running(self, recorder: EventRecorder, creating: int) -> AsyncIterator[None]:
-        """Runs the recorder until `creating` events have been created in total."""
+        """Runs the recorder during the block. On exit, waits until a total of `creating` Events have been created."""
         task = asyncio.ensure_future(recorder.run())
         await asyncio.sleep(0)
         try:

@@ -1,4 +1,4 @@
-"""A watch cache into which a test writes revisions, and subscriptions to it."""
+"""A watch cache that the test feeds with revisions directly, and can subscribe to."""
 
 from collections.abc import Mapping, Sequence
 
@@ -15,7 +15,7 @@ X = shoot_key("x", "garden-a")
 
 
 class FedCache:
-    """Built like in `storage.stack`, but without a reflector. Starts at revision 1."""
+    """A watch cache that is set up as in `storage.stack`, but without a reflector. It starts at revision 1."""
 
     def __init__(
         self, *, queue_events: int = QUEUE_EVENTS, window_events: int = WINDOW_EVENTS
@@ -28,14 +28,14 @@ class FedCache:
         self._replay = Replay(self.backend, EXTRACTS)
 
     def write(self, *writes: Put | Delete) -> Sequence[Event]:
-        """Apply one revision."""
+        """Applies the writes as one revision, and returns the resulting events."""
         self.backend.write(Transaction({}, writes))
         events = self.cache.apply(*self.backend._history[-1])
         self.fanout.publish(events)
         return events
 
     def events(self, number: int = 1, *, labels: Mapping[str, str] | None = None) -> None:
-        """Apply `count` revisions that change one shoot each."""
+        """Applies `number` revisions, each of which changes one Shoot."""
         for _ in range(number):
             self.write(a_put(X, labels=labels))
 
@@ -53,7 +53,7 @@ class FedCache:
         )
 
     def rebuild(self) -> None:
-        """Simulate a restore of etcd: revisions from 2 on will have different content."""
+        """Simulates restoring etcd from a backup. Revisions from 2 onwards are reused with different content."""
         self.fanout.expire_all()
         self._replay.forget()
         self.backend = MemoryBackend()

@@ -1,4 +1,4 @@
-"""The whole HTTP layer on a real TLS socket, with the registry on an in-memory etcd below it."""
+"""Runs the complete HTTP layer on a real TLS socket, backed by the registry and an in-memory etcd."""
 
 import asyncio
 import ssl
@@ -50,7 +50,7 @@ USERS = {
 
 @dataclass
 class HttpServer:
-    """`ready_fault`: the result of the only check of /readyz."""
+    """A running test server and its components. `ready_fault` is the result of the etcd check in /readyz."""
 
     url: str
     port: int
@@ -160,6 +160,6 @@ def _hashed(users: dict[str, UserInfo]) -> dict[bytes, UserInfo]:
 
 
 async def lines_of(answer: aiohttp.ClientResponse, number: int) -> Sequence[bytes]:
-    """The next events of a watch."""
+    """Reads the next `number` events from a watch response, as raw lines."""
     async with asyncio.timeout(5):
         return [await answer.content.readline() for _ in range(number)]

@@ -1,4 +1,4 @@
-"""The registry, quota admission, locks and watch cache on an in-memory etcd, with the interface of `QuotaSimulator`."""
+"""Runs the real registry, quota admission, locks and watch cache on an in-memory etcd."""
 
 import asyncio
 from collections.abc import Mapping
@@ -18,7 +18,10 @@ WRITE = WriteOptions()
 
 
 class InMemoryServer:
-    """Runs its own event loop, so its methods are synchronous. `close` it at the end."""
+    """An in-memory server with the same interface as `QuotaSimulator`.
+
+    It runs its own event loop, so its methods are synchronous. Call `close` when you are done.
+    """
 
     def __init__(self) -> None:
         self._loop = asyncio.new_event_loop()
@@ -41,11 +44,11 @@ class InMemoryServer:
         return self.records[key].object()
 
     def put(self, obj: Object) -> None:
-        """Create the object, or replace it if it exists."""
+        """Creates the object, or replaces it if it exists."""
         self._loop.run_until_complete(self._put(obj))
 
     def delete(self, kind: str, namespace: str, name: str) -> None:
-        """Removes the object. Like the simulator, raises a 409 instead of leaving it terminating."""
+        """Deletes an object. If it would stay terminating, raises a 409 Conflict instead, as the simulator does."""
         resource = BY_KIND[kind]
         for dry_run in (True, False):
             deletion = self._served[resource.plural].delete(
@@ -55,7 +58,7 @@ class InMemoryServer:
                 raise conflict(resource, name)
 
     def put_together(self, objects: list[Object]) -> list[bool]:
-        """Put all objects at the same time. Returns whether each one was admitted."""
+        """Creates or replaces all objects concurrently, and returns whether each one was admitted."""
 
         async def all_of_them() -> list[bool]:
             outcomes = await asyncio.gather(
@@ -87,7 +90,9 @@ class InMemoryServer:
         await rest.update(USER, namespace, name, Decoded(versioned), WRITE)
 
     async def _decide(self, request: Object, *, exists: bool) -> None:
-        """Give a QuotaRequest the status that `request` has. A new one is removed if that is refused."""
+        """Stores the status of a QuotaRequest, creating it if needed. If the status is refused, a new one is
+        deleted again.
+        """
         rest = self._served[QUOTA_REQUEST.plural]
         metadata = request["metadata"]
         place = metadata["namespace"], metadata["name"]

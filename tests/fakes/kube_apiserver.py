@@ -1,10 +1,12 @@
-"""As much of kube-apiserver as a meter needs: objects in memory, lists, watches and validating webhooks.
+"""A fake kube-apiserver with just the features that a meter needs: in-memory objects, lists, watches and
+validating webhooks.
 
-The tests of `tests/integration/meter/test_metering.py` also run against the real one, in
-`tests/e2e/test_metering.py`. Behaviour that those tests do not reach must not be added here.
+The tests in `tests/integration/meter/test_metering.py` also run against a real kube-apiserver, in
+`tests/e2e/test_metering.py`. That keeps this fake accurate, so don't add behaviour here that those tests
+don't cover.
 
-It has no authentication, validation, defaults, pages, finalizers or grace periods. It ignores `matchConditions`, so
-webhooks get more reviews than from kube-apiserver.
+The fake has no authentication, validation, defaulting, pagination, finalizers or grace periods. It ignores
+`matchConditions`, so webhooks are called more often than by a real kube-apiserver.
 """
 
 import asyncio
@@ -54,7 +56,7 @@ RESOURCES = {
 
 
 class Key(NamedTuple):
-    """The address of an object. That of a collection has no name, and for all namespaces no namespace."""
+    """Identifies an object or a collection. An empty name means all objects, and an empty namespace all namespaces."""
 
     plural: str
     namespace: str = ""
@@ -72,7 +74,7 @@ class Failure(Exception):
 
 
 class FakeKubeApiserver:
-    """Serves in the test's event loop while `serving` is entered."""
+    """A fake kube-apiserver that runs in the test's event loop for the duration of the `serving` context."""
 
     def __init__(self, directory: Path) -> None:
         self._authority = Authority(directory, "kube-ca")
@@ -81,14 +83,14 @@ class FakeKubeApiserver:
         self.kubeconfig = kubeconfig(directory, self, self._authority)
         self._objects: dict[Key, Object] = {}
         self._events: list[tuple[Key, str, Object]] = []
-        """The event with the index n has the resourceVersion n + 1."""
+        """All watch events so far. The event at index n has resourceVersion n + 1."""
         self._changed = asyncio.Event()
         system = Key("namespaces", name="kube-system")
         self._store(system, "ADDED", _completed(system, {"metadata": {}}, None))
 
     @asynccontextmanager
     async def serving(self) -> AsyncIterator[aiohttp.ClientSession]:
-        """Yields a client's session."""
+        """Runs the server, and yields a client session for it."""
         pair = self._authority.server("kube")
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(pair.cert, pair.key)
@@ -189,7 +191,7 @@ class FakeKubeApiserver:
     async def _admit(
         self, key: Key, subresource: str, new: Object, old: Object | None, *, dry_run: bool
     ) -> list[str]:
-        """Calls all webhooks that match, side by side. Returns their warnings, or raises Failure."""
+        """Calls all matching webhooks concurrently. Returns their warnings, or raises Failure."""
         group, _, version = new["apiVersion"].rpartition("/")
         request = {
             "uid": str(uuid4()),
@@ -206,8 +208,8 @@ class FakeKubeApiserver:
         }
         calls = [
             _call(webhook, request)
-            for each, configuration in self._objects.items()
-            if each.plural == WEBHOOKS
+            for key, configuration in self._objects.items()
+            if key.plural == WEBHOOKS
             for webhook in configuration.get("webhooks", ())
             if self._matches(webhook, request)
         ]
@@ -232,7 +234,7 @@ class FakeKubeApiserver:
 
 
 async def _call(webhook: Object, request: Object) -> list[str]:
-    """Returns a webhook's warnings, or raises Failure."""
+    """Calls one webhook and returns its warnings. Raises Failure if the request is rejected."""
     client = webhook["clientConfig"]
     name = webhook["name"]
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -259,7 +261,7 @@ async def _call(webhook: Object, request: Object) -> list[str]:
 
 
 def _parse(path: str) -> tuple[Key, str]:
-    """Returns what a path addresses, and the subresource."""
+    """Parses a request path into the key of an object or collection, and the subresource."""
     parts = path.split("/")[3 if path.startswith("/api/") else 4 :]
     namespace = ""
     if parts[:1] == ["namespaces"] and len(parts) > 2:
@@ -271,7 +273,7 @@ def _parse(path: str) -> tuple[Key, str]:
 
 
 def _completed(key: Key, new: Object, old: Object | None) -> Object:
-    """Returns an object with the fields that the server sets."""
+    """Returns a copy of the object with the server-managed fields filled in."""
     served = RESOURCES[key.plural]
     created = {"uid": str(uuid4()), "creationTimestamp": format_rfc3339(datetime.now(UTC))}
     metadata: Object = {field: old["metadata"][field] for field in created} if old else created

@@ -1,4 +1,4 @@
-"""A replica on an in-memory etcd that is the leader, and the verification for its writes."""
+"""A server replica that is the leader on an in-memory etcd, with helpers to corrupt and verify the stored data."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -28,7 +28,7 @@ REFERENCES = ".ledger/quotas/garden-trial/quota"
 
 
 class LeaderReplica:
-    """Has a quota of 1000 cpu, a binding that names it, and the profile "aws"."""
+    """The leading replica. It starts with a quota of 1000 CPUs, a binding to that quota, and the CloudProfile "aws"."""
 
     def __init__(
         self,
@@ -49,7 +49,7 @@ class LeaderReplica:
         return self.granted
 
     def context(self, run_write: WriteRunner = directly) -> ControllerContext:
-        """Returns a context for controllers. Its clock is that of the replica."""
+        """Returns a context for controllers, which uses the replica's clock."""
         shoots = Store(replace(self.shoots, final_admission=self.one.evaluator))
         return replace(
             context_of({SHOOT.plural: shoots}, clock=lambda: self.one.now, run_write=run_write),
@@ -59,11 +59,11 @@ class LeaderReplica:
         )
 
     async def depose(self) -> None:
-        """Another replica becomes the leader, and this one does not notice it."""
+        """Simulates another replica becoming the leader without this one noticing."""
         await self.overwrite(Put(KEY, b"{}"))
 
     async def overwrite(self, write: Put | Delete) -> Committed:
-        """Write directly to etcd."""
+        """Writes directly to etcd, and waits until the replica's cache has seen the write."""
         _, seen = await self.backend.read([write.key])
         committed = await self.backend.commit(
             Transaction({write.key: seen[write.key].mod_revision}, [write])
@@ -72,7 +72,7 @@ class LeaderReplica:
         return committed
 
     async def corrupt(self, key: str, header: Header) -> None:
-        """Overwrite a ledger with a wrong header."""
+        """Corrupts a ledger by replacing its header."""
         _, seen = await self.backend.read([key])
         record = seen[key].record
         await self.overwrite(Put(key, record.body if record is not None else b"{}", header))
@@ -83,7 +83,7 @@ class LeaderReplica:
         return dict(record.header.charge or {}) if record is not None else {}
 
     async def violations(self, *, first: int = 0, growth: bool = False) -> list[LedgerViolation]:
-        """The result of a verification of all revisions from `first` on. Default: only the newest."""
+        """Verifies all revisions since `first`, or only the newest by default, and returns the violations found."""
         found: list[LedgerViolation] = []
         span = RevisionRange(first or self.backend.revision, self.backend.revision)
         await verify(self.backend, span, Verifier(growth=growth), found.append)

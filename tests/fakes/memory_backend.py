@@ -1,7 +1,7 @@
-"""An in-memory etcd with history, watches, compaction, outages and restores.
+"""An in-memory etcd that supports history, watches, compaction, outages and restores.
 
-It implements `storage.interface.Backend` and the `commit` of a group commit. The contract tests in tests/contract make
-sure that it behaves like the real ones.
+It implements `storage.interface.Backend` and the `commit` method of a group commit. The tests in
+tests/contract check that it behaves like a real etcd.
 """
 
 import asyncio
@@ -37,12 +37,14 @@ class MemoryBackend:
         self.restores = RestoreDetector()
         self.down = False
         self.unreadable = False
-        """Whether ranges contain a value that cannot be decoded."""
+        """If true, range reads fail as though they had found a value that can't be decoded."""
         self.commits = 0
         self.reads = 0
         self.ranges = 0
         self.counted_keys = 0
-        """The keys in all ranges so far, including those beyond a limit, which etcd has to count too."""
+        """The total number of keys in all range reads. It includes keys beyond the limit, because etcd counts
+        those too.
+        """
         self.replays = 0
         self._history: list[tuple[int, list[RawEvent]]] = []
         self._values: dict[str, list[tuple[int, Record | None]]] = {}
@@ -58,7 +60,7 @@ class MemoryBackend:
         return {key: record for key, record in found.items() if record is not None}
 
     async def go_down(self) -> None:
-        """All requests fail and all streams end until `come_up` is called."""
+        """Simulates an outage: all streams end, and all requests fail until `come_up` is called."""
         self.down = True
         await self.break_streams()
 
@@ -70,11 +72,13 @@ class MemoryBackend:
         await self._notify()
 
     async def move_on(self, revisions: int = 1) -> None:
-        """Another tenant writes: the revision increases, but there is no event."""
+        """Simulates writes by another application that shares etcd. They increase the revision but produce no
+        events.
+        """
         self.revision += revisions
 
     async def report_progress(self) -> None:
-        """Send the current revision to all streams, like a progress notification of etcd."""
+        """Sends the current revision to all streams, like etcd's progress notifications."""
         self._history.append((self.revision, []))
         await self._notify()
 
@@ -83,7 +87,7 @@ class MemoryBackend:
         self._history = [batch for batch in self._history if batch[0] > revision]
 
     async def restore(self, revision: int) -> None:
-        """Return to the content at `revision`, like a restored snapshot."""
+        """Rolls the data back to `revision`, as if a snapshot had been restored."""
         self.revision = revision
         self._history = [batch for batch in self._history if batch[0] <= revision]
         for key, values in self._values.items():
@@ -174,7 +178,7 @@ class MemoryBackend:
         return committed
 
     def write(self, transaction: Transaction) -> Committed:
-        """A `commit` by another process. It also works while this process cannot reach etcd."""
+        """Commits a transaction as another process would. Unlike `commit`, it also works during a simulated outage."""
         self.commits += 1
         if len(transaction.writes) > LAST_POSITION:
             raise TooLarge(f"{len(transaction.writes)} writes")
@@ -231,7 +235,7 @@ class MemoryBackend:
 
 
 class Deaf:
-    """Wraps a backend, and withholds from its watches the revisions later than `after`, if that is set."""
+    """Wraps a backend to simulate a lagging watch. If `after` is set, watches never receive any later revision."""
 
     def __init__(self, backend: MemoryBackend, *, after: int | None) -> None:
         self._backend = backend

@@ -1,4 +1,4 @@
-"""The real watch cache, locks and transactor on an in-memory etcd."""
+"""Runs the real watch cache, locks and transactor on an in-memory etcd."""
 
 import time
 from collections.abc import Mapping
@@ -24,7 +24,7 @@ def key_of(obj: Object) -> str:
 
 
 class MemoryStorage:
-    """The storage of one replica, which runs until the test ends. Replicas may share a backend."""
+    """The storage layer of one replica, which runs until the test ends. Several replicas may share a backend."""
 
     def __init__(
         self,
@@ -47,26 +47,26 @@ class MemoryStorage:
         run_during_test(self.stack.reflector.run())
 
     async def caught_up(self) -> None:
-        """Waits until the cache has all the writes that it is going to get."""
+        """Waits until the cache has seen all writes, except for any that `fall_behind` withholds."""
         revision = self._link.after or self.backend.revision
         assert await self.stack.reflector.wait_for_revision(revision, 30)
 
     def fall_behind(self) -> None:
-        """Withholds all later writes from the cache, which must have been loaded."""
+        """Withholds all later writes from the cache. The cache must already be loaded."""
         assert self.stack.reflector.synced
         self._link.after = self._link.after or self.backend.revision
 
     def write_unseen(self, write: Put | Delete) -> Committed:
-        """Writes as another replica, of whose writes the cache hears nothing any more."""
+        """Simulates a write by another replica. The cache sees neither this write nor any later one."""
         self.fall_behind()
         return self.backend.write(Transaction({}, [write]))
 
     async def put(self, obj: Object, header: Header = NO_HEADER) -> Committed:
-        """Stores an object as it is, as another replica."""
+        """Stores an object unchanged, as if another replica had written it."""
         return await self.write(Put(key_of(obj), encode_body(obj), header))
 
     async def write(self, write: Put | Delete) -> Committed:
-        """Writes as another replica."""
+        """Simulates a write by another replica, and waits for the cache to catch up."""
         committed = await self.backend.commit(Transaction({}, [write]))
         await self.caught_up()
         return committed

@@ -1,4 +1,4 @@
-"""The Namespaces of a cluster, in memory."""
+"""An in-memory stand-in for a cluster's Namespaces."""
 
 from collections.abc import Callable, Mapping
 
@@ -6,7 +6,7 @@ from apis.meta.values import Object
 
 
 class FakeNamespaces:
-    """A NamespaceSource. Changes of `cluster` reach `cached` at once, unless it `lags`."""
+    """A fake NamespaceSource. Changes to `cluster` are copied to `cached` immediately, unless `lags` is set."""
 
     def __init__(self) -> None:
         self.cluster: dict[str, Object] = {}

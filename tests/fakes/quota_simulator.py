@@ -1,4 +1,4 @@
-"""Runs the pure functions of quota admission on a dictionary of records."""
+"""Runs the pure logic of quota admission against a dictionary of records, without a server or etcd."""
 
 import itertools
 from collections.abc import Collection
@@ -40,7 +40,9 @@ from tests.object_writes import object_write
 
 
 class QuotaSimulator:
-    """Applies one write at a time, and checks the guards and locks of every transaction."""
+    """Simulates quota admission one write at a time, and checks that every transaction has the right guards
+    and locks.
+    """
 
     def __init__(self, kinds: ChargedKinds = CHARGED_KINDS) -> None:
         self._kinds = kinds
@@ -98,11 +100,11 @@ class QuotaSimulator:
         return Resolution(selection, stored, marker)
 
     def follow(self, namespace: str) -> None:
-        """Updates the selection of a namespace, as the leader does."""
+        """Updates the stored list of quotas that select a namespace, as the leader does."""
         self.commit(NamespaceChange(self.resolution(namespace)))
 
     def record_days(self) -> None:
-        """Moves all ended days to the history, as the leader does."""
+        """Moves the spending of all completed days from the ledgers to the history, as the leader does."""
         now_millis = millis_of(self.now)
         prefixes = (NAMESPACE_LEDGERS, resource_prefix("quotausages"), IDLE_SPENDING)
         for key in [key for key in self.records if key.startswith(prefixes)]:
@@ -110,7 +112,7 @@ class QuotaSimulator:
                 self.commit(DayRecording(key, now_millis))
 
     def days(self, account: str) -> list[Day]:
-        """Returns all days of an account until now, from the history and from its ledger."""
+        """Returns an account's daily spending up to now, from both the history and the account's ledger."""
         found = [
             read_day(record)
             for key, record in sorted(self.records.items())
@@ -132,7 +134,7 @@ class QuotaSimulator:
         return Snapshot(key, self.records.get(key))
 
     def snapshots(self, keys: Collection[str]) -> dict[str, Snapshot]:
-        """Returns what a batch reads that has locked `keys`."""
+        """Returns the snapshots that a batch reads after it has locked `keys`."""
         return {key: self.snapshot(key) for key in (*keys, *idle_spending_keys(keys))}
 
     def get(self, key: str) -> Object:
@@ -154,7 +156,7 @@ class QuotaSimulator:
         return change
 
     def put(self, obj: Object, *, dry_run: bool = False) -> None:
-        """Create or replace an object. Raises StatusError if it is refused."""
+        """Creates or replaces an object. Raises StatusError if it is refused."""
         self.run(self.write(self.key_of(obj), obj, dry_run=dry_run))
 
     def delete(self, kind: str, namespace: str, name: str) -> None:

@@ -1,4 +1,4 @@
-"""The real registry of one kind on an in-memory etcd, with a fixed clock and predictable names."""
+"""Runs the real registry for one kind on an in-memory etcd, with a fixed clock and predictable names."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
@@ -40,9 +40,9 @@ NOW_TEXT = "2026-01-02T03:04:05Z"
 
 @dataclass
 class AdmitAll:
-    """Stands in for quota admission: commits every write that `check` does not refuse, and charges nothing.
+    """Stands in for quota admission. It commits every write that `check` accepts, and charges nothing.
 
-    Before each commit, the first function of `before_commit` is removed and called.
+    Before each commit, it removes the first function from `before_commit` and calls it.
     """
 
     transactor: Transactor
@@ -70,7 +70,7 @@ class AdmitAll:
 
 @dataclass
 class Rig:
-    """`mutating` and `validating` run in order, like the plugins of the admission chain."""
+    """A registry under test. The functions in `mutating` and `validating` run in order, like admission plugins."""
 
     resource: Resource = QUOTA
     mutating: list[Callable[[Attributes], None]] = field(default_factory=list)
@@ -84,9 +84,9 @@ class Rig:
         self.final_admission = AdmitAll(self.storage.transactor)
         self.now = NOW
         self.users: list[UserInfo] = []
-        """The users of the writes that have reached validating admission."""
+        """The user of each request that has reached validating admission."""
         self.before_write: Callable[[], Awaitable[object]] | None = None
-        """Runs as part of validating admission. It may wait or raise."""
+        """An optional hook that runs during validating admission. It may wait or raise an exception."""
         self.store = Store(
             StoreOptions(
                 resource=self.resource,
@@ -132,7 +132,7 @@ class Rig:
         return record.object() if record else None
 
     def change_on_other_replica(self, name: str, change: Callable[[Object], None]) -> Record:
-        """Simulate a write by another replica that this process has not seen yet."""
+        """Simulates a write by another replica that this one hasn't seen yet."""
         seen = self.backend.records[self.key(name)]
         obj = seen.object()
         change(obj)
@@ -141,7 +141,7 @@ class Rig:
         ]
 
     async def other_replica(self) -> "Rig":
-        """Returns a replica on the same etcd, whose writes never reach this one's cache."""
+        """Returns a second replica on the same etcd. Its writes never reach this replica's cache."""
         await self.storage.caught_up()
         self.storage.fall_behind()
         return Rig(self.resource, backend=self.backend)
@@ -199,7 +199,7 @@ class Rig:
 
 
 def merging(patch: Mapping[str, Any]) -> Transform:
-    """Apply a merge patch with plain values. None removes a field."""
+    """Returns a function that applies `patch` as a merge patch, in which None removes a field."""
 
     def merged(into: Any, change: Any) -> Any:
         if not isinstance(change, Mapping):

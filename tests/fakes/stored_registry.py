@@ -1,4 +1,4 @@
-"""The registry of all kinds with the real locks, watch cache and quota admission; only etcd is in memory."""
+"""The registry for all kinds, with the real locks, watch cache and quota admission. Only etcd is faked."""
 
 import asyncio
 import time
@@ -53,7 +53,7 @@ class StoredRegistry:
     biller: Biller
     evaluator: QuotaEvaluator
     recorder: RefusalRecorder
-    """It stores refusals only when a test calls `flush`."""
+    """The recorder only stores refusals when the test calls its `flush` method."""
 
 
 @asynccontextmanager

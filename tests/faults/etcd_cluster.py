@@ -76,7 +76,7 @@ class Cluster:
         return ",".join(member.endpoint for member in self.members)
 
     def launch(self, member: Member) -> None:
-        peers = ",".join(f"{each.name}={each.proxy.endpoint}" for each in self.members)
+        peers = ",".join(f"{peer.name}={peer.proxy.endpoint}" for peer in self.members)
         member.directory.mkdir(parents=True, exist_ok=True)
         with (member.directory / "log").open("ab") as log:
             member.process = subprocess.Popen(
@@ -124,12 +124,12 @@ class Cluster:
         def from_it(head: bytes) -> bool:
             return name in head.lower()
 
-        for each in self.members:
-            each.proxy.block((lambda _head: True) if each is member else from_it)
+        for peer in self.members:
+            peer.proxy.block((lambda _head: True) if peer is member else from_it)
 
     def heal(self) -> None:
-        for each in self.members:
-            each.proxy.block(lambda _head: False)
+        for peer in self.members:
+            peer.proxy.block(lambda _head: False)
 
     def stop(self) -> None:
         for member in self.members:

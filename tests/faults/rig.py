@@ -28,7 +28,7 @@ FIGURES = {
 }
 
 ROOMY = (f"--quota-backend-bytes={8 << 30}",)
-"""Arguments for an etcd that has room for ten minutes of heavy load."""
+"""Arguments for an etcd with enough space for ten minutes of heavy load."""
 
 WRITE_SECONDS = 30
 """A write cannot run for longer than this after its client got 504."""

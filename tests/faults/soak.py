@@ -24,7 +24,7 @@ FULL_SECONDS = 4 * 3600
 
 Planned = tuple[str, Bounds]
 
-SIZES = {each.name: each.type for each in dataclasses.fields(Bounds) if each.name != "say"}
+SIZES = {field.name: field.type for field in dataclasses.fields(Bounds) if field.name != "say"}
 
 
 def main(arguments: list[str]) -> int:

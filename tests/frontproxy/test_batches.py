@@ -89,9 +89,9 @@ async def test_one_decision_serves_a_verb_in_a_namespace(cluster, post, namespac
     assert await codes(post, *patches) == [404] * 20
 
     asked = [
-        each["resourceAttributes"] for each in cluster.reviewed if "resourceAttributes" in each
+        review["resourceAttributes"] for review in cluster.reviewed if "resourceAttributes" in review
     ]
-    assert [each.get("name") for each in asked if each["verb"] == "patch"] == [None]
+    assert [attributes.get("name") for attributes in asked if attributes["verb"] == "patch"] == [None]
     assert cluster.asked[ACCESS_REVIEWS] <= 2
 
 
@@ -131,7 +131,7 @@ async def test_a_batch_with_an_item_that_does_not_belong_does_nothing(post, name
     ]
     good = create(namespace, "good")
 
-    for items in ([], {}, [good] * 101, *([good, each] for each in strangers)):
+    for items in ([], {}, [good] * 101, *([good, stranger] for stranger in strangers)):
         async with post(items, namespace) as response:
             assert response.status == 400, items
     async with post([good], namespace, params={"dryRun": "All"}) as response:

@@ -205,9 +205,9 @@ class TestRenewal:
         assert changed == {SERVICE, SECRET}
         (new,) = ServerCertificate.all_of(b64decode(cluster.applied[SECRET]["data"]["tls.crt"]))
         bundle = Trusted(b64decode(cluster.applied[SERVICE]["spec"]["caBundle"]))
-        for each in (new, *ServerCertificate.all_of(old)):
-            assert bundle.vouch_for_server([each.der], datetime.now(UTC))
-            assert each.is_valid_for("outside.example.org")
+        for certificate in (new, *ServerCertificate.all_of(old)):
+            assert bundle.vouch_for_server([certificate.der], datetime.now(UTC))
+            assert certificate.is_valid_for("outside.example.org")
 
     def test_nothing_changes_while_there_is_time(self, cluster, config) -> None:
         run(config, "register")

@@ -44,8 +44,8 @@ def make(tmp_path: Path, authorities, cluster_kubeconfig: Path, etcd_url: str) -
         return made[-1]
 
     yield replica
-    for each in made:
-        each.kill9()
+    for server in made:
+        server.kill9()
 
 
 class Load:

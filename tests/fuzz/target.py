@@ -65,7 +65,7 @@ class Target:
         """Deletes everything if something waits for its users, which the leader would remove later."""
         collections = dict.fromkeys(f"{GROUP_PATH}/{path_of(obj)}" for obj in reversed(SEED))
         lists = (self.wire.send(request("GET", path)) for path in collections)
-        if any(is_protected(obj) for each in lists if each for obj in each.value["items"]):
+        if any(is_protected(obj) for listing in lists if listing for obj in listing.value["items"]):
             for path in collections:
                 self.wire.send(request("DELETE", path), method="DELETE")
 

@@ -1,4 +1,4 @@
-"""Reads the charges that are stored with objects directly from etcd."""
+"""Reads the charges that the server stores with each object, directly from etcd."""
 
 import asyncio
 
@@ -7,7 +7,7 @@ from tests.harness.backend import open_backend
 
 
 def charges(etcd_url: str, prefix: str = "/registry") -> dict[str, dict[str, str]]:
-    """Name of a shoot -> its charge."""
+    """Returns the stored charge of every Shoot, keyed by the Shoot's name."""
     return asyncio.run(_charges(etcd_url, prefix))
 
 

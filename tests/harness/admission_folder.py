@@ -1,4 +1,4 @@
-"""The `--admission-manifests-dir` of a server."""
+"""Manages the directory that a test server reads through `--admission-manifests-dir`."""
 
 import re
 import time
@@ -13,7 +13,7 @@ from tests.harness.server import READY_SECONDS, ServerProcess
 
 
 class AdmissionFolder:
-    """Start the server with `arguments`."""
+    """A directory of admission manifests. Pass its `arguments` to the server that should read it."""
 
     def __init__(self, path: Path) -> None:
         path.mkdir(exist_ok=True)
@@ -21,13 +21,15 @@ class AdmissionFolder:
         self.arguments = ("--admission-manifests-dir", str(path))
 
     def write(self, *objects: Mapping[str, Any]) -> None:
-        """Replace all objects."""
+        """Replaces all manifests in the directory with the given objects."""
         new = self.path / ".new"
         new.write_bytes(codec.encode({"apiVersion": "v1", "kind": "List", "items": objects}))
         new.replace(self.path / "objects.json")
 
     def load(self, server: ServerProcess, *objects: Mapping[str, Any]) -> None:
-        """Replace all objects, and return when they apply. Raises ManifestError if they are invalid."""
+        """Replaces all manifests and waits until the server has loaded them. Raises ManifestError if they are
+        invalid.
+        """
         self.write(*objects)
         content = FolderContent.read(self.path)
         content.parse(RESOURCES)
@@ -40,4 +42,4 @@ def wait_for_metric(server: ServerProcess, series: str, value: int) -> None:
     deadline = time.monotonic() + READY_SECONDS
     while not line.search(server.request("GET", "/metrics").text):
         assert time.monotonic() < deadline, f"{series} is not {value}; the log:\n{server.log()}"
-        time.sleep(0.05)  # polls another process
+        time.sleep(0.05)  # There is no event to wait for in another process.

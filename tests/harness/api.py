@@ -1,4 +1,4 @@
-"""A client of the API that uses plain HTTP and JSON."""
+"""A test client for the quota API, which uses plain HTTP and JSON."""
 
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import aclosing, asynccontextmanager
@@ -41,7 +41,7 @@ class Answer:
 
     @property
     def message(self) -> str:
-        """A Status's message."""
+        """The error message if the body is a Status, and otherwise an empty string."""
         text: str = self.body.get("message", "")
         return text
 
@@ -50,14 +50,14 @@ class Answer:
 
 
 def path_of(obj: Object) -> str:
-    """The path of an object's collection."""
+    """Returns the path of the collection that an object belongs to."""
     plural = PLURALS[obj["kind"]]
     namespace = obj["metadata"].get("namespace")
     return f"namespaces/{namespace}/{plural}" if namespace else plural
 
 
 def selecting(objects: Iterable[Object]) -> list[str]:
-    """Returns the paths of the quotas with a selector."""
+    """Returns the paths of the given objects that are quotas with a namespace selector."""
     return [
         f"{path_of(obj)}/{obj['metadata']['name']}"
         for obj in objects
@@ -66,15 +66,15 @@ def selecting(objects: Iterable[Object]) -> list[str]:
 
 
 def is_settled(quota: Object) -> bool:
-    """Returns whether a quota is Ready, or has found out why it cannot be. Until then it may limit nothing."""
+    """Returns whether a quota is Ready or reports why it can't be. Until then, it might not be enforced."""
     return any(
-        each["type"] == "Ready" and each["reason"] != "Progressing"
-        for each in quota["status"]["conditions"]
+        condition["type"] == "Ready" and condition["reason"] != "Progressing"
+        for condition in quota["status"]["conditions"]
     )
 
 
 def have(request: Callable[[str, str, Object | None], requests.Response], *objects: Object) -> None:
-    """`Api.have` for tests without an event loop. `request` takes a method, a path and a body."""
+    """Creates objects like `Api.have`, but synchronously. `request` is called with a method, a path and a body."""
 
     def has_settled(path: str) -> bool:
         return is_settled(request("GET", path, None).json())
@@ -87,7 +87,10 @@ def have(request: Callable[[str, str, Object | None], requests.Response], *objec
 
 
 class Api:
-    """Requests below the path of the group version. Nothing is retried, and no status raises an exception."""
+    """An asynchronous client for the quota API. Relative paths start at the API group version.
+
+    It never retries a request, and it returns error responses instead of raising exceptions.
+    """
 
     CLIENT_ERRORS = (aiohttp.ClientError,)
 
@@ -105,7 +108,9 @@ class Api:
         return await self.request("POST", path_of(obj), obj, params=params)
 
     async def have(self, *objects: Object) -> None:
-        """Creates objects that a test depends on, and waits until the selectors of quotas apply."""
+        """Creates the objects that a test depends on, and waits until the quotas' namespace selectors have
+        taken effect.
+        """
         for obj in objects:
             answer = await self.create(obj)
             assert answer.status == 201, (obj["kind"], obj["metadata"]["name"], answer)
@@ -117,7 +122,7 @@ class Api:
 
     @asynccontextmanager
     async def watch(self, kind: str, namespace: str) -> AsyncIterator[AsyncIterator[Object]]:
-        """Yields the events from now on."""
+        """Starts a watch at the current resource version, and yields an iterator over its events."""
         path = f"{GROUP_PATH}/namespaces/{namespace}/{PLURALS[kind]}"
         version = (await self.request("GET", path)).body["metadata"]["resourceVersion"]
         query = {"watch": "true", "resourceVersion": version}
@@ -142,7 +147,7 @@ class Api:
         return await self.request("PUT", path, obj, params=params)
 
     async def patch(self, kind: str, namespace: str, name: str, patch: Object) -> Answer:
-        """A merge patch."""
+        """Updates an object with a JSON merge patch."""
         return await self.request(
             "PATCH",
             f"namespaces/{namespace}/{PLURALS[kind]}/{name}",
@@ -165,7 +170,7 @@ class Api:
         return found
 
     async def namespace_used(self, namespace: str, quota: str) -> dict[str, str] | None:
-        """The `used` of the QuotaUsage of a quota in a namespace; None if there is none."""
+        """Returns a namespace's usage of a quota, as reported by its QuotaUsage, or None if there is no QuotaUsage."""
         for usage in await self.items("QuotaUsage", namespace):
             if usage["spec"]["quotaRef"]["name"] == quota:
                 found: dict[str, str] = usage["status"]["used"]

@@ -1,4 +1,4 @@
-"""A TCP balancer, which stands in for a Service."""
+"""A TCP load balancer that stands in for a Kubernetes Service."""
 
 import select
 import socket
@@ -9,7 +9,10 @@ from itertools import count
 
 
 class Balancer(socketserver.ThreadingTCPServer):
-    """Hands connections to loopback ports in turn, and skips those that refuse. It runs in threads until `close`."""
+    """Distributes connections round-robin over loopback ports, skipping ports that refuse the connection.
+
+    It runs in background threads until you call `close`.
+    """
 
     daemon_threads = True
     request_queue_size = 1024

@@ -18,10 +18,11 @@ async def burst(
     *,
     answered: Callable[[int], None] = lambda _count: None,
 ) -> dict[str, Answer | Exception]:
-    """Create `objects`. Clients are spread over `apis`, and each sends one request at a time.
+    """Creates `objects` concurrently. The clients are spread over `apis`, and each sends one request at a
+    time.
 
-    Returns the response by name, or the exception if there was none because the server has died.
-    `answered` is called after each response with the number of responses so far.
+    Returns the responses keyed by object name. If a request got no response because the server died, its
+    entry is the exception. After each response, `answered` is called with the number of responses so far.
     """
     waiting = iter(list(objects))
     answers: dict[str, Answer | Exception] = {}
@@ -42,7 +43,7 @@ async def burst(
 
 
 def split(answers: dict[str, Answer | Exception]) -> tuple[set[str], set[str], set[str]]:
-    """The names of objects that were created (201), refused by a quota (403), or have an unknown outcome."""
+    """Splits the object names into three sets: created (201), refused by a quota (403), and outcome unknown."""
     created: set[str] = set()
     refused: set[str] = set()
     unknown: set[str] = set()
@@ -65,8 +66,10 @@ async def have_quota(api: Api) -> None:
 
 
 async def assert_kept(api: Api, answers: dict[str, Answer | Exception]) -> set[str]:
-    """Assert that the stored objects match the responses. Objects without a response may exist or not. Returns the names
-    of those that exist."""
+    """Asserts that the stored objects match the responses, and returns the names of the stored objects.
+
+    An object whose request got no response may or may not exist.
+    """
     created, refused, _ = split(answers)
     stored = {shoot["metadata"]["name"] for shoot in await api.items("Shoot")}
     assert created <= stored

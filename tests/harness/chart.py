@@ -1,4 +1,4 @@
-"""Renders the Helm chart, for tests that need the objects that it ships."""
+"""Renders the Helm chart, for tests that need its manifests."""
 
 import os
 import shutil
@@ -29,7 +29,7 @@ EVERYTHING: Object = {
 
 
 def run(program: str, *arguments: str, stdin: str = "") -> "subprocess.CompletedProcess[str]":
-    """Runs a program. If it is not installed, skips the test, or fails it in CI."""
+    """Runs a program. If the program isn't installed, the test is skipped locally and fails in CI."""
     binary = shutil.which(program, path=f"{Path(sys.executable).parent}:{os.environ['PATH']}")
     if binary is None:
         assert not os.environ.get("CI"), f"{program} is not there"
@@ -53,7 +53,10 @@ def by_name(text: str) -> Objects:
 
 
 def rendered(values: Object, *, namespace: str = "quotaapi", only: str = "") -> Objects:
-    """Renders the chart, or `only` one template, with the trial etcd unless the values name another."""
+    """Renders the chart and returns its objects. Set `only` to render a single template.
+
+    Unless `values` configures etcd, the chart uses the single-member etcd from `TRIAL`.
+    """
     options = [f"--show-only=templates/{only}"] if only else []
     done = helm({**TRIAL, **values}, *options, namespace=namespace)
     assert done.returncode == 0, done.stderr

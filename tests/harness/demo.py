@@ -1,6 +1,7 @@
-"""The demo as a process: a server with two months of data, and its page.
+"""Runs `quotaapi demo` as a subprocess. The demo is a server with two months of data, plus the web UI.
 
-For another server, `quotaapi.cli.demo.server.play` sends the writes of `quotaapi.cli.demo.story.story`.
+To load the same data into another server, pass `quotaapi.cli.demo.story.story` to
+`quotaapi.cli.demo.server.play`.
 """
 
 import os
@@ -22,7 +23,7 @@ COMMAND = (sys.executable, "-m", "quotaapi", "demo")
 
 @dataclass(frozen=True)
 class Demo:
-    """A running demo. `address` opens the page, and `output` is what the demo has printed at its start."""
+    """A running demo. `address` is the URL of the web UI, and `output` is the text that the demo printed at startup."""
 
     process: subprocess.Popen[str]
     output: str
@@ -32,7 +33,7 @@ class Demo:
 
 @contextmanager
 def running_demo(directory: Path, command: Sequence[str] = COMMAND) -> Iterator[Demo]:
-    """Runs the demo with `directory` as its working directory and for its temporary files."""
+    """Runs the demo, using `directory` as its working directory and for its temporary files."""
     with subprocess.Popen(
         command,
         cwd=directory,
@@ -57,7 +58,7 @@ def running_demo(directory: Path, command: Sequence[str] = COMMAND) -> Iterator[
 
 
 def lay_out_clone(directory: Path) -> None:
-    """Makes `directory` look like a clone that hack/setup has set up with this Python."""
+    """Makes `directory` look like a clone of the repository after hack/setup, using the current Python environment."""
     (directory / "hack").mkdir()
     shutil.copy(ROOT / "hack/serve", directory / "hack")
     (directory / "hack/setup").symlink_to(shutil.which("true") or "")

@@ -1,4 +1,4 @@
-"""Starts etcd, reads its counters, and verifies the ledgers in it."""
+"""Helpers to start etcd, read its counters, and verify the ledgers (the records of quota usage) stored in it."""
 
 import shutil
 import subprocess
@@ -22,7 +22,7 @@ from tests.harness.server import ROOT
 
 @contextmanager
 def running_etcd(directory: Path) -> Iterator[EtcdProcess]:
-    """An etcd that is always stopped at the end. A test may kill and restart it."""
+    """Runs an etcd and always stops it on exit. The test may kill and restart it."""
     etcd = EtcdProcess(directory)
     try:
         etcd.start()
@@ -33,8 +33,11 @@ def running_etcd(directory: Path) -> Iterator[EtcdProcess]:
 
 @dataclass(frozen=True, slots=True)
 class Counters:
-    """`proposals`: everything that went through raft, including transactions with failed compares.
-    `revision`: the number of transactions that have written something."""
+    """Counters that show how much work etcd has done.
+
+    `proposals` counts everything that went through Raft, including transactions whose comparisons failed.
+    `revision` counts only the transactions that wrote something.
+    """
 
     proposals: int
     revision: int
@@ -58,13 +61,16 @@ def counters(etcd_url: str) -> Counters:
 def current_revision(etcd_url: str) -> int:
     with requests.Session() as session:
         session.trust_env = False
-        # Any read returns the revision; key "\0" does not exist.
+        # Every read returns the current revision, so read the key "\0", which doesn't exist.
         answer = session.post(f"{etcd_url}/v3/kv/range", json={"key": "AA=="}, timeout=10).json()
     return int(answer["header"]["revision"])
 
 
 def count_writes(etcd_url: str, session: requests.Session | None = None) -> int:
-    """Returns a number that grows with every write, except those of refusals, which are stored at any later time."""
+    """Returns a counter that increases with every write to etcd.
+
+    Writes that record refusals aren't counted, because the server makes them at an unpredictable later time.
+    """
     prefix = f"/registry/{REFUSALS}"
     keys = {"key": _base64(prefix), "range_end": _base64(prefix[:-1] + "0")}
     with requests.Session() as own:
@@ -75,7 +81,7 @@ def count_writes(etcd_url: str, session: requests.Session | None = None) -> int:
 
 
 def most_keys(etcd_url: str, prefix: str, since: int) -> int:
-    """Returns the largest number of keys with a prefix at any revision from `since` on."""
+    """Returns the maximum number of keys under `prefix` at any revision since `since`."""
     end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
     keys: dict[str, str | int] = {
         "key": _base64(prefix),
@@ -99,12 +105,12 @@ def _base64(text: str) -> str:
 
 
 def run_verify(*arguments: str) -> tuple[int, str]:
-    """Runs `quotaapi verify`, and returns its exit code and all that it printed.
+    """Runs `quotaapi verify`, and returns its exit code and output.
 
-    It runs in this process, since a new one needs most of a second for its imports.
+    The command runs in the current process, because a new process would spend almost a second on imports.
     """
     printed = StringIO()
-    # The command starts an event loop, and the caller's thread may have one.
+    # The command starts its own event loop, so it needs a thread that isn't already running one.
     with redirect_stdout(printed), redirect_stderr(printed), ThreadPoolExecutor(1) as thread:
         try:
             code = thread.submit(verify_command.run, arguments).result()
@@ -114,7 +120,11 @@ def run_verify(*arguments: str) -> tuple[int, str]:
 
 
 def verify_in_new_process(*arguments: str) -> tuple[int, str]:
-    """`run_verify` for tests that go on working meanwhile, and would compete for the interpreter and for stdout."""
+    """Runs `quotaapi verify` in a subprocess, and returns its exit code and output.
+
+    Use this instead of `run_verify` if the test keeps working in the meantime, so that the two don't compete
+    for the interpreter and for stdout.
+    """
     command = [sys.executable, "-m", "quotaapi", "verify", *arguments]
     done = subprocess.run(
         command, cwd=ROOT, capture_output=True, text=True, timeout=400, check=False
@@ -125,7 +135,7 @@ def verify_in_new_process(*arguments: str) -> tuple[int, str]:
 def assert_exact(
     etcd_url: str, *arguments: str, run: Callable[..., tuple[int, str]] = run_verify
 ) -> dict[str, int]:
-    """Verifies etcd's history, by default all of it. Returns the statistics."""
+    """Asserts that `quotaapi verify` accepts etcd's history (all of it by default), and returns the statistics."""
     code, printed = run("--etcd-servers", etcd_url, "--growth", "--json", *arguments)
     assert code == 0, printed[:4000]
     found: dict[str, int] = decode_json(printed.splitlines()[-1].encode()).value
@@ -133,7 +143,7 @@ def assert_exact(
 
 
 class Backup:
-    """A copy of an etcd's data directory. etcd is restarted to take it, and to restore it."""
+    """A copy of etcd's data directory. Both taking and restoring the backup restart etcd."""
 
     def __init__(self, etcd: EtcdProcess) -> None:
         self._etcd, self._copy = etcd, etcd.data_directory.with_name("backup")

@@ -1,7 +1,8 @@
-"""A meter in the test's own process, whose rounds of eviction the test starts and whose clocks it sets.
+"""Runs a meter inside the test process, so that the test can trigger eviction rounds and control the clocks.
 
-The server is real. The cluster is the fake one, and `ClusterConnection` adds what it lacks: access reviews and evictions.
-`tests/node/test_eviction.py` shows those on a real cluster.
+The quota server is real, but the cluster is the fake kube-apiserver. `ClusterConnection` adds the two
+features that the fake lacks: access reviews and evictions. `tests/node/test_eviction.py` tests those on a
+real cluster.
 """
 
 import asyncio
@@ -25,14 +26,15 @@ from tests.waiting import until
 
 SWITCH_PATH = f"{CONFIGURATIONS}/{NAME}"
 STEP_SECONDS = 100
-"""The time between two rounds of `run_for`."""
+"""The simulated time between two eviction rounds in `run_for`."""
 
 
 class Connection:
-    """A client that the test can disturb.
+    """Wraps a Kubernetes client so that the test can inject faults.
 
-    Requests fail while `is_down`, and watches deliver nothing while `watches_flow` is clear. `before` has actions that
-    run once, before the next request whose path contains their key. `paths` has the path of each request.
+    Requests fail while `is_down` is true, and watches deliver no events while `watches_flow` is cleared.
+    `before` maps a path fragment to an action, which runs once before the next request whose path contains
+    that fragment. `paths` records the path of every request.
     """
 
     def __init__(self, client: KubeClient) -> None:
@@ -64,10 +66,11 @@ class Connection:
 
 
 class ClusterConnection(Connection):
-    """Records evictions and deletes of pods instead of sending them, so that a pod stays until the test removes it.
+    """Records pod evictions and deletions instead of sending them, so a pod exists until the test removes it.
 
-    `denied` has the resources on which the meter has no right. `refusals` has a response by the end of a path.
-    Nobody waits for `refusal_seconds`, but a request with a shorter timeout misses its refusal.
+    `denied` lists the resources that the meter has no permission for. `refusals` maps the last segment of a
+    path to an error response. `refusal_seconds` simulates the delay of that response: nothing really waits,
+    but a request with a shorter timeout fails without seeing it.
     """
 
     def __init__(self, client: KubeClient) -> None:
@@ -101,7 +104,7 @@ class ClusterConnection(Connection):
 
 
 class EvictingMeter:
-    """One replica. Its wall clock is `skew_seconds` ahead of the server's `clock`."""
+    """One replica of the meter. Its wall clock is `skew_seconds` ahead of the server's `clock`."""
 
     def __init__(self, cluster: KubeClient, server: KubeClient, clock: SetClock) -> None:
         self.cluster = ClusterConnection(cluster)
@@ -117,12 +120,12 @@ class EvictingMeter:
         self.restart()
 
     def restart(self) -> None:
-        """Forgets all notices, as a new process does."""
+        """Simulates a restart, in which the meter forgets all eviction notices."""
         service = self.service
         self._evictor = Evictor(service.context, service.inventories, SWITCH_PATH, self._monotonic)
 
     async def until_cached(self, namespace: str, *names: str, meter: str = "pods") -> None:
-        """Waits until the meter has these objects in its cache, and knows a quota that evicts."""
+        """Waits until the meter has cached the named objects and at least one quota that evicts pods."""
 
         def is_cached() -> bool:
             inventory = self.service.inventories.get(meter)
@@ -136,12 +139,14 @@ class EvictingMeter:
         await until(is_cached)
 
     def pass_time(self, seconds: float) -> None:
-        """Moves all clocks without a round."""
+        """Advances all clocks without running an eviction round."""
         self._monotonic.now += seconds
         self.clock.set(self.clock.now + timedelta(seconds=seconds))
 
     async def run_for(self, seconds: float) -> None:
-        """Runs a round now, and then one after each step until the time has passed."""
+        """Runs an eviction round now, and another every `STEP_SECONDS` of simulated time until `seconds` have
+        passed.
+        """
         await self._evictor.run_round()
         while seconds > 0:
             step = min(seconds, STEP_SECONDS)

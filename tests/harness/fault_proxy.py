@@ -20,16 +20,16 @@ Copy = Literal["first", "second"]
 
 @dataclass(frozen=True, slots=True)
 class ConnectionFaults:
-    """Random faults of each chunk of a response."""
+    """Settings for the random faults that the proxy applies to each chunk of a response."""
 
     delay_seconds: float = 0.0
-    """The longest delay of every chunk."""
+    """The maximum random delay that is added to each chunk."""
     cut: float = 0.0
     """The probability that the connection is cut in the middle of a chunk."""
     lose: float = 0.0
     """The probability that the connection is cut before a chunk."""
     stuck: float = 0.0
-    """The probability that a chunk, and so all later ones, arrives `stuck_seconds` late."""
+    """The probability that a chunk arrives `stuck_seconds` late, which also delays all later chunks."""
     stuck_seconds: float = 0.0
 
 
@@ -37,7 +37,7 @@ NO_FAULTS = ConnectionFaults()
 
 
 class _Link:
-    """A client's connection and the proxy's connection to the server."""
+    """A pair of connections: from a client to the proxy, and from the proxy to the server."""
 
     def __init__(self, client: asyncio.StreamWriter) -> None:
         self.client = client
@@ -55,10 +55,11 @@ class _Link:
 
 
 class FaultProxy:
-    """Forwards connections to a loopback port, unchanged until a test asks for a fault.
+    """Forwards connections to a loopback port. Traffic passes unchanged until the test injects a fault.
 
-    With `double_writes`, each write to etcd's gateway is sent twice, as by a proxy that retries, and
-    the client gets the response to that copy. `seed` determines the random `faults`.
+    With `double_writes`, each write to etcd's gateway is sent twice, as a retrying proxy might do. Its value
+    selects whether the client gets the first or the second response. `seed` makes the random `faults`
+    reproducible.
     """
 
     def __init__(self, upstream_port: int, *, seed: int, double_writes: Copy | None) -> None:
@@ -73,11 +74,11 @@ class FaultProxy:
         self._hold = b""
         self._held: list[bytes] = []
         self.lost = asyncio.Event()
-        """Set when a response has been lost. The server has processed the request by then."""
+        """Set when the proxy has dropped a response. By then, the server has processed the request."""
         self.holding = asyncio.Event()
-        """Set when a request, or the second copy of a write, is delayed."""
+        """Set when the proxy is delaying a request or the second copy of a write."""
         self.before_second = asyncio.Event()
-        """Second copies of writes are delayed while this is not set."""
+        """Clear this event to delay the second copy of each write until it is set again."""
         self.before_second.set()
         self.writes: list[bytes] = []
         """The requests that were sent twice, in order."""
@@ -94,55 +95,54 @@ class FaultProxy:
         return f"http://127.0.0.1:{self.port}"
 
     def lose_answer_to(self, words: bytes) -> None:
-        """Forward the next request that contains `words`, drop its response, and cut the
-        connection."""
+        """Forwards the next request that contains `words`, but drops its response and cuts the connection."""
         self.lost.clear()
         self._lose_answers_to = words
 
     def hold_request(self, words: bytes) -> None:
-        """Delay the next request that contains `words` until `deliver_held` is called."""
+        """Delays the next request that contains `words` until `deliver_held` is called."""
         self.holding.clear()
         self._hold = words
 
     async def deliver_held(self) -> bytes:
-        """Deliver the delayed request after its client has given up. Returns the response."""
+        """Delivers the delayed request after its client has given up, and returns the response."""
         return await self._send(b"".join(self._held))
 
     async def deliver_late(self, write: bytes) -> bool:
-        """Sends another copy of one of `writes`. Returns whether etcd applied it."""
+        """Replays one of the recorded `writes`, and returns whether etcd applied it."""
         return b'"succeeded":true' in await self._send(write)
 
     def block(self, is_blocked: Callable[[bytes], bool]) -> None:
-        """Cuts the present and future connections for whose first bytes `is_blocked` is true."""
+        """Cuts every current and future connection whose first bytes satisfy `is_blocked`."""
         self._is_blocked = is_blocked
         for link in tuple(self._links):
             if is_blocked(link.head):
                 link.cut()
 
     def stall(self) -> None:
-        """Keep connections open, but forward nothing."""
+        """Stops forwarding data, but keeps the connections open."""
         self._flowing.clear()
 
     def flow(self) -> None:
         self._flowing.set()
 
     def lead_to(self, upstream_port: int) -> None:
-        """Cut all connections, and forward new ones to another address."""
+        """Cuts all connections, and forwards new ones to a different port."""
         self._upstream_port = upstream_port
         self.cut()
 
     def cut(self) -> None:
-        """Cut all connections; accept new ones."""
+        """Cuts all current connections. New connections are still accepted."""
         for link in tuple(self._links):
             link.cut()
 
     async def refuse(self) -> None:
-        """Cut all connections and refuse new ones. The port stays reserved, without a listener."""
+        """Cuts all connections and refuses new ones. The port stays reserved, but nothing listens on it."""
         if self._server is not None:
             for listening in self._server.sockets:
                 asyncio.get_running_loop().remove_reader(listening.fileno())
-            # A connection that was accepted in this iteration of the loop gets its transport in the next one. If the
-            # server is closed in between, asyncio leaves the connection open.
+            # A connection that was just accepted only gets its transport in the next iteration of the event
+            # loop. If the server closed before then, asyncio would leave that connection open.
             await asyncio.sleep(0)
             await asyncio.sleep(0)
             self._server.close()
@@ -239,7 +239,7 @@ class FaultProxy:
         link.cut()
 
     async def _with_faults(self, chunk: bytes) -> bytes:
-        """Returns the part of a chunk that reaches the client, after its delay."""
+        """Applies random faults to a chunk, including delays, and returns the bytes that should reach the client."""
         faults = self.faults
         if faults is NO_FAULTS:
             return chunk

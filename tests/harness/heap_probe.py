@@ -1,6 +1,8 @@
-"""Finds out which objects of a running server still remember a word, such as the name of a deleted namespace.
+"""Finds memory leaks by searching a running server's heap for a word, such as the name of a deleted
+namespace.
 
-As a program, this module is that of `set_clock.py`, with a file name as an additional first argument.
+When run as a program, this module starts a server as `set_clock.py` does. It takes one extra first argument,
+which is the file used to communicate with the test.
 """
 
 import asyncio
@@ -23,7 +25,7 @@ _DEPTH = 5
 
 
 class HeapProbe:
-    """Asks a server that runs `program`, through the file `path` and a signal."""
+    """Queries the heap of a server that was started with `program`, using the file `path` and a signal."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -32,7 +34,10 @@ class HeapProbe:
         return "-m", __name__, str(self._path), *clock.program()[2:]
 
     async def holders(self, server: ServerProcess, word: str) -> dict[str, int]:
-        """Returns how many strings with `word` the instances of each class hold, directly or in plain containers."""
+        """Counts the strings that contain `word`, grouped by the class of the object that refers to them.
+
+        Strings inside an object's plain containers, such as lists and dictionaries, are included.
+        """
         answer = self._path.with_suffix(".answer")
         answer.unlink(missing_ok=True)
         await asyncio.to_thread(self._path.write_text, word)
@@ -44,7 +49,7 @@ class HeapProbe:
 
 def _count(holder: object, word: str, depth: int) -> int:
     found = 0
-    # The garbage collector leaves out the keys of a dictionary if they are all strings.
+    # `gc.get_referents` omits a dictionary's keys if they are all strings.
     for value in (*gc.get_referents(holder), *(holder if isinstance(holder, dict) else ())):
         if isinstance(value, str):
             found += word in value
@@ -57,11 +62,11 @@ def _count(holder: object, word: str, depth: int) -> int:
 def _answer(path: Path) -> None:
     word = path.read_text()
     gc.collect()
-    # The server freezes the objects that it has created during its start, which hides them.
+    # The server freezes the objects that it creates at startup, which hides them from `gc.get_objects`.
     gc.unfreeze()
     holders: Counter[str] = Counter()
     for holder in gc.get_objects():
-        module = str(type(holder).__module__)  # For some metaclasses, it is a descriptor.
+        module = str(type(holder).__module__)  # For some metaclasses, this is a descriptor.
         if module.startswith(_PACKAGES):
             holders[f"{module}.{type(holder).__name__}"] += _count(holder, word, _DEPTH)
     written = path.with_suffix(".new")

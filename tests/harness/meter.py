@@ -1,4 +1,4 @@
-"""Meters in processes of their own."""
+"""Runs `quotaapi meter` as a subprocess."""
 
 import resource
 import signal
@@ -18,14 +18,14 @@ COMMAND = (sys.executable, "-m", "quotaapi", "meter")
 
 
 def run_meter(*arguments: str) -> "subprocess.CompletedProcess[str]":
-    """Runs a `quotaapi meter` that ends by itself."""
+    """Runs a `quotaapi meter` command that exits by itself, and returns the result."""
     return subprocess.run(
         [*COMMAND, *arguments], cwd=ROOT, capture_output=True, text=True, timeout=120, check=False
     )
 
 
 class MeterProcess:
-    """One replica on a loopback port. After `stop` or `kill9`, `start` runs it again on the same port."""
+    """One replica of the meter. After `stop` or `kill9`, `start` runs it again on the same loopback port."""
 
     def __init__(self, log_path: Path, arguments: Sequence[str] = ()) -> None:
         self.port = reserved_port(self)
@@ -59,12 +59,12 @@ class MeterProcess:
             )
 
     def wait_ready(self) -> None:
-        deadline = time.monotonic() + 3 * READY_SECONDS  # Replicas start at the same time.
+        deadline = time.monotonic() + 3 * READY_SECONDS  # Several replicas may start at once.
         while not self.is_ready():
             runs = self._process is not None and self._process.poll() is None
             assert runs, f"the meter has ended; its log:\n{self.log()}"
             assert time.monotonic() < deadline, f"the meter is not ready; its log:\n{self.log()}"
-            time.sleep(0.1)  # polls another process
+            time.sleep(0.1)  # There is no event to wait for in another process.
 
     def is_ready(self) -> bool:
         try:
@@ -73,7 +73,7 @@ class MeterProcess:
             return False
 
     def request(self, method: str, path: str, body: bytes | None = None) -> tuple[int, str]:
-        """Calls the port as any pod could, and returns the status and the body."""
+        """Sends a request without credentials, as any pod could, and returns the status code and the body."""
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
         with closing(HTTPSConnection("127.0.0.1", self.port, timeout=30, context=tls)) as client:

@@ -1,10 +1,12 @@
-"""A cluster, real or fake, with `quotaapi meter` processes and a server. It needs no kubectl.
+"""Combines a real or fake cluster, a quota server and `quotaapi meter` processes. It doesn't need kubectl.
 
-namespace = await metered.namespace({"pods": "5"})
-await metered.start_meter()
-await metered.enforce()
-await metered.create_pod("web", namespace)
-await metered.until_used(namespace, {"pods": "1"})
+A typical test looks like this:
+
+    namespace = await metered.namespace({"pods": "5"})
+    await metered.start_meter()
+    await metered.enforce()
+    await metered.create_pod("web", namespace)
+    await metered.until_used(namespace, {"pods": "1"})
 """
 
 import asyncio
@@ -22,9 +24,11 @@ from tests.waiting import until
 
 
 class MeteredCluster:
-    """`kube` is a client of the cluster, and `api` of the server. `arguments` lead a meter to both.
+    """A cluster in which a test can start meters, create pods and check their quota usage.
 
-    On exit it kills the meters, and leaves no webhook, Meter or claim.
+    `kube` is a client for the cluster, and `api` is a client for the quota server. `arguments` are the flags
+    that connect a meter to both. On exit, the context manager kills the meters and removes all webhooks,
+    Meters and claims that the test created.
     """
 
     def __init__(self, kube: Api, api: Api, directory: Path, *arguments: str) -> None:
@@ -52,16 +56,16 @@ class MeteredCluster:
             await self.kube.request("DELETE", f"/api/v1/namespaces/{namespace}")
 
     async def namespace(self, limits: Mapping[str, str]) -> str:
-        """Returns a new namespace that the Meters select. It has a quota named `quota` with these limits."""
+        """Creates a metered namespace with a quota named `quota` that has the given limits, and returns its name."""
         name = f"team-{uuid4().hex[:8]}"
         self._namespaces.append(name)
         namespace = a_core("Namespace", name)
         namespace["metadata"]["labels"] = self._labels
         assert (await self.kube.request("POST", "/api/v1/namespaces", namespace)).status == 201
-        # Pods need this account. A real cluster would create it a moment later.
+        # Pods need this ServiceAccount. A real cluster would only create it a moment later.
         accounts = f"/api/v1/namespaces/{name}/serviceaccounts"
         await self.kube.request("POST", accounts, a_core("ServiceAccount", "default", name))
-        # A stand-alone server knows no other label of the cluster's namespaces.
+        # Select by name, because a stand-alone server doesn't know the namespace's other labels.
         by_name = {"kubernetes.io/metadata.name": name}
         await self.api.have(
             a_quota(namespace=name, scope="shared", metrics=limits, selects=by_name)
@@ -77,18 +81,21 @@ class MeteredCluster:
         return meter
 
     async def enforce(self, resource: str = "pods", **spec: object) -> None:
-        """Creates a Meter, and returns when its webhook is in force. It is Ready only a hold later."""
+        """Creates a Meter, and waits until its webhook is active.
+
+        The Meter only becomes Ready later, after the lifetime of a reservation has passed.
+        """
         selector = {"matchLabels": self._labels}
         await self.api.have(a_meter(resource, namespaceSelector=selector, **spec))
         await self.until_reason("EarlierWrites", "Charged", resource=resource)
 
     async def entry(self, resource: str = "pods") -> Object:
-        """Returns the cluster's entry in the status of a Meter, which is empty before the first report."""
+        """Returns this cluster's entry in the Meter's status. The entry is empty until the meter first reports."""
         meter = await self.api.request("GET", f"meters/{resource}")
         return next(iter(clusters_of(meter.body)), {})
 
     async def until_reason(self, *reasons: str, resource: str = "pods") -> None:
-        """Waits until the cluster's condition Ready has one of these reasons."""
+        """Waits until the Ready condition in the cluster's entry has one of the given reasons."""
 
         async def has_reason() -> bool:
             return ready_condition(await self.entry(resource)).get("reason") in reasons

@@ -1,4 +1,4 @@
-"""Reads the values of /metrics."""
+"""Helpers for reading Prometheus metrics in tests."""
 
 from collections.abc import Mapping
 
@@ -7,7 +7,7 @@ from prometheus_client.samples import Sample
 
 
 def total(numbers: Mapping[str, float], name: str, *labels: str) -> float:
-    """The sum over all series of a metric with these labels, as `label="value"`."""
+    """Returns the sum of all series of a metric that have the given labels, each written as `label="value"`."""
     return sum(
         value
         for series, value in numbers.items()
@@ -20,17 +20,17 @@ def open_watches(numbers: Mapping[str, float]) -> int:
 
 
 class Counted:
-    """Tells how much the metrics of this process have grown since this object was constructed."""
+    """Reports how much the current process's metrics have increased since this object was created."""
 
     def __init__(self) -> None:
         self._before = {(s.name, *s.labels.values()): s.value for s in _samples()}
 
     def __call__(self, name: str, /, **labels: str) -> float:
-        """Returns the growth of all series with these labels."""
+        """Returns the total increase of all series that have the given labels."""
         return sum(self.by_labels(name, **labels).values())
 
     def by_labels(self, name: str, /, **labels: str) -> dict[tuple[str, ...], float]:
-        """Returns the growth of each series that has grown, by its label values."""
+        """Returns the increase of each series that has changed, keyed by its label values."""
         growth = {
             tuple(s.labels.values()): s.value - self._before.get((name, *s.labels.values()), 0)
             for s in _samples()

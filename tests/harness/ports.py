@@ -1,4 +1,4 @@
-"""Loopback ports for servers that tests start."""
+"""Reserves loopback ports for the servers that tests start."""
 
 import socket
 import sys
@@ -6,8 +6,11 @@ import weakref
 
 
 def reserved_port(owner: object = sys) -> int:
-    """A port that no other process gets while `owner` exists, not even for an outgoing connection. So a
-    server can be restarted on it. Servers bind it with SO_REUSEADDR. The default owner lasts as long as this process."""
+    """Reserves a free port for as long as `owner` exists, which by default is until this process exits.
+
+    The system won't assign the port to another process, not even for an outgoing connection, so a server can
+    be restarted on it. The server must bind it with SO_REUSEADDR.
+    """
     holder = bound()
     weakref.finalize(owner, holder.close)
     port: int = holder.getsockname()[1]
@@ -15,7 +18,7 @@ def reserved_port(owner: object = sys) -> int:
 
 
 def bound(port: int = 0) -> socket.socket:
-    """A socket that holds `port` (0: any). Connections are refused until it listens."""
+    """Returns a socket bound to `port`, or to any free port if that is 0. It refuses connections until it listens."""
     holder = socket.socket()
     holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     holder.bind(("127.0.0.1", port))

@@ -1,7 +1,9 @@
-"""Random events in a company's cluster: workloads, quotas, namespaces and prices come, change and go.
+"""Simulates a company's cluster by randomly creating, changing and deleting workloads, quotas, namespaces and
+prices.
 
-There are few names, so that they are used again and again. No method reports whether its request succeeded, since a
-server may be killed at any moment. `RandomCompany.look` finds out what exists.
+The pool of names is small, so that names are often reused. The methods don't report whether their requests
+succeeded, because a server may be killed at any moment. Call `RandomCompany.look` to find out which objects
+exist.
 """
 
 import random
@@ -20,7 +22,7 @@ ROOTS = ("root-1", "root-2", "root-3")
 CHILDREN = ("child-1", "child-2", "child-3")
 CHILD_NAMESPACE = "garden-teams"
 BOUND = {"each": "project", "all": "secret"}
-"""The scopes of the quotas that bindings refer to."""
+"""The quotas that bindings refer to, as a mapping from name to scope."""
 
 _MERGE = {"Content-Type": "application/merge-patch+json"}
 _AMPLE = {"cpu": "1000000000", "cost": "1000000000"}
@@ -29,7 +31,7 @@ Event = Coroutine[None, None, None]
 
 
 class RandomCompany:
-    """`seen` counts the kinds of events whose request has succeeded, and `statuses` all responses."""
+    """Generates random events. `seen` counts the successful ones by kind, and `statuses` counts the response codes."""
 
     def __init__(self, installation: TimedInstallation, chance: random.Random) -> None:
         self.seen: Counter[str] = Counter()
@@ -37,11 +39,11 @@ class RandomCompany:
         self._installation = installation
         self._chance = chance
         self._balancer = random.Random(0)
-        """Chooses servers. It is used in the order of responses, which must not influence the events."""
+        """A separate generator for choosing servers, so that the order of responses can't influence the events."""
         self._quotas: dict[str, Object] = {}
 
     async def found(self) -> None:
-        """Creates the first objects."""
+        """Creates the company's initial objects."""
         self._installation.cluster.add_namespace(CHILD_NAMESPACE)
         for namespace in NAMESPACES:
             self._installation.label(namespace, {"department": "research", "team": "vision"})
@@ -55,7 +57,7 @@ class RandomCompany:
         )
 
     async def look(self) -> Cluster:
-        """Returns what exists now."""
+        """Returns a snapshot of the objects that currently exist."""
         api = self._installation.apis[0]
         quotas = await api.items("Quota")
         self._quotas = {quota["metadata"]["name"]: quota for quota in quotas}
@@ -68,12 +70,13 @@ class RandomCompany:
         )
 
     def events(self, workloads: int) -> list[Event]:
-        """Returns events that may happen at the same time: some changes of workloads, and some of the organisation."""
+        """Returns events that can run concurrently: some changes to workloads, and some to the company's structure."""
         chance = self._chance
         existing = [name for name in NAMESPACES if name in self._installation.cluster.namespaces]
         namespace = chance.choice(NAMESPACES)
         if namespace in existing and len(existing) > 2 and chance.random() < 0.2:
-            # It would be a matter of luck whether the namespace gets a quota that is created while it is deleted.
+            # Don't create a quota at the same time, because a race would decide whether it applies to the
+            # namespace.
             existing.remove(namespace)
             events = [self._delete_namespace(namespace)]
         else:
@@ -103,7 +106,10 @@ class RandomCompany:
         self._installation.label(namespace, labels)
 
     async def _delete_namespace(self, namespace: str) -> None:
-        """Deletes a namespace after its objects, as Kubernetes does. It stays if a server was killed meanwhile."""
+        """Deletes a namespace's objects and then the namespace itself, as Kubernetes does.
+
+        If a server is killed in the meantime, the namespace isn't deleted.
+        """
         for plural in ("shoots", "quotaclaims", "crosssecretbindings"):
             if (
                 await self._send("objects purged", "DELETE", f"namespaces/{namespace}/{plural}")
@@ -151,7 +157,7 @@ class RandomCompany:
         return self._budgeted(child)
 
     def _budgeted(self, quota: Object) -> Object:
-        """Gives a quota limits and a budget that are never reached."""
+        """Returns the quota with limits and a budget that are too high to be reached."""
         budget = {"metrics": _AMPLE, "period": self._chance.choice(("Month", "Once"))}
         return quota | {"spec": quota["spec"] | {"metrics": _AMPLE, "budget": budget}}
 
@@ -183,7 +189,7 @@ class RandomCompany:
                 f"pod-{name}", metrics, namespace=namespace, binding=None, objectRef=reference
             )
         path = f"{path_of(workload)}/{workload['metadata']['name']}"
-        # A pod waits, or runs with more or less than it is charged.
+        # A pod is either pending, or running with a usage that may be above or below its charge.
         running = {"cpu": f"{chance.randint(1, 10**6)}m"} if chance.random() < 0.7 else None
         if chance.random() < 0.3:
             await self._send(f"{kind} deleted", "DELETE", path)

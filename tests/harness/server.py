@@ -1,4 +1,4 @@
-"""A complete server in its own process."""
+"""Runs a complete quota server as a subprocess."""
 
 import os
 import signal
@@ -24,10 +24,10 @@ STOP_SECONDS = 20.0
 
 
 class ServerProcess:
-    """`python -m quotaapi serve` on a free loopback port, with a data directory of its own.
+    """Runs `python -m quotaapi serve` on a free loopback port, with its own data directory.
 
-    Use it as a context manager, which always ends the process. After `kill9` or `stop`, `start` runs it again with the
-    same port and data.
+    Use it as a context manager, so that the process is always stopped. After `kill9` or `stop`, `start` runs
+    it again with the same port and data.
     """
 
     def __init__(
@@ -40,9 +40,12 @@ class ServerProcess:
         environment: Mapping[str, str] | None = None,
         program: Sequence[str] = PROGRAM,
     ) -> None:
-        """`tokens`: bearer token -> user name (a member of system:masters).
-        `environment`: additional environment variables.
-        `program`: arguments for Python that start a program with quotaapi's arguments."""
+        """Configures the server without starting it.
+
+        `tokens` maps bearer tokens to user names, and all of these users belong to system:masters.
+        `environment` contains additional environment variables. `program` contains the Python arguments that
+        select the program to run, which must accept quotaapi's command line.
+        """
         self.data_dir = data_dir
         self.etcd_servers = etcd_servers
         self.port = reserved_port(self)
@@ -91,7 +94,9 @@ class ServerProcess:
         return self.log_path.read_text(errors="replace") if self.log_path.exists() else ""
 
     def start(self) -> None:
-        """Returns when the server is ready. After a timeout, raises an error that contains the log."""
+        """Starts the server and waits until it is ready. On a timeout, raises an error that includes the
+        server's log.
+        """
         assert self._process is None, "it runs already"
         self.launch()
         try:
@@ -101,7 +106,7 @@ class ServerProcess:
             raise
 
     def launch(self) -> None:
-        """Start the process without waiting for it."""
+        """Starts the process without waiting for it to become ready."""
         command = [
             *(sys.executable, *self._program, "serve"),
             *("--bind-address", "127.0.0.1", "--secure-port", str(self.port)),
@@ -125,7 +130,7 @@ class ServerProcess:
                 break
             if self.is_ready():
                 return
-            time.sleep(0.05)  # polls another process
+            time.sleep(0.05)  # There is no event to wait for in another process.
         raise AssertionError(f"the server is not ready after {seconds} s; its log:\n{self.log()}")
 
     def is_ready(self) -> bool:
@@ -136,12 +141,12 @@ class ServerProcess:
             with requests.Session() as session:
                 session.trust_env = False
                 answer = session.get(f"{self.url}/readyz", verify=str(authority), timeout=2)
-        except (requests.RequestException, OSError):  # OSError: ca.crt is being written
+        except (requests.RequestException, OSError):  # OSError: ca.crt is still being written.
             return False
         return answer.status_code == 200
 
     def kill9(self) -> None:
-        """Simulate a crash with SIGKILL."""
+        """Simulates a crash by sending SIGKILL."""
         process = self._process
         self._process = None
         if process is not None:
@@ -149,11 +154,13 @@ class ServerProcess:
             process.wait(STOP_SECONDS)
 
     def stop(self) -> int:
-        """`end` with SIGTERM."""
+        """Stops the server with SIGTERM, and returns its exit code."""
         return self.end(signal.SIGTERM)
 
     def end(self, signum: signal.Signals) -> int:
-        """Send the signal and return the exit code. A process that does not exit in time is killed, which is an error."""
+        """Sends a signal and returns the exit code. If the process doesn't exit in time, kills it and fails
+        the test.
+        """
         process = self._process
         self._process = None
         if process is None:
@@ -173,7 +180,9 @@ class ServerProcess:
         return context
 
     def client(self, *, connections: int = 100) -> aiohttp.ClientSession:
-        """The admin's session; paths are relative to the server. Close it (`async with`)."""
+        """Returns a session that is authenticated as the admin and takes server-relative paths. Use it in
+        `async with`.
+        """
         return aiohttp.ClientSession(
             self.url,
             connector=aiohttp.TCPConnector(ssl=self.ssl_context(), limit=connections),
@@ -189,10 +198,10 @@ class ServerProcess:
         headers: Mapping[str, str] | None = None,
         data: bytes | None = None,
     ) -> requests.Response:
-        """One request as the admin user. A relative path is below the path of the group version."""
+        """Sends one request as the admin user. Relative paths start at the API group version."""
         where = path if path.startswith("/") else f"{GROUP_PATH}/{path}"
         with requests.Session() as session:
-            session.trust_env = False  # the environment may define proxies and CAs
+            session.trust_env = False  # Ignore proxies and CAs from the environment.
             session.verify = str(self.data_dir / "ca.crt")
             session.cert = (str(self.data_dir / "admin.crt"), str(self.data_dir / "admin.key"))
             return session.request(

@@ -1,4 +1,4 @@
-"""Servers whose clocks a test sets. As a program, this module is `quotaapi serve` with such a clock."""
+"""Lets a test control the clock of a server. When run as a program, this module is `quotaapi serve` with that clock."""
 
 import sys
 from collections.abc import Sequence
@@ -9,7 +9,7 @@ from tests.harness.server import ServerProcess
 
 
 class SetClock:
-    """A clock in a file. It stands still until it is set."""
+    """A clock that servers read from a file. It stands still until the test sets a new time."""
 
     def __init__(self, path: Path, start: datetime) -> None:
         self._path = path
@@ -29,7 +29,7 @@ class SetClock:
         written.replace(self._path)
 
     def program(self, ahead_seconds: int = 0) -> Sequence[str]:
-        """Returns the `program` of a ServerProcess with this clock."""
+        """Returns the `program` argument that makes a ServerProcess use this clock."""
         return "-m", __name__, str(self._path), str(ahead_seconds)
 
     def server(

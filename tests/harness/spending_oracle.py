@@ -1,8 +1,9 @@
-"""Computes the bill and the budgets that a server must report, from the API objects that exist over time.
+"""An independent model that computes the bill and budgets that a server must report, from the API objects
+that exist over time.
 
-It imports nothing from the server, and never sees a ledger. It follows the documented rules with exact fractions:
-a namespace's day is rounded down once, to billionths, and belongs to the quotas and labels that the namespace had
-at the end of that day.
+The model imports nothing from the server and never reads the server's ledgers. It applies the documented
+rules using exact fractions. A namespace's spending for a day is rounded down once, to billionths, and is
+attributed to the quotas and labels that the namespace had at the end of that day.
 """
 
 from collections import defaultdict
@@ -14,7 +15,7 @@ from typing import Any, NamedTuple
 
 Object = dict[str, Any]
 Amounts = dict[str, Fraction]
-"""Metric -> amount. Depending on the context, it is a rate or a rate multiplied by hours."""
+"""Amounts keyed by metric. Depending on the context, they are rates, or rates multiplied by hours."""
 
 METRICS = ("cost", "cpu", "example.com/seats")
 """The metrics that the oracle knows how to compute."""
@@ -25,7 +26,7 @@ _MICROSECOND = timedelta(microseconds=1)
 
 
 class Quota(NamedTuple):
-    """`name` and `parent` have the form `namespace/name`."""
+    """The model's view of a quota. `name` and `parent` have the form `namespace/name`."""
 
     name: str
     uid: str
@@ -39,7 +40,7 @@ class Owners(NamedTuple):
 
 
 class Row(NamedTuple):
-    """Identifies a row of a bill by day. `correction` is the name of a Correction, or empty."""
+    """Identifies a row of a daily bill. `correction` is the name of a Correction, or empty for ordinary spending."""
 
     name: str
     date: date
@@ -47,7 +48,7 @@ class Row(NamedTuple):
 
 
 class Account(NamedTuple):
-    """A namespace, or the part of it that is bound to one quota."""
+    """The unit that spending is tracked for: a whole namespace, or only its workloads that are bound to one quota."""
 
     namespace: str
     bound_to: str = ""
@@ -55,7 +56,7 @@ class Account(NamedTuple):
 
 @dataclass
 class Cluster:
-    """Everything that exists at one time. `workloads` are Shoots and claims."""
+    """A snapshot of all objects at one point in time. `workloads` contains the Shoots and the claims."""
 
     namespaces: Mapping[str, Object]
     profile: Object
@@ -76,7 +77,9 @@ class _Day:
 
 
 class SpendingOracle:
-    """Call `observe` whenever the cluster has changed, and `advance` whenever time has passed."""
+    """Tracks the expected spending. Call `observe` after every change to the cluster, and `advance` when time
+    passes.
+    """
 
     def __init__(self, start: datetime) -> None:
         self.now = start
@@ -85,7 +88,7 @@ class SpendingOracle:
         self.corrections: list[Object] = []
         self._rates: dict[Account, Amounts] = {}
         self._budgets: dict[tuple[Quota, str, date], Amounts] = defaultdict(dict)
-        """What counts against each budget, by quota, namespace and the first day of the period."""
+        """The spending that counts against each budget, keyed by quota, namespace and first day of the period."""
 
     def observe(self, cluster: Cluster) -> None:
         selectors = _selectors(cluster.quotas)
@@ -134,19 +137,21 @@ class SpendingOracle:
             for first in (day.replace(day=1), date.min):
                 sums = self._budget(quota, namespace, first)
                 for metric, amount in spent.items():
-                    # A credit takes no budget below zero.
+                    # A credit never reduces a budget's spending below zero.
                     sums[metric] = max(sums.get(metric, Fraction()) + amount, Fraction())
 
     def _budget(self, quota: Quota, namespace: str, first: date) -> Amounts:
         return self._budgets[quota, namespace if quota.is_per_namespace else "", first]
 
     def net(self, namespace: str, day: date) -> Amounts:
-        """Returns what a namespace has spent on a day, after its corrections."""
+        """Returns a namespace's spending on one day, including corrections."""
         rows = self.bill("namespace").items()
         return total(spent for row, spent in rows if (row.name, row.date) == (namespace, day))
 
     def bill(self, group_by: str, quota: str = "") -> dict[Row, Amounts]:
-        """Returns the rows of the bill for all days. If `quota` is given, only days that belong to it count."""
+        """Returns the rows of the bill for all days. If `quota` is given, only spending attributed to it is
+        included.
+        """
         rows: dict[Row, Amounts] = defaultdict(dict)
         lines = [(account, day, "", found.spent) for (account, day), found in self.days.items()]
         for correction in self.corrections:
@@ -157,14 +162,14 @@ class SpendingOracle:
             if quota and all(owner.name != quota for owner in owners.quotas):
                 continue
             if account.bound_to and not (quota or group_by == "quota"):
-                continue  # The namespace's own day has the same spending.
+                continue  # The namespace's own account already includes this spending.
             labels = self.days[Account(account.namespace), day].owners.labels
             for name in _groups(group_by, account, Owners(owners.quotas, labels)):
                 add(rows[Row(name, day, correction_name)], spent)
         return {row: spent for row, spent in rows.items() if spent}
 
     def budget_spent(self, quota: Object, namespace: str) -> Amounts:
-        """Returns what counts against the budget of a quota that applies to a namespace."""
+        """Returns the spending that counts against a quota's budget, as seen from the given namespace."""
         wanted = _quota(quota)
         is_monthly = quota["spec"]["budget"]["period"] == "Month"
         first = self.now.date().replace(day=1) if is_monthly else date.min
@@ -173,7 +178,7 @@ class SpendingOracle:
 
 
 def rate_of(workload: Object, profile: Object) -> Amounts:
-    """Returns what a claim spends in an hour, or a Shoot with one group of small machines with 10Gi each."""
+    """Returns a workload's hourly spending. A Shoot must have one group of small machines with 10Gi disks."""
     spec = workload["spec"]
     if workload["kind"] == "QuotaClaim":
         is_metered = "objectRef" in spec
@@ -191,7 +196,7 @@ def number(quantity: str) -> Fraction:
 
 
 def amounts_of(quantities: Mapping[str, str]) -> Amounts:
-    """Returns the amounts of the `METRICS` that are not zero."""
+    """Parses the quantities of the metrics in `METRICS`, and omits amounts that are zero."""
     known = {metric: number(quantities[metric]) for metric in METRICS if metric in quantities}
     return {metric: amount for metric, amount in known.items() if amount}
 
@@ -237,7 +242,10 @@ def _quota(quota: Object) -> Quota:
 
 
 def _selectors(quotas: Sequence[Object]) -> dict[Quota, set[tuple[str, str]]]:
-    """Returns the labels that each quota requires, including those of its parent. A child needs a shared parent."""
+    """Returns the namespace labels that each quota requires, including the labels that its parent requires.
+
+    A child quota is omitted unless its parent exists and is shared.
+    """
     own = {
         _quota(quota): set(quota["spec"]["namespaceSelector"].get("matchLabels", {}).items())
         for quota in quotas
@@ -256,7 +264,7 @@ def _selectors(quotas: Sequence[Object]) -> dict[Quota, set[tuple[str, str]]]:
 
 
 def _remaining(quotas: frozenset[Quota], existing: Iterable[Quota]) -> frozenset[Quota]:
-    """Returns the quotas that a deleted namespace keeps: those that still exist, together with their parent."""
+    """Returns the quotas that still apply to a deleted namespace. Both the quota and its parent, if any, must exist."""
     kept = quotas.intersection(existing)
     names = {quota.name for quota in kept}
     return frozenset(quota for quota in kept if not quota.parent or quota.parent in names)

@@ -1,4 +1,4 @@
-"""Servers with a clock that the test sets, behind a fake cluster whose namespaces the test creates and deletes."""
+"""Runs servers behind a fake cluster. The test controls their clock, and creates and deletes the namespaces."""
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -20,7 +20,7 @@ QUOTA_NAMESPACE = "garden-trial"
 
 @dataclass
 class TimedInstallation:
-    """`apis` has an administrator's client for each of the `servers`."""
+    """The running servers and their fake cluster. `apis` contains an administrator's client for each server."""
 
     etcd_url: str
     cluster: Cluster
@@ -28,15 +28,15 @@ class TimedInstallation:
     apis: Sequence[Api]
 
     def label(self, namespace: str, labels: Mapping[str, str]) -> None:
-        """Replaces the labels of a namespace. If it does not exist, it is created with a new uid."""
+        """Replaces the labels of a namespace. If the namespace doesn't exist, creates it with a new UID."""
         existing = self.cluster.namespaces.get(namespace)
         uid = existing["metadata"]["uid"] if existing else str(uuid4())
         self.cluster.add_namespace(namespace, labels=labels, uid=uid)
 
     async def restart(self, killed: Sequence[BehindCluster]) -> None:
-        """Starts killed servers again. It ends the leader's lease, so that the test need not wait for its expiry."""
+        """Restarts killed servers. Revokes the leader's lease first, so that the test needn't wait for it to expire."""
         for lease in (await call(self.etcd_url, "lease/leases", {})).get("leases", ()):
-            with suppress(AssertionError):  # The lease has just ended by itself.
+            with suppress(AssertionError):  # The lease may have just expired.
                 await call(self.etcd_url, "lease/revoke", {"ID": lease["ID"]})
         await asyncio.gather(*(asyncio.to_thread(server.start) for server in killed))
 
@@ -50,7 +50,8 @@ async def timed_installation(
 ) -> AsyncIterator[TimedInstallation]:
     """Runs one server for each of the `programs`, which come from `SetClock.program`.
 
-    `namespaces` has the labels of those namespaces that exist from the start. Their uids are the same in every run.
+    `namespaces` maps the names of the initial namespaces to their labels. Their UIDs are the same in every
+    run.
     """
     authorities = Authorities(directory)
     administrator = authorities.users.client("ada", "system:masters")
@@ -89,6 +90,6 @@ async def read_bill(api: Api, query: Mapping[str, str]) -> Object:
 
 
 def budget_spent(applied_quota: Object) -> Amounts:
-    """Returns what an AppliedQuota shows as spent, which is rounded down to hundredths."""
+    """Returns the spending that an AppliedQuota reports, which is rounded down to hundredths."""
     metrics = applied_quota["status"]["budget"]["metrics"]
     return amounts_of({metric: use["spent"] for metric, use in metrics.items()})

@@ -1,4 +1,4 @@
-"""An admission webhook server with TLS whose responses a test scripts."""
+"""An HTTPS admission webhook server whose responses are scripted by the test."""
 
 import base64
 import ssl
@@ -21,7 +21,7 @@ WAIT_SECONDS: Final = 60.0
 
 @dataclass(frozen=True, slots=True)
 class RawResponse:
-    """An HTTP response that is sent as it is."""
+    """An HTTP response that is sent unchanged, without being wrapped in an AdmissionReview."""
 
     body: bytes
     status: int = 200
@@ -29,13 +29,16 @@ class RawResponse:
 
 
 Script = Callable[[Object], Object | RawResponse | None]
-"""Maps the `request` of an AdmissionReview to its `response`, whose `uid` is filled in. None: stay silent until the
-caller hangs up. Each connection has its own thread, so a script may block."""
+"""A function that maps the `request` of an AdmissionReview to its `response`. The server fills in the `uid`.
+
+If it returns None, the server sends nothing until the caller disconnects. Each connection has its own thread,
+so a script may block.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class WebhookCall:
-    """`target`: the path with the query. `headers` has lower-case keys."""
+    """A call that the webhook received. `target` is the path and query, and the keys of `headers` are lowercase."""
 
     target: str
     headers: Mapping[str, str]
@@ -51,7 +54,7 @@ def deny(message: str, **status: object) -> Script:
 
 
 def mutate(*operations: Object, **fields: object) -> Script:
-    """Allows the request with a JSON patch."""
+    """Returns a script that allows the request and modifies the object with a JSON patch."""
     patch = base64.b64encode(encode(list(operations))).decode()
     return allow(patchType="JSONPatch", patch=patch, **fields)
 
@@ -80,9 +83,10 @@ def rule(*resources: str, operations: tuple[str, ...] = ("*",), **fields: object
 
 
 class WebhookServer(ThreadingHTTPServer):
-    """Serves on a free loopback port while it is used as a context manager.
+    """A webhook server that listens on a free loopback port while it is used as a context manager.
 
-    Its certificate is valid for 127.0.0.1 and `dns_names`. `calls` lists what it received, oldest first.
+    Its certificate is valid for 127.0.0.1 and `dns_names`. `calls` lists the calls that it has received,
+    oldest first.
     """
 
     request_queue_size = 512
@@ -108,12 +112,14 @@ class WebhookServer(ThreadingHTTPServer):
         self.server_close()
 
     def client_config(self, path: str, script: Script) -> Object:
-        """Serve `script` at `path`, and return the `clientConfig` that leads there."""
+        """Serves `script` at `path`, and returns a `clientConfig` that points to it."""
         self._scripts[path] = script
         return {"url": f"https://127.0.0.1:{self.server_port}{path}", "caBundle": self.ca_bundle}
 
     def webhook(self, name: str, script: Script, **fields: object) -> Object:
-        """Serve `script` at `/name`, and return a webhook for all writes of shoots. `fields` replace its fields."""
+        """Serves `script` at `/name`, and returns a webhook for all operations on Shoots. `fields` override
+        its defaults.
+        """
         return {
             "name": name,
             "clientConfig": self.client_config(f"/{name}", script),
@@ -150,7 +156,7 @@ class _ReviewHandler(BaseHTTPRequestHandler):
     timeout: ClassVar[float | None] = 10 * WAIT_SECONDS
 
     def handle(self) -> None:
-        with suppress(OSError):  # the caller timed out or did not trust the certificate
+        with suppress(OSError):  # The caller timed out or rejected the certificate.
             super().handle()
 
     def do_POST(self) -> None:

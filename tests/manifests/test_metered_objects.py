@@ -29,7 +29,7 @@ VARIABLES = {
 def load(name: str) -> list[Object]:
     text = (OBJECTS / f"{name}.yaml").read_text()
     text = re.sub(r"\$\{(\w+)[^}]*\}", lambda found: VARIABLES.get(found[1], "any"), text)
-    return [each for each in yaml.safe_load_all(text) if each]
+    return [obj for obj in yaml.safe_load_all(text) if obj]
 
 
 def profile(name: str) -> Object:
@@ -95,7 +95,7 @@ def test_the_clusters_of_cluster_api(name, control_planes, workers) -> None:
 
     def costs(kind: str, group: str) -> list[dict[str, int]]:
         meter = METERS[f"{kind.lower()}s.{group}"]
-        return [cost_of(meter, each, *objects) for each in objects if each["kind"] == kind]
+        return [cost_of(meter, obj, *objects) for obj in objects if obj["kind"] == kind]
 
     assert costs("KubeadmControlPlane", "controlplane.cluster.x-k8s.io") == [
         *map(nanos, control_planes)

@@ -56,7 +56,7 @@ class Prometheus:
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
             "rule_files": [str(rule_file)],
             "scrape_configs": [
-                *(_scraping(number, each) for number, each in enumerate(servers)),
+                *(_scraping(number, server) for number, server in enumerate(servers)),
                 _scraping_meters(meters),
             ],
         }
@@ -126,7 +126,7 @@ def _scraping_meters(meters: Sequence[MeterProcess]) -> Object:
         "job_name": "quotaapi-meter",
         "scheme": "https",
         "tls_config": {"insecure_skip_verify": True},
-        "static_configs": [{"targets": [f"127.0.0.1:{each.port}" for each in meters]}],
+        "static_configs": [{"targets": [f"127.0.0.1:{meter.port}" for meter in meters]}],
     }
 
 

@@ -46,7 +46,7 @@ def run_job(team: Team, name: str, seconds: int) -> float:
     team.node.apply(team.manifest("batch/v1", "Job", name, spec))
     team.node.kubectl("wait", team.namespace, f"job/{name}", "--for=condition=Complete", TIMEOUT)
     pods = team.node.items("pods", team.namespace, f"--selector=job-name={name}")
-    return sum(lifetime_seconds(each["status"]) for each in pods)
+    return sum(lifetime_seconds(pod["status"]) for pod in pods)
 
 
 def lifetime_seconds(status: Object) -> float:

@@ -1,4 +1,4 @@
-"""What the members of a team meet: limits that stop real controllers, and the page."""
+"""Tests what a team experiences: limits that stop real controllers, and the web UI."""
 
 import re
 import sys

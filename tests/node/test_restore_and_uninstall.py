@@ -54,7 +54,7 @@ def test_a_backup_is_restored_and_later_pods_are_charged_again(
     team.limit({"pods": "2", "requests.cpu": "100"})
     assert team.create_pod("after", pod_spec()).returncode == 0
 
-    # The restored quota looks as if it had room for one more pod, until the meters have noticed.
+    # Until the meters notice the restore, the quota appears to allow one more pod.
     with nothing_is_admitted(team):
         node.shell(example("docs/tasks/backup.md", "restore-chart"), cwd=tmp_path)
         until(team.charged_objects, {"before", "after"})

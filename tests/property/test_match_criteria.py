@@ -63,7 +63,7 @@ def covers(rule: Object, request: Attributes) -> bool:
         not {"*", request.operation}.isdisjoint(rule["operations"])
         and not {"*", resource.group}.isdisjoint(rule["apiGroups"])
         and not {"*", resource.version}.isdisjoint(rule["apiVersions"])
-        and any(all(a in ("*", b) for a, b in zip(each, path, strict=True)) for each in paths)
+        and any(all(a in ("*", b) for a, b in zip(pattern, path, strict=True)) for pattern in paths)
         and rule.get("scope", "*") in ("*", "Namespaced" if request.namespace else "Cluster")
     )
 

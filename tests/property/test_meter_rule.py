@@ -203,7 +203,7 @@ def test_admitting_lowers_nothing_and_starts_a_hold(state, write, within_limits)
     after = rule.admit(state, write, within_limits=within_limits)
 
     assert after.charged == rule.maximum(state.charged, write.amounts)
-    assert write.id in (each.id for each in after.writes)
+    assert write.id in (write.id for write in after.writes)
     assert after.running == state.running
     assert within_limits or after.asked == state.asked
 

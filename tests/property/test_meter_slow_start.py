@@ -46,7 +46,7 @@ def test_a_workload_has_one_create_pending_and_one_for_each_recent_landing(histo
     stored: dict[tuple[Workload, str], float] = {}
 
     def recent(times: dict[tuple[Workload, str], float], of: Workload) -> dict[str, float]:
-        return {name: t for (each, name), t in times.items() if each == of and now - t < SECONDS}
+        return {name: t for (owner, name), t in times.items() if owner == of and now - t < SECONDS}
 
     for step, workload, name, pause in history:
         now += pause

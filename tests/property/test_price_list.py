@@ -13,7 +13,7 @@ from apis.meta.values import Object
 KEYS = "abc"
 VALUES = ("x", "y")
 METRICS = ("requests.cpu", "pods")
-NODES = [dict(zip(KEYS, each, strict=True)) for each in product((*VALUES, "z", None), repeat=3)]
+NODES = [dict(zip(KEYS, values, strict=True)) for values in product((*VALUES, "z", None), repeat=3)]
 
 labels = st.dictionaries(st.sampled_from(KEYS), st.sampled_from(VALUES))
 selectors = st.dictionaries(st.sampled_from(KEYS), st.sampled_from((*VALUES, "z")))
@@ -30,7 +30,7 @@ def price_lists(draw: st.DrawFn) -> list[Object]:
             "perHour": str(draw(st.integers(0, 99))),
             "per": str(draw(st.integers(1, 7))),
         }
-        for metric, wanted in (*heads, *((each, {}) for each in METRICS))
+        for metric, wanted in (*heads, *((metric, {}) for metric in METRICS))
     ]
 
 
@@ -46,9 +46,9 @@ def test_the_admitted_rate_is_the_highest_on_any_node_that_matches(prices, selec
 def test_the_cost_is_the_sum_of_the_first_entries_that_match(prices, node, usage) -> None:
     left = dict(usage)
     exact = Fraction()
-    for each in prices:
-        if all(node[key] == value for key, value in each["nodeLabels"].items()):
-            exact += left.pop(each["metric"], 0) * Fraction(int(each["perHour"]), int(each["per"]))
+    for entry in prices:
+        if all(node[key] == value for key, value in entry["nodeLabels"].items()):
+            exact += left.pop(entry["metric"], 0) * Fraction(int(entry["perHour"]), int(entry["per"]))
 
     cost = cost_of(usage, MeterPrices({"prices": prices}).on_node(node))
 

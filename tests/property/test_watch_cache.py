@@ -259,7 +259,7 @@ async def _paged(stack: Stack, prefix: str, options: ListOptions) -> list[tuple[
     while True:
         page = await stack.reader.list(prefix, options)
         assert page.resource_version == version
-        seen += [(each.key, each.resource_version) for each in page.records]
+        seen += [(record.key, record.resource_version) for record in page.records]
         if not page.continue_token:
             return seen
         options = ListOptions(limit=options.limit, continue_token=page.continue_token)

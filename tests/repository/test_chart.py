@@ -79,9 +79,9 @@ def test_every_job_has_a_deadline_and_no_pod_gets_the_key_of_etcds_ca() -> None:
 
 
 def test_every_container_runs_a_command_that_exists() -> None:
-    containers = [each for pod in pods_of(rendered(EVERYTHING)) for each in pod["containers"]]
+    containers = [container for pod in pods_of(rendered(EVERYTHING)) for container in pod["containers"]]
 
-    for command in {each["args"][0] for each in containers if "command" not in each}:
+    for command in {container["args"][0] for container in containers if "command" not in container}:
         with pytest.raises(SystemExit, match="0"):
             main([command, "--help"])
 

@@ -41,9 +41,9 @@ def test_the_locked_versions_are_those_that_setup_cfg_requires() -> None:
     requirements = [*required(), *required("tracing")]
 
     unsuitable = [
-        str(each)
-        for each in requirements
-        if not each.specifier.contains(locked.get(canonicalize_name(each.name), "0"))
+        str(requirement)
+        for requirement in requirements
+        if not requirement.specifier.contains(locked.get(canonicalize_name(requirement.name), "0"))
     ]
 
     assert len(requirements) > 10
@@ -52,7 +52,7 @@ def test_the_locked_versions_are_those_that_setup_cfg_requires() -> None:
 
 @pytest.mark.parametrize("name", ["orjson", "etcd3-py", "pyyaml"])
 def test_the_sbom_has_the_installed_python_packages(name: str) -> None:
-    purls = [each["purl"] for each in python_packages()]
+    purls = [package["purl"] for package in python_packages()]
 
     assert f"pkg:pypi/{name}@{version(name)}" in purls
 

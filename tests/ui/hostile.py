@@ -1,4 +1,4 @@
-"""Texts that attack a page, each with what the page must show for it."""
+"""Strings that try to attack the web UI, each with the text that must be displayed for it."""
 
 _UNCHANGED = (
     "<script>alert(1)</script>",

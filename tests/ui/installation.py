@@ -1,4 +1,4 @@
-"""The page, a fake kube-apiserver with the shipped roles, and a real server behind it."""
+"""Runs the web UI, a fake kube-apiserver with the shipped roles, and a real quota server behind it."""
 
 import subprocess
 import sys
@@ -26,9 +26,9 @@ from tests.harness.server import GROUP_PATH, ROOT, STOP_SECONDS
 SPONSOR = "sam@example.com"
 OPERATOR = "olga@example.com"
 RULES = {
-    each["metadata"]["name"]: each["rules"]
-    for each in roles("quotaapi", "quotaapi")
-    if "rules" in each
+    role["metadata"]["name"]: role["rules"]
+    for role in roles("quotaapi", "quotaapi")
+    if "rules" in role
 }
 
 
@@ -56,9 +56,9 @@ def running_ui(*arguments: str) -> Iterator[str]:
 
 
 def _allowed(spec: Object) -> bool:
-    """The sponsor may do everything, the operator everything in the API group.
+    """The administrator may do everything, and the operator may do everything in the API group.
 
-    `view@NAMESPACE`, `edit@NAMESPACE` and `operator@NAMESPACE` have that role there.
+    The users `view@NAMESPACE`, `edit@NAMESPACE` and `operator@NAMESPACE` have that role in that namespace.
     """
     asked = spec.get("resourceAttributes")
     if spec["user"] == SPONSOR or asked is None:
@@ -129,7 +129,7 @@ class AggregatingCluster(Cluster):
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """A running page and its cluster. The page at `url` expects a proxy."""
+    """A running web UI and its cluster. The web UI at `url` expects to be behind a proxy."""
 
     url: str
     cluster: AggregatingCluster
@@ -140,7 +140,7 @@ class Installation:
         return name
 
     def api(self, method: str, path: str, body: object = None) -> requests.Response:
-        """Calls the API as the sponsor. PATCH is a merge patch."""
+        """Calls the API as the administrator. PATCH sends a merge patch."""
         server = self.cluster.server
         headers = {"Content-Type": "application/merge-patch+json"} if method == "PATCH" else {}
         url = f"{server.url}{GROUP_PATH}/{path}"

@@ -55,7 +55,7 @@ def fill(site: Installation, pods: int) -> None:
             base64.b64decode(stored["value"]).decode().replace(f"/w{model:04}", f"/w{number:04}")
         )
         puts = list[Object]()
-        for copy in (f"pod-{number:04}-{each:02}" for each in range(_PER_WORKLOAD)):
+        for copy in (f"pod-{number:04}-{index:02}" for index in range(_PER_WORKLOAD)):
             text = value.replace(name, copy).replace('"uid":"', f'"uid":"{copy}')
             text = text.replace('"p":"000"', f'"p":"{len(puts):03}"', 1)
             if copy != name:

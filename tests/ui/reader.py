@@ -60,13 +60,13 @@ class Reader:
 
     def control(self, name: str) -> Element:
         """Returns the first link, button or field with that text or label. A metric's tooltip counts too."""
-        for each in self.page.iter():
-            if each.tag == "input" and each.get("aria-label") == name:
-                return each
-            if each.tag == "label" and name in (text_of(each), *(it.get("title") for it in each)):
-                return self._by_id(each.attrib["for"])
-            if each.tag in ("a", "button") and name in (text_of(each), each.get("aria-label")):
-                return each
+        for element in self.page.iter():
+            if element.tag == "input" and element.get("aria-label") == name:
+                return element
+            if element.tag == "label" and name in (text_of(element), *(child.get("title") for child in element)):
+                return self._by_id(element.attrib["for"])
+            if element.tag in ("a", "button") and name in (text_of(element), element.get("aria-label")):
+                return element
         raise AssertionError(f"no control {name!r} at {self.url}:\n{self.text()}")
 
     def open(self, path: str) -> None:
@@ -76,7 +76,7 @@ class Reader:
 
     def rows(self) -> list[dict[str, str]]:
         """Returns the rows of the first sortable table, by the headings of the columns."""
-        table = next(each for each in self.page.iter("table") if each.get("class") == "sortable")
+        table = next(table for table in self.page.iter("table") if table.get("class") == "sortable")
         headings, *rows = table.iter("tr")
         names = [text_of(cell[0] if len(cell) else cell) for cell in headings]
         return [dict(zip(names, map(text_of, row), strict=True)) for row in rows]
@@ -94,7 +94,7 @@ class Reader:
         """Returns the values that a field offers or suggests."""
         field = self.control(label)
         options = self._by_id(field.attrib["list"]) if "list" in field.attrib else field
-        return [each.attrib["value"] for each in options.iter("option") if each.attrib["value"]]
+        return [option.attrib["value"] for option in options.iter("option") if option.attrib["value"]]
 
     def fill(self, fields: Mapping[str, str]) -> None:
         """Types or chooses values. A checkbox is ticked by any text, and cleared by none."""
@@ -109,12 +109,12 @@ class Reader:
         if control.tag == "a":
             self._load("GET", control.attrib["href"])
             return
-        form = next(each for each in self.page.iter("form") if control in each.iter())
-        fields = [each for each in form.iter() if each.tag in ("input", "select", "textarea")]
+        form = next(form for form in self.page.iter("form") if control in form.iter())
+        fields = [element for element in form.iter() if element.tag in ("input", "select", "textarea")]
         values = {
-            each.attrib["name"]: value
-            for each in (*fields, control)
-            if "name" in each.attrib and (value := _value(each)) is not None
+            field.attrib["name"]: value
+            for field in (*fields, control)
+            if "name" in field.attrib and (value := _value(field)) is not None
         }
         self._load(form.get("method", "GET").upper(), form.get("action", ""), values)
 
@@ -133,7 +133,7 @@ class Reader:
         self.page = parser.tree.close()
 
     def _by_id(self, element_id: str) -> Element:
-        return next(each for each in self.page.iter() if each.get("id") == element_id)
+        return next(element for element in self.page.iter() if element.get("id") == element_id)
 
 
 def crawl(site: Installation, user: str, *start: str) -> dict[str, str]:
@@ -147,7 +147,7 @@ def crawl(site: Installation, user: str, *start: str) -> dict[str, str]:
         pages[path] = answer.text
         # Links that sort, filter or export a table lead to the same view.
         links = map(unescape, re.findall(r'(?:<a [^>]*href|action)="(/[^"#]*)', answer.text))
-        found |= {it for it in links if not re.search("-sort=|export=|type=", it)} - set(pages)
+        found |= {link for link in links if not re.search("-sort=|export=|type=", link)} - set(pages)
     return pages
 
 
@@ -156,7 +156,7 @@ def _value(field: Element) -> str | None:
         return "on" if field.get("typed", "checked" in field.attrib) else None
     if field.tag == "select" and "typed" not in field.attrib:
         options = list(field.iter("option"))
-        return next((it for it in options if "selected" in it.attrib), options[0]).attrib["value"]
+        return next((option for option in options if "selected" in option.attrib), options[0]).attrib["value"]
     return field.get(
         "typed", (field.text or "") if field.tag == "textarea" else field.get("value", "")
     )

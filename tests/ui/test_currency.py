@@ -1,4 +1,4 @@
-"""The server's `--currency` in the API, on the page and in the plugin."""
+"""Tests the server's `--currency` in the API, the web UI and the plugin."""
 
 from functools import partial
 from pathlib import Path

@@ -29,7 +29,7 @@ RAW = re.compile(r"regex|regular expression|\^|metadata\.|[a-z]Error|sapcloud\.i
 
 
 def a_home(site: Installation) -> str:
-    """A sponsor's namespace with an account."""
+    """An administrator's namespace with an account."""
     name = f"s{uuid4().hex[:6]}"
     site.cluster.add_namespace(name)
     site.cluster.secrets.add((name, "account"))
@@ -37,7 +37,7 @@ def a_home(site: Installation) -> str:
 
 
 def a_project(site: Installation, home: str) -> str:
-    """A project that uses 8 cpus of its `share` of 20. Its 4 GPUs are more than the `total` has."""
+    """A namespace that uses 8 CPUs of its `share` of 20. Its 4 GPUs exceed the quota `total`."""
     name = f"p{home}"
     total = a_quota(name="total", namespace=home, metrics={"cpu": "100", "gpu": "1"}, days=14)
     total["spec"]["contact"] = "the help desk"
@@ -68,7 +68,7 @@ def project(site: Installation, home: str) -> str:
 
 @pytest.fixture(scope="module")
 def unchanged(site: Installation) -> tuple[str, str]:
-    """A sponsor's namespace and a project with a pending request, for tests that store nothing."""
+    """An administrator's namespace and a team's namespace with a pending request, for tests that store nothing."""
     home = a_home(site)
     project = a_project(site, home)
     # The form for a new quota asks for a parent only if there is a quota that can be divided.
@@ -100,7 +100,7 @@ def sponsor(site: Installation, home: str, user: str = SPONSOR) -> Reader:
 
 
 def member(site: Installation, project: str) -> Reader:
-    """Opens the project from the start page, which takes one click."""
+    """Opens the namespace from the start page, which takes one click."""
     page = Reader(site.url, site.user(f"edit@{project}"))
     page.fill({"Namespace": project})
     page.press("Open")
@@ -177,7 +177,7 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
     page.press(f"Request more of {home}/all")
     page.fill({"pods": "2", "Reason": "a workshop"})
     page.press("Send the request")
-    (name,) = (each["metadata"]["name"] for each in items(site, team, "quotarequests"))
+    (name,) = (request["metadata"]["name"] for request in items(site, team, "quotarequests"))
 
     assert site.plugin(site.user(f"sponsor@{home}"), "approve", name, "-n", team, "--yes") == 0
 
@@ -289,7 +289,7 @@ def test_plain_amounts_that_do_not_fit_lead_to_one_request_however_often_it_is_s
     page.page = form
     page.press("Send the request")
 
-    assert [each["spec"]["metrics"] for each in items(site, team, "quotarequests")] == [
+    assert [request["spec"]["metrics"] for request in items(site, team, "quotarequests")] == [
         {"pods": "4"}
     ]
 
@@ -311,7 +311,7 @@ def test_a_new_project_gets_the_accounts_total_unless_it_is_cleared(
     page.press("Bind")
 
     (binding,) = items(site, new, "secretbindings")
-    assert [each["name"] for each in binding["quotas"]] == quotas
+    assert [reference["name"] for reference in binding["quotas"]] == quotas
     assert page.clicks <= MAX_CLICKS
 
 
@@ -345,8 +345,8 @@ def test_ending_access_deletes_all_bindings_to_that_account_and_keeps_the_cluste
     page.press("End the access")
 
     left = {
-        it["metadata"]["name"]: "deletionTimestamp" in it["metadata"]
-        for it in items(site, project, "crosssecretbindings")
+        binding["metadata"]["name"]: "deletionTimestamp" in binding["metadata"]
+        for binding in items(site, project, "crosssecretbindings")
     }
     assert left == {"binding": True, "other": False}
     assert len(items(site, project, "shoots")) == 1

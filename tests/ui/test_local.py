@@ -1,4 +1,4 @@
-"""The page on a laptop, started with the line that a stand-alone server prints."""
+"""Tests the web UI on a laptop, started with the command that a stand-alone server prints."""
 
 import asyncio
 import os

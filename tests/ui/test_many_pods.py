@@ -1,4 +1,4 @@
-"""Page and plugin name the largest pod and workload, although there are more pods than the page reads."""
+"""The web UI and the plugin name the largest pod and workload, even with more pods than the web UI reads."""
 
 from collections.abc import Iterator
 

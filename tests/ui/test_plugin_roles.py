@@ -21,7 +21,7 @@ Run = Callable[[str, str], tuple[int, str]]
 
 @pytest.fixture
 def team(site: Installation) -> str:
-    """A project with the cluster `demo`, which expires tomorrow, and a request. Its quota is TEAM-lab/share."""
+    """A namespace with the cluster `demo`, which expires tomorrow, and a request. Its quota is TEAM-lab/share."""
     name = f"t{uuid4().hex[:6]}"
     home = f"{name}-lab"
     limits = {"cpu": "20", "gpu": "0"}
@@ -133,7 +133,7 @@ def test_a_user_and_an_administrator_read_the_same_exact_charge(
     _, text = quota(f"view@{team}", f"top -n {team} -o json")
 
     items = codec.decode_yaml(text.encode()).value["items"]
-    (charged,) = (it["charged"] for it in items if it["metadata"]["name"] == "odd")
+    (charged,) = (item["charged"] for item in items if item["metadata"]["name"] == "odd")
     report = site.api("GET", f"namespaces/{team}-lab/quotas/share/usage").json()
     assert charged == report["objects"][1]["charged"]
     assert nanos_of(charged["cost"]) == 1_234_567_891
@@ -152,7 +152,7 @@ def test_json_output_lets_no_reason_control_the_terminal(site, quota: Run, team:
 
     assert text.isprintable()
     assert request["spec"]["reason"] in [
-        it["spec"]["reason"] for it in codec.decode_yaml(text.encode()).value["items"]
+        request["spec"]["reason"] for request in codec.decode_yaml(text.encode()).value["items"]
     ]
 
 

@@ -1,4 +1,4 @@
-"""The page of an installation that has pods and no CloudProfile. Its quotas overlap, and one is divided."""
+"""Tests the web UI in an installation with pods and no CloudProfile. Its quotas overlap, and one has children."""
 
 import re
 from collections.abc import Iterator
@@ -66,7 +66,7 @@ def test_no_view_speaks_of_shoots_bindings_or_cloudprofiles(site) -> None:
     for user, start in ((SPONSOR, "/"), (MEMBER, "/?namespace=vision")):
         found = crawl(site, user, start, "/namespace", "/search?q=train")
         pages += found.values()
-        pages += (fetch("GET", site.url + it, user).text for it in ("/nowhere", "/quotas/a/b"))
+        pages += (fetch("GET", site.url + path, user).text for path in ("/nowhere", "/quotas/a/b"))
         for path in found:
             routes.add(route := route_of(path))
             if route in FORM_VIEWS and not route.endswith(("/delete", "/withdraw", "/prices")):
@@ -75,13 +75,13 @@ def test_no_view_speaks_of_shoots_bindings_or_cloudprofiles(site) -> None:
                 pages.append(answer.text)
 
     every = LIVE_VIEWS | FORM_VIEWS
-    assert routes == {it for it in every if not re.search(ONLY_WITH_PROFILES, it)}
+    assert routes == {view for view in every if not re.search(ONLY_WITH_PROFILES, view)}
     assert {found[0] for page in pages for found in GARDENER.finditer(page.lower())} == set()
 
 
 def route_of(path: str) -> str:
-    patterns = {re.sub(r"\{\w+:(.*?)\}", r"\1", it): it for it in LIVE_VIEWS | FORM_VIEWS}
-    return next(it for pattern, it in patterns.items() if re.fullmatch(pattern, path.split("?")[0]))
+    patterns = {re.sub(r"\{\w+:(.*?)\}", r"\1", view): view for view in LIVE_VIEWS | FORM_VIEWS}
+    return next(view for pattern, view in patterns.items() if re.fullmatch(pattern, path.split("?")[0]))
 
 
 def test_without_money_the_overview_has_no_costs_and_counts_no_pod_twice(site) -> None:

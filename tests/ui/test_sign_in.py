@@ -1,4 +1,4 @@
-"""Signing in with a token, as at the page that the Helm chart runs."""
+"""Tests signing in with a token, as in the web UI that the Helm chart deploys."""
 
 import select
 import socket
@@ -19,7 +19,7 @@ ORIGIN = {"Host": "quota.example.com", "Origin": "https://quota.example.com"}
 
 @contextmanager
 def a_replica(site: Installation, origin: str = "") -> Iterator[str]:
-    """Runs the page, and yields the address at which it listens."""
+    """Runs the web UI, and yields the address that it listens on."""
     address = f"127.0.0.1:{reserved_port()}"
     authority = site.cluster.server.authorities.kube.path
     cluster = (f"--server={site.cluster.url}", f"--certificate-authority={authority}")
@@ -116,9 +116,9 @@ def test_strangers_cannot_fill_the_pages_memory_nor_close_a_members_connection(s
 
         assert visit() == 200
         strangers = [stack.enter_context(socket.create_connection(address, 30)) for _ in range(80)]
-        for each in strangers:
+        for stranger in strangers:
             with suppress(ConnectionError):
-                each.sendall(unfinished)
+                stranger.sendall(unfinished)
 
         closed, _, _ = select.select(strangers, [], [], 20)
         assert closed

@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600
 
 @pytest.fixture
 def home(site: Installation) -> str:
-    """A sponsor's namespace with an account."""
+    """An administrator's namespace with an account."""
     name = f"s{uuid4().hex[:6]}"
     site.cluster.add_namespace(name)
     site.cluster.secrets.add((name, "account"))

@@ -1,7 +1,7 @@
-"""Charts, budgets and reports, on a server whose clock stands at noon on 10 December 2090.
+"""Tests charts, budgets and reports on a server whose clock is stopped at noon on 10 December 2090.
 
-Since 1 November, `blue` and `red` have paid 1.00 and 2.00 an hour for 4 and 8 cpus. The year is far ahead, so
-that the page's own clock never carries a budget forward.
+Since 1 November, `blue` and `red` have paid 1.00 and 2.00 an hour for 4 and 8 CPUs. The year is far in the
+future, so that the web UI's own clock never carries a budget forward.
 """
 
 import csv
@@ -70,7 +70,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
 
 
 def rows_of(page: Reader, caption: str) -> list[str]:
-    table = next(it for it in page.page.iter("table") if caption in it.get("aria-label", ""))
+    table = next(table for table in page.page.iter("table") if caption in table.get("aria-label", ""))
     return [text_of(row) for row in table.iter("tr")]
 
 
@@ -205,15 +205,15 @@ def test_a_metric_whose_limit_is_a_size_is_charted_in_gib(site) -> None:
 
 @pytest.mark.parametrize("path", [TOTAL, "/namespaces/blue"])
 def test_each_bar_has_a_sparkline(site, path) -> None:
-    shapes = [each.get("class") for each in Reader(site.url, SPONSOR, path).page.iter("svg")]
+    shapes = [chart.get("class") for chart in Reader(site.url, SPONSOR, path).page.iter("svg")]
 
     assert shapes.count("spark") == shapes.count("bar") > 0
 
 
 def test_of_very_many_projects_the_page_reads_little_and_says_what_it_leaves_out(site) -> None:
     month, year = (
-        Reader(site.url, SPONSOR, f"/quotas/garden-crowd/crowd?range={it}")
-        for it in ("month", "year")
+        Reader(site.url, SPONSOR, f"/quotas/garden-crowd/crowd?range={span}")
+        for span in ("month", "year")
     )
 
     assert rows_of(month, "CPUs")[2].endswith(f" {CROWD / 10:g}")

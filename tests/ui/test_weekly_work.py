@@ -20,7 +20,7 @@ from tests.waiting import until
 pytestmark = pytest.mark.integration
 
 LOCAL = "operator@lab"
-"""A sponsor who has the shipped role in the namespace of their quotas, and no other."""
+"""An administrator who has only the shipped role, in the namespace of their quotas."""
 SPONSORS = pytest.mark.parametrize("user", [SPONSOR, LOCAL])
 
 
@@ -69,7 +69,7 @@ def _lab(site: Installation) -> None:
 
 @pytest.fixture
 def own(site: Installation) -> str:
-    """A project that is its own sponsor. Its clusters live for 14 days."""
+    """A namespace that owns its own quota. Its clusters live for 14 days."""
     name = f"p{uuid4().hex[:6]}"
     site.have(
         a_quota(name="share", namespace=name, scope="project", days=14),
@@ -200,7 +200,7 @@ def test_the_bindings_and_requests_of_a_quota_are_sorted_and_exported(site) -> N
 
     assert [row["Namespace"] for row in exported("bindings")] == ["web", "vision"]
     (request,) = exported("requests")
-    assert [request[it] for it in ("Request", "Requested by", "Requested", "Decision")] == [
+    assert [request[column] for column in ("Request", "Requested by", "Requested", "Decision")] == [
         *("vision/more", SPONSOR, "1 more GPU", "Pending")
     ]
 

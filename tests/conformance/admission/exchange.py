@@ -101,7 +101,7 @@ class PolicyWithBindings:
 
 def policy(*validations: str | Object, **spec: object) -> PolicyWithBindings:
     """Unless told otherwise, it is for all writes of shoots and has one binding with the action `Deny`."""
-    listed = [{"expression": each} if isinstance(each, str) else each for each in validations]
+    listed = [{"expression": validation} if isinstance(validation, str) else validation for validation in validations]
     return PolicyWithBindings({"validations": listed, **spec})
 
 
@@ -110,7 +110,7 @@ def labelled(**labels: str) -> Object:
 
 
 def conditions(*expressions: str) -> list[Object]:
-    return [{"name": f"c{i}", "expression": each} for i, each in enumerate(expressions)]
+    return [{"name": f"c{i}", "expression": expression} for i, expression in enumerate(expressions)]
 
 
 class AdmissionExchange:
@@ -148,12 +148,12 @@ class AdmissionExchange:
             yield configuration(phase, f"{self.name}.{group}", *webhooks)
 
     def policies_and_bindings(self) -> Iterator[Object]:
-        for i, each in enumerate(self._policies):
+        for i, policy in enumerate(self._policies):
             name = f"{self.name}.{i}"
-            match = {"resourceRules": [rule("shoots")], **each.spec.get("matchConstraints", {})}
-            spec = each.spec | {"matchConstraints": self._confined(match)}
+            match = {"resourceRules": [rule("shoots")], **policy.spec.get("matchConstraints", {})}
+            spec = policy.spec | {"matchConstraints": self._confined(match)}
             yield _registered("ValidatingAdmissionPolicy", name, spec)
-            for j, binding in enumerate(each.bindings):
+            for j, binding in enumerate(policy.bindings):
                 spec = {"policyName": name, "validationActions": ["Deny"], **binding}
                 yield _registered("ValidatingAdmissionPolicyBinding", f"{name}.{j}", spec)
 

@@ -39,16 +39,16 @@ def comparable(name: str, outcome: Object) -> Object:
 
 def _masked(key: str, value: Any, namespace: str) -> Any:
     if isinstance(value, dict):
-        return {k: _masked(k, each, namespace) for k, each in value.items()}
+        return {k: _masked(k, item, namespace) for k, item in value.items()}
     if key == "managedFields":  # their order depends on their times
         return {
-            "/".join(filter(None, map(each.get, ("manager", "operation", "subresource")))): _masked(
-                "", each, namespace
+            "/".join(filter(None, map(entry.get, ("manager", "operation", "subresource")))): _masked(
+                "", entry, namespace
             )
-            for each in value
+            for entry in value
         }
     if isinstance(value, list):
-        return [_masked("", each, namespace) for each in value]
+        return [_masked("", item, namespace) for item in value]
     if (key == "resourceVersion" and value) or (key == "namespace" and value == namespace):
         return f"<{key}>"
     if isinstance(value, str):
@@ -73,22 +73,22 @@ def write_recording(outcomes: dict[str, Object]) -> None:
     create = outcomes["create"]
     typical = {"Shoot": create["body"]}
     typical["AdmissionReview"] = _abridged(create["calls"][0], typical)
-    lines = [typical, *({name: _abridged(each, typical)} for name, each in outcomes.items())]
+    lines = [typical, *({name: _abridged(outcome, typical)} for name, outcome in outcomes.items())]
     RECORDING.write_bytes(b"".join(encode(line) + b"\n" for line in lines))
     assert read_recording() == outcomes
 
 
 def read_recording() -> dict[str, Object]:
     typical, *lines = (decode_json(line).value for line in RECORDING.read_bytes().splitlines())
-    return {name: _expanded(each, typical) for line in lines for name, each in line.items()}
+    return {name: _expanded(outcome, typical) for line in lines for name, outcome in line.items()}
 
 
 def _abridged(value: Any, typical: Object) -> Any:
     if isinstance(value, list):
-        return [_abridged(each, typical) for each in value]
+        return [_abridged(item, typical) for item in value]
     if not isinstance(value, dict):
         return value
-    value = {key: _abridged(each, typical) for key, each in value.items()}
+    value = {key: _abridged(item, typical) for key, item in value.items()}
     if "apiVersion" in value and (kind := value.get("kind")) in typical:
         return {"like": kind, "but": _changes(typical[kind], value)}
     return value
@@ -96,12 +96,12 @@ def _abridged(value: Any, typical: Object) -> Any:
 
 def _expanded(value: Any, typical: Object) -> Any:
     if isinstance(value, list):
-        return [_expanded(each, typical) for each in value]
+        return [_expanded(item, typical) for item in value]
     if not isinstance(value, dict):
         return value
     if "like" in value:
         value = _changed(typical[value["like"]], value["but"])
-    return {key: _expanded(each, typical) for key, each in value.items()}
+    return {key: _expanded(item, typical) for key, item in value.items()}
 
 
 def _changes(old: Any, new: Any) -> Any:
@@ -115,5 +115,5 @@ def _changes(old: Any, new: Any) -> Any:
 def _changed(old: Any, changes: Any) -> Any:
     if not (isinstance(old, dict) and isinstance(changes, dict)) or "like" in old:
         return changes
-    merged = old | {key: _changed(old.get(key), each) for key, each in changes.items()}
-    return {key: each for key, each in merged.items() if each != _ABSENT}
+    merged = old | {key: _changed(old.get(key), change) for key, change in changes.items()}
+    return {key: item for key, item in merged.items() if item != _ABSENT}

@@ -87,7 +87,7 @@ class Playback(requests.Session):
         self._url = url
         self._webhooks = webhooks
         self._versions: dict[str, str] = {}
-        self._conflicts_due = {each.name for each in EXCHANGES if each.write.conflicts}
+        self._conflicts_due = {exchange.name for exchange in EXCHANGES if exchange.write.conflicts}
 
     def write(self, namespace: str, write: Write, audit_id: str = "other") -> requests.Response:
         path = write.path if write.path.startswith("/") else f"/namespaces/{namespace}/{write.path}"
@@ -169,4 +169,4 @@ class Playback(requests.Session):
 
 
 def _warnings(response: requests.Response) -> list[str]:
-    return [each.encode("latin-1").decode() for each in response.raw.headers.getlist("Warning")]
+    return [header.encode("latin-1").decode() for header in response.raw.headers.getlist("Warning")]

@@ -44,7 +44,7 @@ def _actions(*actions: str) -> Object:
 
 
 def _variables(**expressions: str) -> list[Object]:
-    return [{"name": name, "expression": each} for name, each in expressions.items()]
+    return [{"name": name, "expression": expression} for name, expression in expressions.items()]
 
 
 def _annotates(expression: str, **spec: object) -> PolicyWithBindings:

@@ -67,7 +67,7 @@ def _structural(schema: Any) -> Any:
         return schema
     if schema.keys() & {"allOf", "oneOf", "$ref"}:
         return {"x-kubernetes-int-or-string": True}
-    return {key: _structural(each) for key, each in schema.items()}
+    return {key: _structural(item) for key, item in schema.items()}
 
 
 def _plural(obj: Object) -> str:
@@ -84,7 +84,7 @@ def _create(playback: Playback, url: str, obj: Object) -> None:
 
 def _store(etcd_url: str, obj: Object) -> None:
     pair = {"key": f"/kube/{_plural(obj)}/{obj['metadata']['name']}".encode(), "value": encode(obj)}
-    body = {name: base64.b64encode(each).decode() for name, each in pair.items()}
+    body = {name: base64.b64encode(pem).decode() for name, pem in pair.items()}
     requests.post(f"{etcd_url}/v3/kv/put", json=body, timeout=WAIT_SECONDS).raise_for_status()
 
 
@@ -111,7 +111,7 @@ def _record(directory: Path) -> dict[str, Object]:
 def main() -> None:
     with tempfile.TemporaryDirectory() as directory:
         outcomes = _record(Path(directory))
-    write_recording({name: comparable(name, each) for name, each in outcomes.items()})
+    write_recording({name: comparable(name, outcome) for name, outcome in outcomes.items()})
 
 
 if __name__ == "__main__":

@@ -35,7 +35,7 @@ def _both(**fields: object) -> tuple[ScriptedWebhook, ScriptedWebhook]:
 
 
 def _per_rule(*rules: Object) -> list[ScriptedWebhook]:
-    return [validating(rules=[{"scope": "Namespaced"} | each]) for each in rules]
+    return [validating(rules=[{"scope": "Namespaced"} | fields]) for fields in rules]
 
 
 def _per_selector(field: str, key: str, value: str) -> list[ScriptedWebhook]:
@@ -45,7 +45,7 @@ def _per_selector(field: str, key: str, value: str) -> list[ScriptedWebhook]:
         {"key": key, "operator": "Exists"},
         {"key": key, "operator": "DoesNotExist"},
     )
-    return [validating(None, **{field: {"matchExpressions": [each]}}) for each in requirements]
+    return [validating(None, **{field: {"matchExpressions": [requirement]}}) for requirement in requirements]
 
 
 def _if(*expressions: str, **fields: object) -> tuple[ScriptedWebhook, ScriptedWebhook]:
@@ -166,12 +166,12 @@ _ORDER: Final = (
 
 _RESOURCES: Final = _per_rule(*map(rule, ("*", "*/*", "shoots/*", "*/status", "shoots", "quotas")))
 _OPERATIONS: Final = _per_rule(
-    *(rule("shoots", operations=(each,)) for each in ("CREATE", "UPDATE", "DELETE", "CONNECT"))
+    *(rule("shoots", operations=(operation,)) for operation in ("CREATE", "UPDATE", "DELETE", "CONNECT"))
 )
-_VERSIONS: Final = [[rule("shoots", apiVersions=[each])] for each in ("v1beta1", "v1")]
+_VERSIONS: Final = [[rule("shoots", apiVersions=[version])] for version in ("v1beta1", "v1")]
 _SCOPES: Final = [
-    validating(rules=[rule("cloudprofiles", scope=each)], objectSelector=labelled(profile="hooked"))
-    for each in ("Cluster", "Namespaced", "*")
+    validating(rules=[rule("cloudprofiles", scope=scope)], objectSelector=labelled(profile="hooked"))
+    for scope in ("Cluster", "Namespaced", "*")
 ]
 _TIERS: Final = _per_selector("objectSelector", "tier", "dev")
 _ERROR: Final = "object.spec.missing == 1"

@@ -22,7 +22,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
 
 
 def test_every_recording_and_every_deviation_has_a_scenario() -> None:
-    assert EXPECTED.keys() == SCENARIOS.keys() >= {each.scenario for each in DEVIATIONS}
+    assert EXPECTED.keys() == SCENARIOS.keys() >= {deviation.scenario for deviation in DEVIATIONS}
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
@@ -35,8 +35,8 @@ async def test_responses_differ_only_in_wording_and_the_listed_deviations(
     differing = {
         index: found
         for index, pair in enumerate(zip(EXPECTED[name], transcript, strict=True))
-        if (found := [each for each in differences(*pair) if not each.is_wording])
+        if (found := [difference for difference in differences(*pair) if not difference.is_wording])
     }
-    assert differing.keys() == {each.index for each in DEVIATIONS if each.scenario == name}, (
+    assert differing.keys() == {deviation.index for deviation in DEVIATIONS if deviation.scenario == name}, (
         differing
     )

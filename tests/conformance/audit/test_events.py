@@ -32,12 +32,12 @@ INTERNAL: Final = "meta.k8s.io/__internal"
 def comparable(value: Any) -> Any:
     """Without the values of times and ids, and without the annotations that only this server writes."""
     if isinstance(value, list):
-        return [comparable(each) for each in value]
+        return [comparable(item) for item in value]
     if not isinstance(value, dict):
         return "v1" if value == INTERNAL else value
     return {
-        key: "…" if key in TIMES_AND_IDS else comparable(each)
-        for key, each in value.items()
+        key: "…" if key in TIMES_AND_IDS else comparable(item)
+        for key, item in value.items()
         if not key.startswith("quota.")
     }
 

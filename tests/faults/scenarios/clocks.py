@@ -48,7 +48,7 @@ async def clock_jumps(bounds: Bounds) -> None:
 
 
 async def _terms(sessions: Sequence[aiohttp.ClientSession]) -> float:
-    return sum([(await metrics(each))["quotaapi_leader_terms_total"] for each in sessions])
+    return sum([(await metrics(session))["quotaapi_leader_terms_total"] for session in sessions])
 
 
 async def _created_at(api: Api, jump: str) -> None:

@@ -15,7 +15,7 @@ FIRST_KIB = 150
 EACH_KIB = 400
 """Maximum memory per connection later. A TLS buffer of 256 KiB may lie on pages that earlier connections have used."""
 LOAD_KIB = 64 * 1024
-"""Allowance for the objects and events of other clients."""
+"""A margin for the objects and events of other clients."""
 AT_ONCE = 50
 """Concurrent TLS handshakes."""
 SPARE_DESCRIPTORS = 8

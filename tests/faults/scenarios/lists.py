@@ -20,8 +20,9 @@ EACH_KIB = 400
 """Maximum memory per response, whatever its length: one chunk, 250 KiB of TLS buffers, and, while other clients write, a
 share of the references to the 20,000 records of its version."""
 LOAD_KIB = 48 * 1024
-"""Allowance for the objects and events of other clients. With a window of the default size, their events alone would
-take 90 MB."""
+"""A margin for the objects and events of other clients. With a window of the default size, their events alone
+would take 90 MB.
+"""
 READ_BYTES = 64 * 1024
 """Size of a client's reads and of its receive buffer."""
 LISTS_PER_SECOND = 50_000

@@ -21,7 +21,7 @@ async def three_replicas(bounds: Bounds) -> None:
 
 
 async def _replicas(bounds: Bounds, count: int) -> None:
-    """The quota is always full: many creates are refused, and each deletion makes room for another."""
+    """The quota is always full, so many creates are refused, and each deletion frees up quota for another."""
     room = 4 + 3 * bounds.clients
     async with (
         one_etcd(arguments=ROOMY) as etcd,

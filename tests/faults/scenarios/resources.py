@@ -20,10 +20,11 @@ PARTS = 4
 """Maximum number of parts until two successive ones leave the same footprint. The first parts still fill bounded caches
 and free space in the heap."""
 GROWTH = 1.10
-"""Maximum growth of memory. Measured with short parts from the second one on: 0.4 to 8 % without a leak, and 27 to 42 %
-with a server that keeps the record of every write."""
+"""The maximum increase in memory. With short parts, measured from the second one on, it was 0.4 to 8 %
+without a leak, and 27 to 42 % with a server that keeps the record of every write.
+"""
 SPARE_DESCRIPTORS = 8
-"""Allowance for keep-alive connections of the test's clients and to etcd."""
+"""A margin for keep-alive connections from the test's clients and to etcd."""
 WRITERS = 24
 INFORMERS = 2
 """Watchers that check every event. The others only read."""

@@ -87,7 +87,7 @@ async def keys(etcd_url: str) -> list[str]:
         "kv/range",
         {"key": _base64("/registry/"), "range_end": _base64("/registry0"), "keys_only": True},
     )
-    names = [base64.b64decode(each["key"]).decode() for each in found.get("kvs", ())]
+    names = [base64.b64decode(stored["key"]).decode() for stored in found.get("kvs", ())]
     prefixes = (INTERNAL, IDLE_SPENDING, NAMESPACE_LEDGERS, UNCACHED)
     others = tuple(f"/registry/{prefix}" for prefix in prefixes)
     return [name for name in names if not name.startswith(others)]

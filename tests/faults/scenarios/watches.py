@@ -47,13 +47,13 @@ async def informers_miss_nothing(bounds: Bounds) -> None:
             await until(lambda: history[-1][0] >= newest)
             for task in (following, *tasks):
                 task.cancel()
-        problems = [text for each in informers for text in each.compare(history)]
+        problems = [text for informer in informers for text in informer.compare(history)]
         assert not problems, problems[:20]
-        watched = sum(len(s.changes) for each in informers for s in each.sequences)
-        lists = sum(len(each.sequences) for each in informers)
+        watched = sum(len(s.changes) for informer in informers for s in informer.sequences)
+        lists = sum(len(informer.sequences) for informer in informers)
         bounds.say(
             f"{len(informers)} informers saw {watched} events of a history of {len(history)}, "
-            f"{sum(each.resumed for each in informers)} resumed, {lists} lists"
+            f"{sum(informer.resumed for informer in informers)} resumed, {lists} lists"
         )
 
 

@@ -199,8 +199,8 @@ async def test_warnings_arrive_with_a_refusal_and_with_a_long_collection(
         server.request("DELETE", SHOOTS),
     ]
 
-    assert [each.status_code for each in responses] == [403, 200]
-    assert {each.headers["Warning"] for each in responses} == {'299 - "careful"'}
+    assert [response.status_code for response in responses] == [403, 200]
+    assert {response.headers["Warning"] for response in responses} == {'299 - "careful"'}
     labels = 'error_type="no_error",name="denies.example.com",operation="CREATE",rejection_code="403",type="validating"'
     wait_for_metric(server, f"apiserver_admission_webhook_rejection_count{{{labels}}}", 1)
 
@@ -212,7 +212,7 @@ async def test_concurrent_patches_of_one_shoot_all_pass_a_webhook(
     configure("Validating", hooks.webhook("a.example.com", allow(), timeoutSeconds=30))
     patches = [{"metadata": {"labels": {f"l{n}": "x"}}} for n in range(20)]
 
-    await asyncio.gather(*(api.patch("Shoot", "garden-dev", "shoot", each) for each in patches))
+    await asyncio.gather(*(api.patch("Shoot", "garden-dev", "shoot", patch) for patch in patches))
 
     assert len((await api.get("Shoot", "garden-dev", "shoot")).body["metadata"]["labels"]) == 20
     wait_for_metric(server, "quotaapi_etcd_failed_compares_total", 0)
@@ -234,7 +234,7 @@ async def test_only_its_own_requests_wait_for_a_silent_webhook(
     writes = [
         member.patch("Quota", "garden-trial", "quota", {"metadata": held}),
         member.patch("CrossSecretBinding", "garden-dev", "binding", {"metadata": held}),
-        *(member.create({**each, "metadata": each["metadata"] | held}) for each in shoots),
+        *(member.create({**shoot, "metadata": shoot["metadata"] | held}) for shoot in shoots),
     ]
     waiting = []
     async with asyncio.TaskGroup() as tasks:
@@ -246,10 +246,10 @@ async def test_only_its_own_requests_wait_for_a_silent_webhook(
         await member.have(*(a_shoot(name=f"free-{n}") for n in range(5)))
 
         assert await member.used("garden-trial", "quota") == {"cpu": "10"}
-        assert not any(each.done() for each in waiting)
+        assert not any(task.done() for task in waiting)
         released.set()
 
-    assert Counter(each.result().status for each in waiting) == {200: 2, 201: 15, 400: 4, 403: 21}
+    assert Counter(task.result().status for task in waiting) == {200: 2, 201: 15, 400: 4, 403: 21}
     assert len(hooks.calls) == len(writes)
     wait_for_metric(server, "quotaapi_etcd_failed_compares_total", 0)
     assert_exact(etcd_url)

@@ -77,7 +77,7 @@ async def test_a_watch_resumes_at_every_version_of_a_multi_object_transaction(
         told |= set(second.deleted.values())
         end = await reader.stack.reader.current_version()
         for since in sorted({start, list_version(first.revision), end} | told):
-            later = [each for each in sorted(told) if each > since]
+            later = [revision for revision in sorted(told) if revision > since]
             async with reader.stack.reader.watch(SHOOTS, since, None) as watch:
                 assert versions(await take(watch, len(later))) == later
                 assert await watch.next(0) == []
@@ -156,7 +156,7 @@ async def test_a_watch_survives_a_crash_of_etcd(own_etcd: EtcdProcess) -> None:
         own_etcd.kill()
         own_etcd.start()
         second = await commit(creating(shoot_key("after")))
-        expected = [version(each.revision, 0) for each in (first, second)]
+        expected = [version(committed.revision, 0) for committed in (first, second)]
         assert versions(await take(watch, 2, 20.0)) == expected
         assert replica.stack.reflector.loads == 1
 

@@ -32,7 +32,7 @@ def job_arguments(values: dict[str, Any], volumes: dict[str, Path]) -> list[str]
     arguments: list[str] = container["args"]
     for mount in container["volumeMounts"]:
         local = str(volumes[mount["name"]])
-        arguments = [each.replace(mount["mountPath"], local) for each in arguments]
+        arguments = [argument.replace(mount["mountPath"], local) for argument in arguments]
     return arguments
 
 
@@ -97,7 +97,7 @@ def test_the_job_saves_an_external_etcd_and_only_then_deletes_old_backups(tmp_pa
     assert main(arguments) == 1
     assert sorted(os.listdir(backups)) == names
 
-    tls = [each for each in arguments if each.startswith("--etcd-")]
+    tls = [argument for argument in arguments if argument.startswith("--etcd-")]
     try:
         etcd.launch()
         with ServerProcess(tmp_path / "data", arguments=tls):

@@ -54,8 +54,8 @@ async def test_a_data_directory_keeps_the_release_that_made_it(
 ) -> None:
     free_choice = {"PATH": os.environ["PATH"]}
     releases = []
-    for each in (environment, free_choice):
-        async with embedded(tmp_path, each) as etcd:
+    for variables in (environment, free_choice):
+        async with embedded(tmp_path, variables) as etcd:
             client = Client([etcd.endpoint])
             status = await client.read("/maintenance/status", b"{}")
             await client.close()

@@ -28,7 +28,7 @@ async def together(
 ) -> Sequence[Committed | BaseException]:
     """Commit in one iteration of the event loop, so that all are queued before any is sent."""
     return await asyncio.gather(
-        *[stack.commits.commit(each) for each in transactions], return_exceptions=True
+        *[stack.commits.commit(transaction) for transaction in transactions], return_exceptions=True
     )
 
 
@@ -94,8 +94,8 @@ async def test_a_moved_guard_is_a_conflict_for_every_transaction_that_has_it(
         ]
         *refused, last = await together(stack, *relying, create("other"))
         assert all(
-            isinstance(each, TransactionConflict) and list(each.current) == ["shared"]
-            for each in refused
+            isinstance(error, TransactionConflict) and list(error.current) == ["shared"]
+            for error in refused
         )
         assert isinstance(last, Committed)
 

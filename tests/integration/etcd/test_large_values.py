@@ -63,4 +63,4 @@ async def test_a_lost_answer_in_one_queue_leaves_every_write_applied_once(
 
         outcomes = await asyncio.gather(large, stack.commits.commit(create("small")))
 
-        assert await writes(stack.store, start) == sorted(each.revision for each in outcomes)
+        assert await writes(stack.store, start) == sorted(outcome.revision for outcome in outcomes)

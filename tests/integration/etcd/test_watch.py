@@ -98,7 +98,7 @@ async def test_a_long_history_arrives_in_bounded_messages_and_whole_revisions(
         written = {}
         for number in range(60):
             # An odd number of bytes, so that a fragment ends in the middle of a revision.
-            puts = [Put(f"key-{number}-{each}", value) for each in range(17)]
+            puts = [Put(f"key-{number}-{index}", value) for index in range(17)]
             committed = await stack.commits.commit(Transaction({put.key: 0 for put in puts}, puts))
             written[committed.revision] = [put.key for put in puts]
         monkeypatch.setattr(wire, "decode", noting)

@@ -253,7 +253,7 @@ async def test_a_fault_in_the_middle_of_a_watch_is_its_last_event(server, monkey
 
 def heavy_threads() -> set[threading.Thread]:
     """The threads themselves: a new one may get the ident of one that has ended."""
-    return {each for each in threading.enumerate() if each.name.startswith("offload")}
+    return {thread for thread in threading.enumerate() if thread.name.startswith("offload")}
 
 
 @pytest.mark.parametrize("shape", ["Table", "PartialObjectMetadata"])

@@ -32,7 +32,7 @@ async def test_groups_follow_owners_and_labels_whatever_tenants_write(
         path = f"namespaces/{team}/quotas/quota/usage"
         asked = {"groupBy": by}
         report = (await metered.api.request("GET", path, params=asked)).body
-        return {each["name"]: each["count"] for each in report["groups"]}
+        return {group["name"]: group["count"] for group in report["groups"]}
 
     async def is_relabelled() -> bool:
         return await counts("label:example.com/team") == {"": 2, "c": 1}

@@ -32,7 +32,7 @@ async def report(metered: MeteredCluster, team: str) -> Object:
 
 async def states(metered: MeteredCluster, team: str) -> dict[str, str]:
     objects = (await report(metered, team))["objects"]
-    return {each["objectRef"]["name"]: each["state"] for each in objects}
+    return {obj["objectRef"]["name"]: obj["state"] for obj in objects}
 
 
 async def spent(metered: MeteredCluster, team: str) -> Object:
@@ -43,7 +43,7 @@ async def spent(metered: MeteredCluster, team: str) -> Object:
 
 async def webhook_for_pods(metered: MeteredCluster) -> Object:
     webhooks = (await metered.kube.request("GET", f"{CONFIGURATIONS}/{NAME}")).body["webhooks"]
-    return dict(next(each for each in webhooks if each["name"].startswith("pods.")))
+    return dict(next(webhook for webhook in webhooks if webhook["name"].startswith("pods.")))
 
 
 async def forge_review(metered: MeteredCluster, obj: Object) -> None:
@@ -71,8 +71,8 @@ async def create_vetoed(metered: MeteredCluster, *pods: Object) -> None:
     assert (await metered.kube.request("POST", CONFIGURATIONS, veto)).status == 201
     try:
         await until(is_vetoed)
-        for each in pods:
-            assert "veto" in (await create(metered, each)).message
+        for pod in pods:
+            assert "veto" in (await create(metered, pod)).message
     finally:
         await metered.kube.request("DELETE", f"{CONFIGURATIONS}/veto")
 
@@ -128,10 +128,10 @@ class TestBilling:
         assert await metered.used(team) == {"requests.cpu": "0"}
 
         ungated = {"spec": {"schedulingGates": None}}
-        answers = await asyncio.gather(*(metered.patch_pod(it, team, ungated) for it in names))
+        answers = await asyncio.gather(*(metered.patch_pod(name, team, ungated) for name in names))
 
         assert Counter(answer.status for answer in answers) == {200: 2, 403: 10}
-        assert all("exceeded quota" in it.message for it in answers if it.status == 403)
+        assert all("exceeded quota" in answer.message for answer in answers if answer.status == 403)
         assert await metered.used(team) == {"requests.cpu": "2"}
         refused = {
             name for name, answer in zip(names, answers, strict=True) if answer.status == 403

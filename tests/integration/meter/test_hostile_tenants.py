@@ -177,7 +177,7 @@ async def test_a_spent_budget_refuses_a_pod_whose_name_is_still_charged(
     assert (await create(metered, pod("web-0", team))).status == 201
     await start(metered, team, "web-0")
     await until_running(metered, team, "web-0")
-    # The hold of this create keeps the claim charged, like a meter that hasn't seen the deletion yet.
+    # This create's reservation keeps the claim charged, like a meter that hasn't seen the deletion yet.
     assert (await create(metered, pod("web-0", team))).status == 409
     await metered.delete_pod("web-0", team)
     await until_running(metered, team)

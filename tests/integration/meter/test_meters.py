@@ -59,7 +59,7 @@ async def _every_test_leaves_nothing(server: ServerProcess) -> AsyncIterator[Non
 
 
 def names(server: ServerProcess, plural: str) -> list[str]:
-    return [each["metadata"]["name"] for each in server.request("GET", plural).json()["items"]]
+    return [obj["metadata"]["name"] for obj in server.request("GET", plural).json()["items"]]
 
 
 async def test_a_meter_is_ready_if_all_clusters_that_report_are(api: Api) -> None:
@@ -70,7 +70,7 @@ async def test_a_meter_is_ready_if_all_clusters_that_report_are(api: Api) -> Non
 
     assert created.body["status"]["conditions"][0]["reason"] == "NoCluster"
     assert first["conditions"][0]["status"] == "True"
-    assert [each["name"] for each in both["clusters"]] == ["east", "west"]
+    assert [cluster["name"] for cluster in both["clusters"]] == ["east", "west"]
     assert both["conditions"][0]["message"] == "cluster west: still listing"
     assert withdrawn == first
 
@@ -88,7 +88,7 @@ async def test_the_status_of_a_changed_meter_is_behind_until_every_cluster_follo
     both = await report(api, "west", "True", observedGeneration=2)
 
     assert changed.body["metadata"]["generation"] == 2
-    assert [each["observedGeneration"] for each in (changed.body["status"], one, both)] == [1, 1, 2]
+    assert [status["observedGeneration"] for status in (changed.body["status"], one, both)] == [1, 1, 2]
 
 
 @pytest.mark.usefixtures("verified")
@@ -169,8 +169,8 @@ async def warnings_of(api: Api, *metrics: str) -> list[str]:
     quota = a_quota(scope="project", metrics=dict.fromkeys(metrics, "5Gi"), selects={})
     created = await api.create(quota, dry_run=True)
     assert created.status == 201, created
-    texts = (each.removeprefix("299 - ").strip('"') for each in created.warnings)
-    return [each for each in texts if "Meter counts" in each or "enforced" in each]
+    texts = (warning.removeprefix("299 - ").strip('"') for warning in created.warnings)
+    return [text for text in texts if "Meter counts" in text or "enforced" in text]
 
 
 async def test_cpu_beside_the_storage_of_a_resource_quota_is_said_to_limit_no_pod(api: Api) -> None:
@@ -195,7 +195,7 @@ async def test_a_quota_for_shoots_gets_no_advice_on_pods(api: Api) -> None:
 
 async def test_a_quota_for_kubevirt_gets_no_warning(api: Api) -> None:
     catalog = yaml.safe_load_all((ROOT / "hack/meter-catalog/kubevirt.yaml").read_text())
-    await api.have(a_meter(), *(each for each in catalog if each["kind"] == "Meter"))
+    await api.have(a_meter(), *(obj for obj in catalog if obj["kind"] == "Meter"))
 
     assert await warnings_of(api, "cpu", "memory", "gpu", "kubevirt.io/storage") == []
 

@@ -39,9 +39,9 @@ async def test_the_node_chooses_the_price_once(metered: MeteredCluster) -> None:
         async def are_spent() -> bool:
             claims = await metered.api.items("QuotaClaim", team)
             running = {
-                it["spec"]["objectRef"]["name"]: it["status"].get("running") for it in claims
+                claim["spec"]["objectRef"]["name"]: claim["status"].get("running") for claim in claims
             }
-            found = {name: nanos_of(it["cost"]) for name, it in running.items() if it}
+            found = {name: nanos_of(amounts["cost"]) for name, amounts in running.items() if amounts}
             return found == {name: cost * 10**9 for name, cost in costs.items()}
 
         await until(are_spent)
@@ -147,7 +147,7 @@ async def test_invalid_prices_are_refused(api: Api, name: str, prices, field: st
     answer = await api.create(a_meter(name, prices=prices), dry_run=True)
 
     assert answer.status == 422, answer
-    assert [it["field"] for it in answer.body["details"]["causes"]] == [f"spec.prices{field}"]
+    assert [cause["field"] for cause in answer.body["details"]["causes"]] == [f"spec.prices{field}"]
 
 
 @pytest.mark.parametrize(

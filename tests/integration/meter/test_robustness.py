@@ -42,7 +42,7 @@ class SlowCluster(FakeKubeApiserver):
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         if request.method == "GET":
-            await until(lambda: all(f"/{each}/pods" not in request.path for each in self.stalled))
+            await until(lambda: all(f"/{namespace}/pods" not in request.path for namespace in self.stalled))
         return await super()._handle(request)
 
 
@@ -190,15 +190,15 @@ async def test_retries_of_one_workload_hold_the_room_of_one_pod(metered: Metered
     first, *retries = [await create_owned(metered, f"web-{n}", team, "web") for n in range(9)]
 
     assert "veto" in first.message
-    assert {each.status for each in retries} == {403}
+    assert {answer.status for answer in retries} == {403}
     assert WAIT in retries[0].message
     assert '"web-0" of the same ReplicaSet web was refused by something else' in retries[0].message
     # The meter admits a retry under the same name, and a dry run.
     assert "veto" in (await create_owned(metered, "web-0", team, "web")).message
     assert "veto" in (await create_owned(metered, "trial", team, "web", dryRun="All")).message
-    # Pods that land open the way for their siblings, even if all come at once.
+    # Pods that have been stored open the way for their siblings, even if all arrive at once.
     burst = (create_owned(metered, f"web-{n}", sibling, "web") for n in range(9))
-    assert Counter(each.status for each in await asyncio.gather(*burst)) == {201: 7, 403: 2}
+    assert Counter(answer.status for answer in await asyncio.gather(*burst)) == {201: 7, 403: 2}
 
 
 async def test_a_namespace_that_joins_stops_growth_on_its_quotas_until_it_is_charged(

@@ -40,7 +40,7 @@ def noted(event: Object) -> dict[str, str]:
 
 
 async def raise_limits(api: Api) -> None:
-    """A second shoot is admitted once a sponsor has raised one quota, and granted more of another."""
+    """A second Shoot is admitted once an administrator has raised one quota and granted more of another."""
     share = a_quota(name="share", scope="project", metrics={"cpu": "2"})
     total = a_quota(name="total", metrics={"cpu": "2"})
     await api.have(a_profile(), share, total, a_binding(quotas=["share", "total"]))

@@ -1,4 +1,4 @@
-"""Members of a project see the limits that apply to them, with kubectl and over HTTP."""
+"""The users of a namespace can see the limits that apply to them, with kubectl and over HTTP."""
 
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
@@ -41,7 +41,7 @@ async def test_the_table_has_limits_and_what_is_left(api: Api) -> None:
 
     answer = await api.request("GET", f"namespaces/{ONE}/appliedquotas", headers={"Accept": TABLE})
 
-    columns = [each["name"] for each in answer.body["columnDefinitions"]]
+    columns = [column["name"] for column in answer.body["columnDefinitions"]]
     shown = [dict(zip(columns, row["cells"], strict=True)) for row in answer.body["rows"]]
     assert [(row["Used"], row["Percent"], row["Remaining"]) for row in shown] == [
         ("cpu: 4/20", "20%", "cpu: 16"),
@@ -73,7 +73,7 @@ async def test_a_stand_alone_server_lists_the_quota_of_a_namespace_in_which_noth
 
     listed = await api.items("AppliedQuota", "fresh")
 
-    assert [each["status"]["left"] for each in listed] == [{"pods": "3"}]
+    assert [applied_quota["status"]["left"] for applied_quota in listed] == [{"pods": "3"}]
     assert (await api.get("AppliedQuota", "fresh", "garden-trial.team")).status == 200
     assert (await api.get("AppliedQuota", "fresh", "garden-trial.team/usage")).status == 200
     assert await api.items("AppliedQuota", "other") == []

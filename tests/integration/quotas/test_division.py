@@ -49,8 +49,8 @@ class Department:
 
     def _write_labels(self) -> None:
         namespaces = [a_core("Namespace", name) for name in NAMESPACES]
-        for each in namespaces:
-            each["metadata"]["labels"] = self.labels[each["metadata"]["name"]]
+        for namespace in namespaces:
+            namespace["metadata"]["labels"] = self.labels[namespace["metadata"]["name"]]
         self.folder.write(*namespaces)
 
     async def fill(self, team: str, clients: int) -> int:
@@ -88,8 +88,8 @@ class Department:
 
     async def sums_follow_the_labels(self) -> bool:
         api = self.apis[-1]
-        labels = [self.labels[it["metadata"]["namespace"]] for it in await api.items("QuotaClaim")]
-        teams = [each["team"] for each in labels if each["site"] == self.site]
+        labels = [self.labels[claim["metadata"]["namespace"]] for claim in await api.items("QuotaClaim")]
+        teams = [namespace_labels["team"] for namespace_labels in labels if namespace_labels["site"] == self.site]
         counts = [len(teams), *map(teams.count, TEAMS)]
         return [await api.used(*key) for key in LIMITS] == [{GPU: str(4 * n)} for n in counts]
 
@@ -132,4 +132,4 @@ async def test_no_write_exceeds_a_child_or_its_parent_even_if_the_leader_is_kill
 
 async def is_ready(api: Api, child: str) -> bool:
     conditions = (await api.get("Quota", "research", child)).body["status"]["conditions"]
-    return any((each["type"], each["status"]) == ("Ready", "True") for each in conditions)
+    return any((condition["type"], condition["status"]) == ("Ready", "True") for condition in conditions)

@@ -222,7 +222,7 @@ async def test_a_child_is_told_no_namespace_outside_its_parent(api: Api, clock: 
 
     await until(lambda: api.has_settled(path))
     message = (enforced_condition((await api.request("GET", path)).body) or {})["message"]
-    assert ["spec.parentRef: there is no quota" in each for each in orphan.warnings] == [True]
+    assert ["spec.parentRef: there is no quota" in warning for warning in orphan.warnings] == [True]
     assert created.warnings == (f'299 - "the quota is not enforced: {message}"',)
     assert "does not select blue-b: run" in message
     await api.request("DELETE", QUOTA)

@@ -94,7 +94,7 @@ async def test_condition_usage_and_warnings_agree(tmp_path: Path, own_etcd_url: 
 
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(kill_again_and_again(two, stop))
-                checked = await asyncio.gather(*(walks(*each) for each in enumerate(names)))
+                checked = await asyncio.gather(*(walks(*numbered) for numbered in enumerate(names)))
                 stop.set()
     assert min(checked) > 0
     assert_exact(own_etcd_url)

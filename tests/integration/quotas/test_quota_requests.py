@@ -102,7 +102,7 @@ async def test_a_deleted_request_takes_its_grant_with_it(api: Api) -> None:
 
 @pytest.mark.usefixtures("verified")
 async def test_a_finalizer_does_not_keep_the_grant_of_a_deleted_request(api: Api) -> None:
-    """Otherwise a project could keep what a sponsor takes back by deleting the request."""
+    """Otherwise a namespace could keep a grant that an administrator revokes by deleting the request."""
     await prepare(api)
     request = a_request(name="more", quota="share", metrics={"gpu": "2"})
     request["metadata"]["finalizers"] = ["example.org/hold"]
@@ -260,8 +260,8 @@ async def test_all_of_many_projects_show_a_lowered_limit_without_a_resync(api: A
     projects = [f"project-{number}" for number in range(REFRESHED_USAGES + 10)]
     await asyncio.gather(
         *(
-            api.have(a_binding(namespace=each, quotas=["share"]), a_shoot(namespace=each))
-            for each in projects
+            api.have(a_binding(namespace=namespace, quotas=["share"]), a_shoot(namespace=namespace))
+            for namespace in projects
         )
     )
 

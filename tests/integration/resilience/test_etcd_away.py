@@ -10,7 +10,7 @@ from tests.harness.etcd import assert_exact
 from tests.harness.server import ServerProcess
 
 ANSWER_SECONDS = 30
-"""The admission timeout of ten seconds, with some allowance."""
+"""The admission timeout of ten seconds, plus a margin."""
 
 
 async def test_requests_are_answered_in_time_while_etcd_is_away_and_work_when_it_is_back(

@@ -186,11 +186,11 @@ async def test_nobody_lists_again_after_a_replica_was_away(
     ):
         api = Api(to_there)
         await api.have(a_quota(name="first"))
-        running = [asyncio.ensure_future(each.run(to_away)) for each in informers]
+        running = [asyncio.ensure_future(informer.run(to_away)) for informer in informers]
         running.append(asyncio.ensure_future(reference.run(to_there)))
         try:
             await until(
-                lambda: all(each.lists for each in (*informers, reference)), seconds=SECONDS
+                lambda: all(informer.lists for informer in (*informers, reference)), seconds=SECONDS
             )
             await write_all(api, 20 * WRITERS)
             await caught_up(api, [reference, *informers])
@@ -216,7 +216,7 @@ async def test_nobody_lists_again_after_a_replica_was_away(
     for informer in (*informers, reference):
         assert (informer.faults, informer.lists) == ([], 1)
     assert len(reference.changes) > writes - 5 * WRITERS
-    red = next(each for each in informers if each.selector)
+    red = next(informer for informer in informers if informer.selector)
     selected(reference.changes, red.changes)
     for informer in informers:
         assert informer.changes == (red if informer.selector else reference).changes

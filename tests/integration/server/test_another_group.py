@@ -81,7 +81,7 @@ async def use_all_verbs(client: aiohttp.ClientSession) -> None:
             headers={"Content-Type": "application/apply-patch+yaml"},
         ) as response:
             applied = await response.json()
-        assert "keeper" in [each["manager"] for each in applied["metadata"]["managedFields"]]
+        assert "keeper" in [entry["manager"] for entry in applied["metadata"]["managedFields"]]
         assert (await next_event(watch)) == {"type": "MODIFIED", "object": applied}
         assert (await get(client, f"{FLUNDERS}/nemo/fins"))["fins"] == 3
         async with client.delete(f"{FLUNDERS}/nemo") as response:
@@ -91,7 +91,7 @@ async def use_all_verbs(client: aiohttp.ClientSession) -> None:
 
 async def read_documents(client: aiohttp.ClientSession) -> None:
     listed = (await get(client, f"/apis/{API_VERSION}"))["resources"]
-    assert [each["name"] for each in listed] == ["flunders", "flunders/fins"]
+    assert [resource["name"] for resource in listed] == ["flunders", "flunders/fins"]
     aggregated = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
     for path, accept, expected in (
         ("/apis", "*/*", API_VERSION),

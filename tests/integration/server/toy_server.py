@@ -71,7 +71,7 @@ def implement(server: Server) -> Implementation:
         print(port, flush=True)
 
     options = server.registry.store_options(Chain(), AdmitAll(stack.transactor))
-    rests = {plural: Store(each) for plural, each in options.items()}
+    rests = {plural: Store(store_options) for plural, store_options in options.items()}
     return Implementation(rests, announce, {"flunders/fins": fins})
 
 

@@ -32,7 +32,7 @@ async def have_no_prices(api: Api) -> None:
 
     async def is_cached() -> bool:
         cached = (await api.request("GET", "cloudprofiles?resourceVersion=0")).body["items"]
-        return [each["spec"] for each in cached] == [(await api.items("CloudProfile"))[0]["spec"]]
+        return [obj["spec"] for obj in cached] == [(await api.items("CloudProfile"))[0]["spec"]]
 
     await until(is_cached)
 

@@ -23,7 +23,7 @@ def a_waiter(sequence: int, queue: LedgerSet, loop: asyncio.AbstractEventLoop) -
 
 def reached_from(own: LedgerSet, others: set[LedgerSet]) -> set[LedgerSet]:
     found = {own}
-    while joined := {queue for queue in others - found if any(queue & each for each in found)}:
+    while joined := {queue for queue in others - found if any(queue & other for other in found)}:
         found |= joined
     return found
 

@@ -108,7 +108,7 @@ def test_the_path_of_a_duplicate_field_is_cut(decode, form: bytes) -> None:
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
 def test_tag_directives_are_limited(encoding: str) -> None:
     def document(count: int, prefix: int) -> bytes:
-        directives = "".join(f"%TAG !{each}! {'p' * prefix}\n" for each in range(count))
+        directives = "".join(f"%TAG !{index}! {'p' * prefix}\n" for index in range(count))
         return f"{directives}--- a".encode(encoding)
 
     assert decode_yaml(document(100, 256)).value == "a"

@@ -52,7 +52,7 @@ async def test_a_failure_is_raised_in_every_reader_of_the_request() -> None:
     await idle()
     source.requests[1].set_exception(Unavailable("still away"))
     outcomes = await asyncio.gather(first, *others, return_exceptions=True)
-    assert [str(each) for each in outcomes] == ["away", *["still away"] * 3]
+    assert [str(outcome) for outcome in outcomes] == ["away", *["still away"] * 3]
 
 
 async def test_a_cancelled_reader_does_not_fail_the_others() -> None:

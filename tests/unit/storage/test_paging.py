@@ -25,7 +25,7 @@ class MeasuredBackend(MemoryBackend):
 
     async def range(self, prefix: str, **options: Any) -> RawPage:
         page = await super().range(prefix, **options)
-        self.largest_page = max(self.largest_page, sum(len(each.body) for each in page.records))
+        self.largest_page = max(self.largest_page, sum(len(record.body) for record in page.records))
         return page
 
 

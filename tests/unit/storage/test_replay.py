@@ -166,10 +166,10 @@ async def test_a_watch_whose_queue_is_full_catches_up_again(window: int) -> None
     async with running(backend, backend.commit, limits=limits) as stack:
         seen: list[int] = []
         async with stack.reader.watch(SHOOTS, 1999, None) as watch:
-            for each in range(3):
+            for attempt in range(3):
                 assert len(stack.fanout) == 1
                 for number in range(200):
-                    await backend.commit(creating(shoot_key(f"s-{each}-{number}")))
+                    await backend.commit(creating(shoot_key(f"s-{attempt}-{number}")))
                 await stack.reader.current_version()
                 seen += versions(await take(watch, 200))
                 assert await watch.next(0) in ([], ())

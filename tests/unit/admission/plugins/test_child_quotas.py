@@ -47,7 +47,7 @@ class Department:
         self._stored = stored
 
     async def children(self, namespace: str, name: str) -> list[QuotaView]:
-        return [view_of(each) for each in self._stored if parent_of(each) == (namespace, name)]
+        return [view_of(quota) for quota in self._stored if parent_of(quota) == (namespace, name)]
 
     async def quotas(self, keys: Collection[str]) -> list[QuotaView]:
         return [view for view in map(view_of, self._stored) if view.key in keys]
@@ -66,7 +66,7 @@ class Department:
 
     async def write(self, quota: Object, user: str = "department-admin") -> list[str]:
         view = view_of(quota)
-        old = next((each for each in self._stored if view_of(each).key == view.key), None)
+        old = next((quota for quota in self._stored if view_of(quota).key == view.key), None)
         common = (QUOTA, view.namespace, view.name, UserInfo(user), quota)
         attributes = CreateAttributes(*common) if old is None else UpdateAttributes(*common, old)
         return await self._warnings(attributes)

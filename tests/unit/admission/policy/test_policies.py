@@ -235,7 +235,7 @@ async def test_the_authorizer_is_asked_once_for_each_check() -> None:
         "!authorizer.serviceAccount('a', 'b').group('g').resource('r').check('use').allowed()",
         "[authorizer.path('/away').check('get')].all(d, d.errored() && !d.allowed())",
     ]
-    policy = a_policy(validations=[{"expression": each} for each in expressions])
+    policy = a_policy(validations=[{"expression": expression} for expression in expressions])
     authorizer = ReadOnlyAuthorizer()
 
     assert await denial(policy, runtime=a_runtime(authorizer)) is None

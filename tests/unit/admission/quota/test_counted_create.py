@@ -29,9 +29,9 @@ async def limit(hard: str, *replicas: Replica) -> None:
     """The two bindings share no ledger, so only the marker connects their shoots."""
     for obj in (a_profile(), a_binding(), a_binding(name="other")):
         await replicas[0].put(obj)
-    for each in replicas:
-        count = NewestRecords(each.stack.reader, each.stack.transactor).count
-        each.plugins.append(ResourceQuota(EveryKind(hard), count))
+    for one in replicas:
+        count = NewestRecords(one.stack.reader, one.stack.transactor).count
+        one.plugins.append(ResourceQuota(EveryKind(hard), count))
 
 
 @pytest.mark.parametrize("build", [a_shoot, a_quota, a_binding])

@@ -47,7 +47,7 @@ def test_a_child_selects_only_what_all_its_ancestors_select() -> None:
     )
 
     def matching(labels: Mapping[str, str]) -> list[str]:
-        return [each.uid for each in selectors.matching(a_namespace(labels))]
+        return [quota.uid for quota in selectors.matching(a_namespace(labels))]
 
     assert matching(RESEARCH | {"team": "vision"}) == ["research", "vision", "all-of-vision"]
     assert matching(RESEARCH) == ["research"]
@@ -63,7 +63,7 @@ def test_each_child_that_reaches_no_root_selects_nothing_and_has_a_reason() -> N
         *(quota("below-cycle", "hen"), quota("hen", "egg"), quota("egg", "hen")),
     )
 
-    assert [each.uid for each in selectors.quotas] == ["one", "each", "two", "three"]
+    assert [quota.uid for quota in selectors.quotas] == ["one", "each", "two", "three"]
     assert reasons(selectors) == {
         "four": "TooDeep",
         "five": "ParentDetached",
@@ -83,9 +83,9 @@ def test_children_crowd_only_their_parents_namespaces_and_displace_no_younger_ro
     inside = selectors.select("lab", a_namespace(RESEARCH), None)
     outside = selectors.select("shop", a_namespace(SALES), None)
 
-    assert [each.uid for each in inside.quotas[:4]] == ["research", "company", "child-0", "child-1"]
+    assert [quota.uid for quota in inside.quotas[:4]] == ["research", "company", "child-0", "child-1"]
     assert inside.excess == MAX_CHILDREN + 2 - MAX_QUOTAS
-    assert ([each.uid for each in outside.quotas], outside.excess) == (["company"], 0)
+    assert ([quota.uid for quota in outside.quotas], outside.excess) == (["company"], 0)
     assert reasons(selectors) == {f"child-{MAX_CHILDREN}": "TooManyChildren"}
 
 
@@ -106,4 +106,4 @@ def test_a_parent_can_be_neither_added_nor_changed_nor_removed() -> None:
     two = quota("q", "two")
 
     for new, old in ((one, root), (two, one), (root, one)):
-        assert [it.field for it in QUOTA.schema.validate_update(new, old)] == ["spec.parentRef"]
+        assert [error.field for error in QUOTA.schema.validate_update(new, old)] == ["spec.parentRef"]

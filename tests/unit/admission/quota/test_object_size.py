@@ -1,4 +1,4 @@
-"""Clients leave room in a stored object for what the server has to write there."""
+"""Clients must leave enough space in a stored object for the fields that the server writes."""
 
 import pytest
 

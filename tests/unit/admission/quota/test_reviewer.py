@@ -41,7 +41,7 @@ def a_create() -> ObjectWrite:
 async def figures(reviewer: ShootReviewer) -> Mapping[str, Object]:
     reviewed = await reviewer.review(a_create())
     assert reviewed.judgement is not None
-    return {each["name"]: each["metrics"] for each in quota_figures(reviewed.judgement)}
+    return {figures["name"]: figures["metrics"] for figures in quota_figures(reviewed.judgement)}
 
 
 async def test_figures_say_what_is_left_before_and_used_after() -> None:

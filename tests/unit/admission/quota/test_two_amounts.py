@@ -42,8 +42,8 @@ def test_the_sum_of_stored_charges_has_both_sums(objects) -> None:
     for charge, spends in objects:
         add(ledger, charge | adjustments(charge, spends))
 
-    assert without_adjustments(ledger) == sum((Counter(it) for it, _ in objects), Counter())
-    assert rate_of(ledger) == sum((Counter(it) for _, it in objects), Counter())
+    assert without_adjustments(ledger) == sum((Counter(amounts) for amounts, _ in objects), Counter())
+    assert rate_of(ledger) == sum((Counter(amounts) for _, amounts in objects), Counter())
 
 
 def test_a_claim_holds_its_charge_and_spends_what_runs() -> None:

@@ -248,6 +248,6 @@ def test_the_usual_metrics_have_words(metric: str, title: str, budget: str) -> N
 def test_two_metrics_with_one_word_stay_apart() -> None:
     metrics = ["cpus", "requests.cpu", "limits.cpu", "gpu", "gpus"]
 
-    assert [metric_title(each, metrics) for each in metrics] == [
+    assert [metric_title(metric, metrics) for metric in metrics] == [
         *("CPUs (cpu)", "CPUs (requests.cpu)", "CPU limits", "GPUs", "GPUs")
     ]

@@ -68,7 +68,7 @@ def test_the_meter_of_nodes_needs_no_field() -> None:
 def test_likely_mistakes_get_a_warning(meter: Object, warning: str) -> None:
     warnings = METER.warnings(settle(meter), None)
 
-    assert [warning in each for each in warnings] == [True] * bool(warning)
+    assert [warning in text for text in warnings] == [True] * bool(warning)
 
 
 @pytest.mark.parametrize(

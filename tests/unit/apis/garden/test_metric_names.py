@@ -67,4 +67,4 @@ def test_the_gpus_of_all_vendors_count_as_gpu_and_other_devices_do_not() -> None
     devices = ".deviceclass.resource.k8s.io/devices"
     gpus = ["gpu", "requests.amd.com/gpu", "requests.gpu.intel.com/xe", f"gpu.nvidia.com{devices}"]
     others = ["requests.nvidia.com/gpumem", "example.com/gpu", f"nic.example.com{devices}"]
-    assert [each for each in (*gpus, *others) if counts_as(each, "gpu")] == gpus
+    assert [metric for metric in (*gpus, *others) if counts_as(metric, "gpu")] == gpus

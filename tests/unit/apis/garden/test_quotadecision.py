@@ -1,4 +1,4 @@
-"""Decisions about QuotaRequests: what is left out is granted as requested, and never more."""
+"""Tests decisions on QuotaRequests. Omitted terms are granted as requested, and a grant never exceeds the request."""
 
 from datetime import UTC, datetime
 

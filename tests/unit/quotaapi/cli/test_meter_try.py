@@ -52,7 +52,7 @@ def test_a_running_pod_has_the_price_of_its_node(try_out: Try) -> None:
     )
 
     assert code == 0
-    assert [it.split()[1] for it in text.splitlines() if "cost" in it] == ["5.00", "0.70"]
+    assert [line.split()[1] for line in text.splitlines() if "cost" in line] == ["5.00", "0.70"]
 
 
 def test_a_price_may_be_written_without_quotes(try_out: Try) -> None:

@@ -1,4 +1,4 @@
-"""What a sponsor is told before a decision."""
+"""Tests the effects of a grant that an administrator is shown before deciding."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""One answer to "what is left", in one unit."""
+"""The remaining quota is reported as a single answer, in a single unit."""
 
 from quotaapi.console.headroom import Headroom, grants_of, headroom_by_binding
 from tests.builders import a_binding, a_request
@@ -11,7 +11,7 @@ TEAM = applied("team", (), scope="shared", gpu="7/10", pods="1/10")
 
 def left(headroom: Headroom) -> dict[str, tuple[str, str]]:
     return {
-        each.metric: (each.left, each.quota["spec"]["quotaRef"]["name"]) for each in headroom.limits
+        limit.metric: (limit.left, limit.quota["spec"]["quotaRef"]["name"]) for limit in headroom.limits
     }
 
 
@@ -33,7 +33,7 @@ def test_bindings_with_other_quotas_get_their_own_answer() -> None:
 
     found = headroom_by_binding(quotas, [a_binding(name="without-quotas")])
 
-    assert [(each.bindings, left(each)) for each in found] == [
+    assert [(headroom.bindings, left(headroom)) for headroom in found] == [
         (["a", "b"], {"gpu": ("1", "share")}),
         (["c"], {"gpu": ("3", "team")}),
         (["without-quotas"], {"gpu": ("3", "team")}),
@@ -67,4 +67,4 @@ def test_only_grants_in_force_are_listed_and_the_first_to_end_comes_first() -> N
 
     found = grants_of(headroom_by_binding([SHARE])[0], requests)
 
-    assert [each["metadata"]["name"] for each in found] == ["soon", "forever"]
+    assert [obj["metadata"]["name"] for obj in found] == ["soon", "forever"]

@@ -1,4 +1,4 @@
-"""How the page shows the commands in a condition's message."""
+"""Tests how the web UI displays the commands in a condition's message."""
 
 from quotaapi.console.page.rendering import _TEMPLATES
 

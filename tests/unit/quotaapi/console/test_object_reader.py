@@ -34,7 +34,7 @@ class ManyPods:
         pods = list(map(pod, names[:limit]))
         more = {"continue": "more" if names[limit:] else ""}
         if path.endswith("/usage"):
-            return KubeResponse(200, {"objects": [it | it["spec"] for it in pods], **more})
+            return KubeResponse(200, {"objects": [pod | pod["spec"] for pod in pods], **more})
         if not self._may_list:
             raise error_of(KubeResponse(403, {"message": "forbidden"}))
         return KubeResponse(200, {"metadata": {"resourceVersion": "1", **more}, "items": pods})
@@ -54,7 +54,7 @@ async def test_pods_beyond_the_limit_are_reported_missing_and_found_by_name(may_
     few = await object_reader.findable(visit, "pod-7", [replace(object_reader.PODS, limit=2)])
     everything = await object_reader.findable(visit, "", [object_reader.PODS])
 
-    assert [each.name for each in few.objects] == ["pod-0", "pod-1", "pod-7"]
+    assert [obj.name for obj in few.objects] == ["pod-0", "pod-1", "pod-7"]
     assert "too many pods" in few.cut_off
     assert (len(everything.objects), everything.cut_off) == (10, "")
 

@@ -1,4 +1,4 @@
-"""A fault in the page's own code is shown as an error page."""
+"""A bug in the web UI's own code is shown as an error page."""
 
 from typing import cast
 

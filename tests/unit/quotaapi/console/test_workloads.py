@@ -48,7 +48,7 @@ TEMPLATE = {"template": {"spec": {"containers": [{"name": "main"}]}}}
 def test_each_kind_of_workload_has_its_number_of_pods(workload: Object, counts: list[int]) -> None:
     templates = templates_of(workload | {"metadata": {"name": "web"}})
 
-    assert [each.count for each in templates.values()] == counts
+    assert [template.count for template in templates.values()] == counts
 
 
 class Cluster:

@@ -44,7 +44,7 @@ class Garden:
 
     async def owners(self, name: str) -> list[str]:
         return [
-            each["name"] for each in (await self.get(name))["metadata"].get("ownerReferences", ())
+            owner["name"] for owner in (await self.get(name))["metadata"].get("ownerReferences", ())
         ]
 
     async def delete(self, name: str, propagation: str) -> Written:

@@ -41,7 +41,7 @@ async def test_the_end_of_the_grant_counts_and_not_that_of_the_request() -> None
 
     found = await run_round(rig)
 
-    conditions = {each["type"]: each["status"] for each in found["over"].pop("conditions")}
+    conditions = {condition["type"]: condition["status"] for condition in found["over"].pop("conditions")}
     assert conditions == {"Granted": "False", "Stalled": "True"}
     assert found["over"] == {"phase": "Expired", "decidedBy": "sue"}
     assert (found["lasts"]["phase"], found["asked"]["phase"]) == ("Granted", "Pending")
@@ -63,5 +63,5 @@ async def test_a_deleted_request_that_a_finalizer_keeps_stops_showing_its_grant(
 
     status = (await run_round(rig))["kept"]
 
-    conditions = {each["type"]: each["status"] for each in status["conditions"]}
+    conditions = {condition["type"]: condition["status"] for condition in status["conditions"]}
     assert (status["phase"], conditions["Granted"]) == ("Expired", "False")

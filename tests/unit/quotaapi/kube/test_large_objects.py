@@ -69,6 +69,6 @@ async def test_large_objects_are_listed_one_by_one(pods, client) -> None:
 async def test_a_watch_delivers_large_and_small_events(pods, client) -> None:
     pods.sizes = [10, LARGE, 10, 10, LARGE]
 
-    events = [each["object"] async for each in client.watch(PATH, query={}, seconds=60)]
+    events = [event["object"] async for event in client.watch(PATH, query={}, seconds=60)]
 
-    assert [len(each["f:\ufffd"]) for each in events] == pods.sizes
+    assert [len(obj["f:\ufffd"]) for obj in events] == pods.sizes

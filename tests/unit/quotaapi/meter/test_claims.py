@@ -38,4 +38,4 @@ def test_an_annotation_that_cannot_be_read_holds_the_whole_charge(text: str) -> 
 
     state = parse_claim({"metadata": metadata, "spec": {"metrics": {"pods": "1"}}}).state
 
-    assert [(each.base, each.amounts) for each in state.writes] == [(None, state.charged)]
+    assert [(write.base, write.amounts) for write in state.writes] == [(None, state.charged)]

@@ -35,4 +35,4 @@ def test_any_value_of_a_label_fits_into_a_claim() -> None:
 def test_a_meter_lists_only_keys_that_a_claim_accepts() -> None:
     errors = METER.rules(a_meter(labels=["team", "not a key"]), None)
 
-    assert {each.field for each in errors} == {"spec.labels[1]"}
+    assert {error.field for error in errors} == {"spec.labels[1]"}

@@ -136,7 +136,7 @@ def test_only_quotas_with_a_selector_report_whether_they_are_ready_and_enforced(
         return {**made, "status": status}
 
     states = ("applied", "True", "True"), ("new", "False", "Unknown"), ("free", "True", "False")
-    found = scrape(Cached(*(selecting(*each) for each in states), quota("bound")))
+    found = scrape(Cached(*(selecting(*state) for state in states), quota("bound")))
 
     ready = {key[2]: found[key] for key in found if key[0] == "quotaapi_quota_ready"}
     enforced = {key[2]: found[key] for key in found if key[0] == "quotaapi_quota_enforced"}

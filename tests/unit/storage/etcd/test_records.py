@@ -119,7 +119,7 @@ def test_twenty_thousand_records_fit_their_memory_budget() -> None:
     records.decode("warm", 1, stored[0])
     tracemalloc.start()
     try:
-        kept = [records.decode(f"garden/shoots/n/{n}", n, each) for n, each in enumerate(stored)]
+        kept = [records.decode(f"garden/shoots/n/{n}", n, value) for n, value in enumerate(stored)]
         used, _ = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()

@@ -54,7 +54,7 @@ transactions = st.builds(
 def test_a_group_is_within_its_limits_and_its_members_do_not_conflict(
     given_transactions: list[Transaction],
 ) -> None:
-    members = [waiting(each) for each in given_transactions]
+    members = [waiting(transaction) for transaction in given_transactions]
     group, left = next_group(members, SMALL)
     assert sorted(map(id, group.members + left)) == sorted(map(id, members))
     assert len(group.guards) <= SMALL.guards
@@ -71,7 +71,7 @@ def test_a_group_is_within_its_limits_and_its_members_do_not_conflict(
 def test_transactions_with_a_shared_key_keep_their_order(
     given_transactions: list[Transaction],
 ) -> None:
-    members = [waiting(each) for each in given_transactions]
+    members = [waiting(transaction) for transaction in given_transactions]
     group, left = next_group(members, SMALL)
     place = {id(m): n for n, m in enumerate(members)}
     for late in group.members:
@@ -83,7 +83,7 @@ def test_transactions_with_a_shared_key_keep_their_order(
 
 @given(st.lists(transactions, min_size=1, max_size=20))
 def test_every_group_has_at_least_one_transaction(given_transactions: list[Transaction]) -> None:
-    left = [waiting(each) for each in given_transactions]
+    left = [waiting(transaction) for transaction in given_transactions]
     while left:
         group, rest = next_group(left, SMALL)
         assert group.members
@@ -93,7 +93,7 @@ def test_every_group_has_at_least_one_transaction(given_transactions: list[Trans
 
 @given(st.lists(transactions, min_size=1, max_size=10))
 def test_outcomes_have_the_positions_of_the_request(given_transactions: list[Transaction]) -> None:
-    group, _ = next_group([waiting(each) for each in given_transactions], SMALL)
+    group, _ = next_group([waiting(transaction) for transaction in given_transactions], SMALL)
     order = [
         wire.unb64(op.get("request_put", op.get("request_delete_range"))["key"])
         for op in request(group)["success"]
@@ -151,9 +151,9 @@ def test_the_request_compares_and_writes_what_it_should() -> None:
 def test_a_group_that_could_be_applied_twice_or_leaves_no_id_bumps_the_epoch(
     transactions: list[Transaction], raises: bool
 ) -> None:
-    group, _ = next_group([waiting(each) for each in transactions], SMALL)
+    group, _ = next_group([waiting(transaction) for transaction in transactions], SMALL)
     assert group.bumps_epoch == raises
-    writes = sum(len(each.writes) for each in transactions)
+    writes = sum(len(transaction.writes) for transaction in transactions)
     assert len(request(group)["success"]) == writes + raises
 
 

@@ -159,7 +159,7 @@ def test_a_patch_offers_its_media_types_and_says_what_kubectl_looks_for() -> Non
     patch = V3["paths"][f"{GROUP_PATH}/namespaces/{{namespace}}/quotas/{{name}}"]["patch"]
 
     assert tuple(patch["requestBody"]["content"]) == PATCH_TYPES
-    query = {each["name"] for each in patch["parameters"] if each["in"] == "query"}
+    query = {parameter["name"] for parameter in patch["parameters"] if parameter["in"] == "query"}
     assert {"fieldValidation", "dryRun", "force", "fieldManager"} <= query
 
 

@@ -53,8 +53,8 @@ def at(data: bytes, *numbers: int) -> list[Value]:
             value
             for message in found
             if isinstance(message, bytes)
-            for each, value in read(message)
-            if each == number
+            for field_number, value in read(message)
+            if field_number == number
         ]
     return found
 

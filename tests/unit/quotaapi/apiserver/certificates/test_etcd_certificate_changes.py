@@ -42,7 +42,7 @@ class Etcd:
         names: asyncio.Queue[str] = asyncio.Queue()
 
         async def greet(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            subject = dict(each[0] for each in writer.get_extra_info("peercert")["subject"])
+            subject = dict(attribute[0] for attribute in writer.get_extra_info("peercert")["subject"])
             names.put_nowait(subject["commonName"])
             writer.close()
 

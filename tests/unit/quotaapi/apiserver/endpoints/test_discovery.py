@@ -32,7 +32,7 @@ async def test_the_group_has_its_version_and_is_fresh() -> None:
     (group,) = await groups()
 
     assert group["metadata"]["name"] == "garden.sapcloud.io"
-    assert [(each["version"], each["freshness"]) for each in group["versions"]] == [
+    assert [(version["version"], version["freshness"]) for version in group["versions"]] == [
         ("v1beta1", "Current")
     ]
 
@@ -45,7 +45,7 @@ async def test_every_kind_is_listed_as_in_plain_discovery() -> None:
         name, _, subresource = one["name"].partition("/")
         listed = found[name]
         if subresource:
-            by_name = {each["subresource"]: each for each in listed["subresources"]}
+            by_name = {subresource["subresource"]: subresource for subresource in listed["subresources"]}
             listed = by_name[subresource]
         else:
             assert listed["scope"] == ("Namespaced" if one["namespaced"] else "Cluster")

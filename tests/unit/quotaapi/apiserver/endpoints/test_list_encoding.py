@@ -25,7 +25,7 @@ def a_long_object(count: int, long: str) -> LongObject:
         for n in range(count)
     ]
     around: Object = {"kind": "List", "metadata": {"continue": ""}, long: None}
-    return LongObject(around, long, records, lambda batch: [each.object() for each in batch])
+    return LongObject(around, long, records, lambda batch: [record.object() for record in batch])
 
 
 async def assert_parts_are_the_whole(obj: LongObject) -> None:

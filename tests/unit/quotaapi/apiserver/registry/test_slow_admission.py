@@ -107,7 +107,7 @@ async def test_a_write_that_is_overtaken_is_admitted_again(gated) -> None:
     gated.opened.set()
     await patch
 
-    assert [sorted(each.obj["metadata"]["labels"]) for each in gated.seen] == [["a"], ["a", "b"]]
+    assert [sorted(attributes.obj["metadata"]["labels"]) for attributes in gated.seen] == [["a"], ["a", "b"]]
     assert (await gated.quota())["metadata"]["labels"] == {"a": "x", "b": "x"}
 
 
@@ -133,7 +133,7 @@ async def test_a_delete_is_admitted_again_for_a_successor_of_its_object(gated) -
     gated.opened.set()
     await delete
 
-    assert len({each.old["metadata"]["uid"] for each in gated.seen}) == 2
+    assert len({attributes.old["metadata"]["uid"] for attributes in gated.seen}) == 2
     assert (await gated.quota())["status"]["used"] == {"shoots": "0"}
 
 

@@ -15,7 +15,7 @@ USAGE = object_key("quotausages", "garden-dev", "garden-trial.share")
 
 def found(records: dict[str, Record]) -> list[tuple[str, str, str]]:
     violations = Verifier().load(1, records.values())
-    return [(each.what, each.expected, each.found) for each in violations]
+    return [(violation.what, violation.expected, violation.found) for violation in violations]
 
 
 @pytest.mark.parametrize(

@@ -24,4 +24,4 @@ def test_a_missing_quota_is_reported_unless_its_bindings_wait_for_it(
 
     violations = Verifier().load(1, simulator.records.values())
 
-    assert [each.found for each in violations] == ["no such quota"] * reported
+    assert [violation.found for violation in violations] == ["no such quota"] * reported

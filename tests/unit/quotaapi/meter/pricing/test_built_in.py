@@ -83,7 +83,7 @@ def test_one_container_costs_its_requests_and_limits(stated, counted, is_init) -
 )
 def test_a_pod_costs_the_most_that_runs_at_one_time(init, containers, cpu) -> None:
     kinds = {"I": container, "S": sidecar}
-    first = [kinds[each[0]](cpu=f"{each[1:]}/{each[1:]}") for each in init.split()]
+    first = [kinds[word[0]](cpu=f"{word[1:]}/{word[1:]}") for word in init.split()]
     obj = pod(*(container(cpu=f"{n}/{n}") for n in containers), init=first)
 
     assert pod_cost(obj) == running(cpu=f"{cpu}/{cpu}")

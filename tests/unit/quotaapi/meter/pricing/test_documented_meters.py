@@ -100,7 +100,7 @@ def test_the_guide_to_budgets_prices_pods(selector: Object, cost: float) -> None
 
 def by_recipe(name: str, obj: Object) -> dict[str, int]:
     """Returns what a recipe charges, without anything built in."""
-    parts = (example(RECIPES, each) for each in ("gpus", name))
+    parts = (example(RECIPES, recipe) for recipe in ("gpus", name))
     meter = a_meter("widgets.example.com", **yaml.safe_load("".join(parts)))
     return cost_of(meter, obj, {"kind": "Node", "metadata": {"name": "n", "labels": T4}})
 

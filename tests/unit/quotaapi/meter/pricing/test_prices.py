@@ -74,7 +74,7 @@ def test_a_resource_claim_is_charged_the_worst_case_and_spends_what_is_allocated
     allocated = claim | {"status": {"allocation": {"devices": {"results": results}}}}
     meter = a_meter("resourceclaims.resource.k8s.io", prices=[{"metric": DEVICES, "perHour": "2"}])
 
-    before, after = (Pricer(meter).price(each, 0, lookup_in()) for each in (claim, allocated))
+    before, after = (Pricer(meter).price(obj, 0, lookup_in()) for obj in (claim, allocated))
 
     count = {"count/resourceclaims.resource.k8s.io": 1}
     assert before.usage == after.usage == nanos({DEVICES: 37, "cost": 74, **count})

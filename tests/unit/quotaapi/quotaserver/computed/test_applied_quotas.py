@@ -46,7 +46,7 @@ async def create_shoot(served: Served, namespace: str, machines: int) -> None:
 
 @pytest_asyncio.fixture
 async def served() -> AsyncIterator[Served]:
-    """Two projects, both with a quota of each scope."""
+    """Two namespaces, both with a quota of each scope."""
     async with a_registry() as (served, _):
         metrics = {"cpus": "30", "memory": "400Gi"}
         await create(served, "cloudprofiles", a_profile())
@@ -67,7 +67,7 @@ async def get(served: Served, namespace: str, name: str) -> Object:
 async def names(served: Served, namespace: str, query: ListQuery) -> list[str]:
     page = await served["appliedquotas"].list(namespace, query)
     metadata = [record.object()["metadata"] for record in page.records]
-    return [f"{each['namespace']}/{each['name']}" for each in metadata]
+    return [f"{entry['namespace']}/{entry['name']}" for entry in metadata]
 
 
 async def test_a_secret_quota_shows_the_total_and_the_own_part(served: Served) -> None:

@@ -183,7 +183,7 @@ async def test_of_a_thousand_groups_some_are_examined(reviews: Reviews) -> None:
 
     assert status["allowed"] is True
     assert 0 < len(status["workers"]) < 10
-    assert {each["largestAutoScalerMax"] for each in status["workers"]} == {8}
+    assert {worker["largestAutoScalerMax"] for worker in status["workers"]} == {8}
 
 
 async def test_amounts_are_judged_like_a_new_claim(reviews: Reviews) -> None:

@@ -22,7 +22,7 @@ TWO = "garden-two"
 
 @pytest_asyncio.fixture
 async def world() -> AsyncIterator[World]:
-    """Two projects on one quota. They pay 0.50 and 1.00 an hour."""
+    """Two namespaces that use one quota. They pay 0.50 and 1.00 an hour."""
     async with a_world() as made:
         await made.have(a_priced_profile(small="0.5"), a_quota(scope="project"))
         for machines, namespace in enumerate((ONE, TWO), 1):
@@ -32,7 +32,7 @@ async def world() -> AsyncIterator[World]:
 
 
 def names(items: list[Object]) -> list[str]:
-    return [f"{each['metadata']['namespace']}/{each['metadata']['name']}" for each in items]
+    return [f"{item['metadata']['namespace']}/{item['metadata']['name']}" for item in items]
 
 
 async def test_a_project_that_has_left_stays_only_in_the_bill(world: World) -> None:
@@ -103,7 +103,7 @@ async def test_only_what_is_charged_on_the_quota_is_revealed_and_no_more_of_it(
         *(f"{ONE}/expiring", f"{ONE}/shoot", f"{TWO}/claim", f"{TWO}/shoot")
     ]
     assert "private" not in str(report)
-    assert [each["expires"] for each in expiring["objects"]] == ["2026-02-01T00:00:00Z"]
+    assert [obj["expires"] for obj in expiring["objects"]] == ["2026-02-01T00:00:00Z"]
     assert "projects" not in expiring
     for selector, expected in {
         "kind=QuotaClaim,objectRef.resource!=pods": [f"{TWO}/claim"],
@@ -151,7 +151,7 @@ async def test_objects_and_groups_are_sorted_over_all_projects_and_pages(
     async def groups(by: str, **more: str) -> list[tuple[str, int, str]]:
         report = await world.report(groupBy=by, limit=limit, **more)
         return [
-            (it["name"], it["count"], it["charged"].get("requests.cpu")) for it in report["groups"]
+            (group["name"], group["count"], group["charged"].get("requests.cpu")) for group in report["groups"]
         ]
 
     largest = await world.report(sortBy="cpu", limit=limit)
@@ -183,7 +183,7 @@ async def test_a_page_ends_when_it_has_enough_amounts(
     report = await world.report(include="projects")
 
     assert [len(page["projects"]) for page in world.pages] == [1, 1]
-    assert [each["name"] for each in report["projects"]] == [ONE, TWO]
+    assert [entry["name"] for entry in report["projects"]] == [ONE, TWO]
 
 
 async def test_a_project_cannot_tell_the_quotas_of_others_from_missing_ones(world: World) -> None:
