@@ -158,7 +158,10 @@ def test_nothing_speaks_of_gardener(server: ServerProcess, quota: Run, tmp_path:
         "expiring",
     ):
         said += [quota(f"{command} {where}") for where in ("-n shop", "-A -o wide")]
-    said += [quota(f"{command} -n shop") for command in ("extend none", "top --sort-by none", "approve none")]
+    said += [
+        quota(f"{command} -n shop")
+        for command in ("extend none", "top --sort-by none", "approve none")
+    ]
     for obj in (pod("large", "shop", 9), a_pod("web", "shop"), {"not": "an object"}):
         (tmp_path / "it.yaml").write_bytes(encode_yaml(obj))
         said.append(quota(f"why -n shop -f {tmp_path}/it.yaml"))
@@ -179,7 +182,9 @@ def test_nothing_speaks_of_gardener(server: ServerProcess, quota: Run, tmp_path:
         said += [column["name"] for column in columns if not column["priority"]]
         said.append(BY_PLURAL[plural].schema.declaration.doc)
 
-    assert [text for text in said if re.search("shoot|binding|cloudprofile", text, re.IGNORECASE)] == []
+    assert [
+        text for text in said if re.search("shoot|binding|cloudprofile", text, re.IGNORECASE)
+    ] == []
 
 
 def answers_to_mistakes(server: ServerProcess) -> Iterator[str]:

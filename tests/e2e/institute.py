@@ -37,17 +37,17 @@ MACHINES = {
 class Institute:
     """The cluster and its people. The history ends at `now`.
 
-    `sponsor` is a kubeconfig with `quotaapi:operator`, and the rights to list namespaces and to get the account's Secret.
-    `member` is a token with `edit` in students. `local_sponsor` is one with `quotaapi:operator` only in research.
+    `admin` is a kubeconfig with `quotaapi:operator`, and the rights to list namespaces and to get the account's Secret.
+    `member` is a token with `edit` in students. `local_admin` is one with `quotaapi:operator` only in research.
     `team_member` has `edit` in ml-training. `department_admin` may divide platform/ml in ml-leads.
     """
 
     cluster: RealCluster
     now: datetime
     departments: Departments
-    sponsor: Path
+    admin: Path
     member: str
-    local_sponsor: str
+    local_admin: str
     team_member: str
     department_admin: str
 
@@ -67,8 +67,8 @@ def running_institute(kube_bin: Path, directory: Path, pods_per_team: int) -> It
         with served(cluster, directory, etcd.endpoint, clock.program()):
             asyncio.run(_play(cluster, history, clock))
             clock.release()
-            sponsor = person(cluster, "sam")
-            wait_allowed(cluster, sponsor, "create", "quotas.garden.sapcloud.io", "-A")
+            admin = person(cluster, "sam")
+            wait_allowed(cluster, admin, "create", "quotas.garden.sapcloud.io", "-A")
             _add_team(cluster)
             _add_pods(cluster)
             tokens = (
@@ -77,7 +77,7 @@ def running_institute(kube_bin: Path, directory: Path, pods_per_team: int) -> It
                 _token(cluster, "ml-training", "tim"),
                 _token(cluster, "ml-leads", "hanna", "quotas.garden.sapcloud.io"),
             )
-            yield Institute(cluster, now, departments, sponsor, *tokens)
+            yield Institute(cluster, now, departments, admin, *tokens)
 
 
 def _add_team(cluster: RealCluster) -> None:

@@ -181,7 +181,10 @@ class Metering:
 
         def count() -> int:
             found = self.conditions(name)
-            return sum(condition["status"] == "True" or condition["reason"] == but_for for condition in found)
+            return sum(
+                condition["status"] == "True" or condition["reason"] == but_for
+                for condition in found
+            )
 
         try:
             self._home.wait(lambda: count() >= clusters)
@@ -215,6 +218,8 @@ def create_namespaces(team: Team, cluster: RealCluster) -> None:
 
     def have_accounts() -> bool:
         accounts = cluster.get("serviceaccounts", "-A", "--field-selector=metadata.name=default")
-        return {account["metadata"]["namespace"] for account in accounts["items"]} >= {*team.namespaces}
+        return {account["metadata"]["namespace"] for account in accounts["items"]} >= {
+            *team.namespaces
+        }
 
     cluster.wait(have_accounts)

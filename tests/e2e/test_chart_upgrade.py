@@ -37,7 +37,9 @@ def deployed(cluster: RealCluster) -> tuple[str, list[str]]:
     """Returns the servers' image, and their arguments for etcd."""
     pod = cluster.get("deployment", "quotaapi", "-n", "quotaapi")["spec"]["template"]["spec"]
     (container,) = pod["containers"]
-    return container["image"], [argument for argument in container["args"] if argument.startswith("--etcd-")]
+    return container["image"], [
+        argument for argument in container["args"] if argument.startswith("--etcd-")
+    ]
 
 
 @pytest.fixture

@@ -276,7 +276,10 @@ def assert_her_selectors_reach_no_other_department(company: Company) -> None:
     assert "quotas select namespace" in company.claims("speech", 1)
     assert company.claims("shop", 1) == ""
     applied = company.cluster.get("aq", "-n", company.named("shop"))["items"]
-    assert sorted(applied_quota["spec"]["quotaRef"]["name"] for applied_quota in applied) == ["sales", "shop"]
+    assert sorted(applied_quota["spec"]["quotaRef"]["name"] for applied_quota in applied) == [
+        "sales",
+        "shop",
+    ]
     parent = company.cluster.get(QUOTAS, "research", "-n", company.platform)
     assert parent["status"]["used"] == {GPU: "46"}
     readable = (

@@ -117,7 +117,9 @@ class RandomObjects:
         status: Object = {
             "phase": "Running",
             "containerStatuses": [self._reported(container) for container in spec["containers"]],
-            "initContainerStatuses": [self._reported(container) for container in spec["initContainers"]],
+            "initContainerStatuses": [
+                self._reported(container) for container in spec["initContainers"]
+            ],
         }
         await self._write("PATCH", f"pods/{name}/status", {"status": status}, headers=MERGE)
         resources = {"requests": {"cpu": f"{self._random.randint(1, 2000)}m"}}

@@ -144,13 +144,21 @@ async def test_deployments_that_want_forty_pods_get_exactly_five(
     async def have_settled(wanted: int) -> bool:
         """Returns whether every ReplicaSet has its pods or was refused one, and the quota is used up."""
         every = (await api.request("GET", "/apis/apps/v1/replicasets")).body["items"]
-        own = [replica_set for replica_set in every if replica_set["metadata"]["namespace"] in team.namespaces]
+        own = [
+            replica_set
+            for replica_set in every
+            if replica_set["metadata"]["namespace"] in team.namespaces
+        ]
         done = [
             replica_set["status"]["replicas"]
             for replica_set in own
             if replica_set["spec"]["replicas"] == wanted
-            and replica_set["status"].get("observedGeneration") == replica_set["metadata"]["generation"]
-            and (replica_set["status"]["replicas"] == wanted or "exceeded quota" in str(replica_set["status"]))
+            and replica_set["status"].get("observedGeneration")
+            == replica_set["metadata"]["generation"]
+            and (
+                replica_set["status"]["replicas"] == wanted
+                or "exceeded quota" in str(replica_set["status"])
+            )
         ]
         return len(done) == len(deployments) and sum(done) >= wanted
 

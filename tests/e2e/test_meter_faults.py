@@ -176,7 +176,9 @@ class Load:
     async def _check(self) -> None:
         """Looks for a pod that exists before and after the claims are listed, but has none."""
         before = await self.pods()
-        refs = [claim["spec"]["objectRef"] for claim in await self._list(f"{GROUP_PATH}/quotaclaims")]
+        refs = [
+            claim["spec"]["objectRef"] for claim in await self._list(f"{GROUP_PATH}/quotaclaims")
+        ]
         lasting = {before[uid] for uid in before.keys() & (await self.pods()).keys()}
         self.uncharged |= lasting - {(ref["namespace"], ref["name"]) for ref in refs}
 

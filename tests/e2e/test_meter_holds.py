@@ -76,7 +76,12 @@ class Bench:
 
         async def is_watching() -> bool:
             meters = (await self.get(f"{API}/meters"))["items"]
-            own = [cluster for meter in meters for cluster in clusters_of(meter) if cluster["name"] == name]
+            own = [
+                cluster
+                for meter in meters
+                for cluster in clusters_of(meter)
+                if cluster["name"] == name
+            ]
             reasons = [ready_condition(cluster)["reason"] for cluster in own]
             return len(own) == len(meters) and {*reasons} <= {"WebhookNotInForce", "Charged"}
 

@@ -32,7 +32,8 @@ def test_a_meter_that_may_not_read_nodes_says_so(cluster: RealCluster, metering:
     cluster.apply(team.meter(prices=[CPU | {"nodeLabels": {"pool": "spot"}}, CPU]))
     cluster.wait(
         lambda: any(
-            "give the meter permission" in condition["message"] for condition in metering.conditions("pods")
+            "give the meter permission" in condition["message"]
+            for condition in metering.conditions("pods")
         )
     )
     [condition] = metering.conditions("pods")

@@ -140,7 +140,9 @@ def test_a_webhook_that_kube_apiserver_cannot_reach_is_not_in_force(cluster, met
     cluster.apply(team.meter(action="Warn"))
 
     cluster.wait(lambda: "connection refused" in str(cluster.get("meter", "pods")["status"]))
-    assert [condition["reason"] for condition in metering.conditions("pods")] == ["WebhookNotInForce"]
+    assert [condition["reason"] for condition in metering.conditions("pods")] == [
+        "WebhookNotInForce"
+    ]
     assert "the webhook is not active" in meter.log()
 
 

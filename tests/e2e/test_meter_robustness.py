@@ -55,7 +55,9 @@ async def test_a_deployment_that_a_resource_quota_refuses_leaves_room_for_its_si
 
     def reviews() -> int:
         lines = (
-            line for replica in replicas for line in replica.request("GET", "/metrics")[1].splitlines()
+            line
+            for replica in replicas
+            for line in replica.request("GET", "/metrics")[1].splitlines()
         )
         counts = (
             line.split()[-1] for line in lines if line.startswith("quotaapi_meter_reviews_total")

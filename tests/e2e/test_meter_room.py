@@ -18,7 +18,7 @@ from tests.waiting import until
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
 ENDLESS_RESERVATION = "--hold=1h"
-"""Anything that happens with this setup can't have waited for a reservation to expire."""
+"""With such long reservations, no test can pass just by waiting for one to expire."""
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
 APPLY = {"Content-Type": "application/apply-patch+yaml"}

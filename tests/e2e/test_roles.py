@@ -13,7 +13,9 @@ from tests.e2e.people import member, person, refusal, wait_allowed
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 READ_IN_A_NAMESPACE = [
-    resource.group_resource for resource in RESOURCES if resource.namespaced and "list" in resource.verbs
+    resource.group_resource
+    for resource in RESOURCES
+    if resource.namespaced and "list" in resource.verbs
 ]
 MAY_NOT = "cannot {} resource"
 
@@ -169,7 +171,7 @@ def test_users_without_a_role_can_only_read_profiles(cluster, namespace) -> None
 
 
 @pytest.fixture
-def sponsor(cluster: RealCluster, namespace: str) -> Hands:
+def operator(cluster: RealCluster, namespace: str) -> Hands:
     """A user with the role `quotaapi:operator`, bound as in docs/tasks/roles.md."""
     group = f"sponsors-{namespace}"
     cluster.kubectl("create", "clusterrolebinding", group, "--clusterrole=quotaapi:operator",
@@ -179,7 +181,7 @@ def sponsor(cluster: RealCluster, namespace: str) -> Hands:
     return Hands(cluster, who, namespace)
 
 
-def test_an_operator_can_write_every_kind_of_the_group(cluster, namespace, sponsor, shoot) -> None:
+def test_an_operator_can_write_every_kind_of_the_group(cluster, namespace, operator, shoot) -> None:
     profile = a_profile(name=f"sky-{namespace}")
     limits = a_limit_range(namespace)
     condition = {"type": "Tried", "status": "True", "reason": "Trial", "message": "it was"}
@@ -187,29 +189,29 @@ def test_an_operator_can_write_every_kind_of_the_group(cluster, namespace, spons
     status = encode({"status": {"conditions": [condition]}}).decode()
 
     assert [
-        sponsor.create(profile),
-        sponsor.label(f"cloudprofile/sky-{namespace}"),
-        sponsor("delete", "cloudprofile", f"sky-{namespace}"),
-        sponsor.create(a_quota(name="more", namespace=namespace)),
-        sponsor.label("squota/more"),
-        sponsor("patch", "squota", "more", "--subresource=status", "--type=merge", "-p", status),
-        sponsor("delete", "squota", "more"),
-        sponsor.create(limits),
-        sponsor.label("slr/slr"),
-        sponsor("delete", "slr", "slr"),
-        sponsor.label("shoot/shoot"),
-        sponsor.label("csb/binding"),
-        sponsor("get", ",".join(READ_IN_A_NAMESPACE)),
-        sponsor("get", "bills,corrections", "--all-namespaces"),
+        operator.create(profile),
+        operator.label(f"cloudprofile/sky-{namespace}"),
+        operator("delete", "cloudprofile", f"sky-{namespace}"),
+        operator.create(a_quota(name="more", namespace=namespace)),
+        operator.label("squota/more"),
+        operator("patch", "squota", "more", "--subresource=status", "--type=merge", "-p", status),
+        operator("delete", "squota", "more"),
+        operator.create(limits),
+        operator.label("slr/slr"),
+        operator("delete", "slr", "slr"),
+        operator.label("shoot/shoot"),
+        operator.label("csb/binding"),
+        operator("get", ",".join(READ_IN_A_NAMESPACE)),
+        operator("get", "bills,corrections", "--all-namespaces"),
     ] == [""] * 14
 
 
 def test_an_operator_can_bind_a_secret_with_the_right_to_read_it(
-    cluster, namespace, sponsor
+    cluster, namespace, operator
 ) -> None:
     lent = a_binding(name="lent", namespace=namespace, quotas=["quota"], quota_namespace=namespace)
 
-    denied = sponsor.create(lent)
+    denied = operator.create(lent)
     # As docs/tasks/roles.md has it.
     cluster.kubectl("create", "role", "account", "-n", namespace, "--verb=get",
                     "--resource=secrets", "--resource-name=account")  # fmt: skip
@@ -218,16 +220,16 @@ def test_an_operator_can_bind_a_secret_with_the_right_to_read_it(
 
     assert "cannot reference a secret you are not allowed to read" in denied
     # The server caches the denial for a short time.
-    cluster.wait(lambda: sponsor.create(lent) == "")
-    assert sponsor("get", "secrets") != ""
+    cluster.wait(lambda: operator.create(lent) == "")
+    assert operator("get", "secrets") != ""
     assert [
-        sponsor("patch", "csb", "lent", "--type=merge", "-p", '{"quotas":[]}'),
-        sponsor("delete", "csb", "lent"),
+        operator("patch", "csb", "lent", "--type=merge", "-p", '{"quotas":[]}'),
+        operator("delete", "csb", "lent"),
     ] == ["", ""]
 
 
 def test_the_role_edit_can_neither_pad_a_shoot_nor_remove_a_protected_finalizer(
-    cluster, namespace, sponsor, shoot
+    cluster, namespace, operator, shoot
 ) -> None:
     editor = Hands(cluster, member(cluster, namespace, "edit", "eve"), namespace)
     patch = ("patch", "shoot", "shoot", "--type=merge", "--patch-file=/dev/stdin")
@@ -235,6 +237,6 @@ def test_the_role_edit_can_neither_pad_a_shoot_nor_remove_a_protected_finalizer(
     protect, release = (encode({"metadata": {"finalizers": left}}) for left in (["gardener"], None))
 
     assert "the maximum for non-administrators is 131072" in editor(*patch, stdin=padding)
-    assert [sponsor(*patch, stdin=padding), sponsor(*patch, stdin=protect)] == ["", ""]
+    assert [operator(*patch, stdin=padding), operator(*patch, stdin=protect)] == ["", ""]
     assert "update verb on shoots/finalizers" in editor(*patch, stdin=release)
-    assert sponsor(*patch, stdin=release) == ""
+    assert operator(*patch, stdin=release) == ""

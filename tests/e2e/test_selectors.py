@@ -108,18 +108,20 @@ async def test_a_namespace_that_joins_a_full_quota_is_counted_and_nothing_is_evi
 async def test_a_selector_needs_rights_in_all_namespaces_and_members_see_only_sums(
     cluster: RealCluster, team: Team
 ) -> None:
-    sponsor = member(cluster, team.home, "quotaapi:operator", "sponsor-of-one")
-    wait_allowed(cluster, sponsor, "create", QUOTAS, "-n", team.home)
+    operator = member(cluster, team.home, "quotaapi:operator", "sponsor-of-one")
+    wait_allowed(cluster, operator, "create", QUOTAS, "-n", team.home)
     quota = team.a_quota("shared", 2)
     patch = ("patch", "-n", team.home, f"{QUOTAS}/team", "--type=merge", "-p")
     everywhere = '{"spec": {"namespaceSelector": {"matchLabels": null}}}'
     why = "this requires the update verb on quotas in all namespaces"
 
-    created = cluster.kubectl("create", "-f", "-", stdin=encode(quota), config=sponsor, check=False)
+    created = cluster.kubectl(
+        "create", "-f", "-", stdin=encode(quota), config=operator, check=False
+    )
     assert why in refusal(created)
     await team.api.have(quota)
-    assert why in refusal(cluster.kubectl(*patch, everywhere, config=sponsor, check=False))
-    cluster.kubectl(*patch, '{"spec": {"metrics": {"shoots": "3"}}}', config=sponsor)
+    assert why in refusal(cluster.kubectl(*patch, everywhere, config=operator, check=False))
+    cluster.kubectl(*patch, '{"spec": {"metrics": {"shoots": "3"}}}', config=operator)
 
     own = await team.new_project()
     other = await team.new_project()

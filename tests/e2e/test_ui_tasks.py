@@ -113,7 +113,7 @@ def start(institute: Institute, cluster: RealCluster) -> Iterator[Callable[[str]
         *(f"--server={cluster.url}", f"--certificate-authority={cluster.kube.path}"),
     )
     with (
-        running_ui(f"--kubeconfig={institute.sponsor}") as local,
+        running_ui(f"--kubeconfig={institute.admin}") as local,
         running_ui(*behind_proxy) as proxied,
         chromium() as browser,
     ):
@@ -129,7 +129,7 @@ def start(institute: Institute, cluster: RealCluster) -> Iterator[Callable[[str]
 
 
 @pytest.fixture
-def sponsor(start) -> Task:
+def admin(start) -> Task:
     task: Task = start("")
     task.sees("Needs attention")
     return task
@@ -147,93 +147,93 @@ def member(start, institute: Institute) -> Task:
     return in_namespace(start(institute.member), "students")
 
 
-def test_a_sponsor_creates_a_quota_for_the_namespaces_of_a_team(sponsor, cluster) -> None:
-    sponsor.click("New quota")
-    sponsor.fill({"Name": "shop", "Namespace": "research", "Labels of the namespaces": "team=shop"})
-    sponsor.fill({"requests.cpu": "64"})
-    sponsor.click("Continue")
-    sponsor.sees("shop-ci, shop-prod")
-    assert "ml-training" not in sponsor.text()
-    sponsor.sees("the quota is not enforced: the Meter pods only warns")
-    sponsor.click("Create this quota")
+def test_an_admin_creates_a_quota_for_the_namespaces_of_a_team(admin, cluster) -> None:
+    admin.click("New quota")
+    admin.fill({"Name": "shop", "Namespace": "research", "Labels of the namespaces": "team=shop"})
+    admin.fill({"requests.cpu": "64"})
+    admin.click("Continue")
+    admin.sees("shop-ci, shop-prod")
+    assert "ml-training" not in admin.text()
+    admin.sees("the quota is not enforced: the Meter pods only warns")
+    admin.click("Create this quota")
 
     spec = cluster.get("quotas.garden.sapcloud.io", "shop", "-n", "research")["spec"]
     assert (spec["scope"], spec["metrics"]) == ("shared", {"requests.cpu": "64"})
     assert spec["namespaceSelector"] == {"matchLabels": {"team": "shop"}}
 
 
-def test_a_sponsor_attaches_a_project_to_an_account_and_its_total(sponsor, cluster) -> None:
-    sponsor.click("Quotas")
-    sponsor.click("research/lab")
-    sponsor.click(sponsor.text("main a[href$='/bind']"))
-    sponsor.fill({"Bind to namespace": "newcomers"})
-    sponsor.click("Bind")
+def test_an_admin_attaches_a_project_to_an_account_and_its_total(admin, cluster) -> None:
+    admin.click("Quotas")
+    admin.click("research/lab")
+    admin.click(admin.text("main a[href$='/bind']"))
+    admin.fill({"Bind to namespace": "newcomers"})
+    admin.click("Bind")
 
     (binding,) = cluster.get("secretbindings,crosssecretbindings", "-n", "newcomers")["items"]
     assert binding["secretRef"] == {"namespace": "research", "name": "aws-account"}
     assert sorted(quota["name"] for quota in binding["quotas"]) == ["lab", "total"]
 
 
-def test_a_sponsor_finds_who_uses_most_gpus(sponsor) -> None:
-    sponsor.click("Usage")
-    sponsor.click("GPUs", shows=("GPUs", "th[aria-sort=descending]"))
+def test_an_admin_finds_who_uses_most_gpus(admin) -> None:
+    admin.click("Usage")
+    admin.click("GPUs", shows=("GPUs", "th[aria-sort=descending]"))
 
-    first = [(row["Namespace"], row["GPUs"]) for row in sponsor.table()[:3]]
+    first = [(row["Namespace"], row["GPUs"]) for row in admin.table()[:3]]
     assert first == [("genomics", "5"), ("robotics", "4"), ("climate", "2")]
 
 
-def test_a_sponsor_finds_what_expires_this_week(sponsor) -> None:
-    assert "workshop" in sponsor.text("#attention")
-    assert "hackathon" not in sponsor.text("#attention")
+def test_an_admin_finds_what_expires_this_week(admin) -> None:
+    assert "workshop" in admin.text("#attention")
+    assert "hackathon" not in admin.text("#attention")
 
 
-def test_a_sponsor_sees_the_usage_of_last_week(sponsor, institute) -> None:
-    sponsor.click("Quotas")
-    sponsor.click("research/total")
-    sponsor.click("Week", shows=("Week", "[aria-label=Range] [aria-current]"))
-    sponsor.click("GPUs", shows=("GPUs, average per day", "figcaption"))
-    sponsor.unfold("#history details")
+def test_an_admin_sees_the_usage_of_last_week(admin, institute) -> None:
+    admin.click("Quotas")
+    admin.click("research/total")
+    admin.click("Week", shows=("Week", "[aria-label=Range] [aria-current]"))
+    admin.click("GPUs", shows=("GPUs, average per day", "figcaption"))
+    admin.unfold("#history details")
 
-    _today, *past = sponsor.table("#history table")
+    _today, *past = admin.table("#history table")
     days = {row["Day"][:3]: (row["robotics"], row["All namespaces"]) for row in past}
     # Four more GPUs ran for half of that day.
     assert days.pop(f"{institute.now - timedelta(days=3):%a}") == ("6", "13")
     assert list(days.values()) == [("4", "11")] * 5
 
 
-def test_a_sponsor_learns_what_a_project_cost_last_month(sponsor) -> None:
-    sponsor.click("Bill")
-    sponsor.click("Last month")
-    sponsor.click("climate")
+def test_an_admin_learns_what_a_project_cost_last_month(admin) -> None:
+    admin.click("Bill")
+    admin.click("Last month")
+    admin.click("climate")
 
-    *days, total = sponsor.table()
+    *days, total = admin.table()
     assert 28 <= len(days) <= 31
     assert {day["Cost"] for day in days} == {f"{2 * 2.5 * 24:.2f}"}
     assert total["Cost"] == f"{2 * 2.5 * 24 * len(days):,.2f}"
 
 
-def test_a_sponsor_finds_the_workload_and_the_person_that_use_most(sponsor) -> None:
+def test_an_admin_finds_the_workload_and_the_person_that_use_most(admin) -> None:
     def largest(title: str) -> tuple[str, int]:
         """Pods never start here, because there is no kubelet."""
-        *rows, _total = sponsor.table()
+        *rows, _total = admin.table()
         cpus = {row[title]: row["Pending CPUs"] for row in rows if "(no" not in row[title]}
         return max(
             ((name, int(text)) for name, text in cpus.items() if text.isdigit()), key=itemgetter(1)
         )
 
-    sponsor.click("Usage")
-    sponsor.click("By workload")
+    admin.click("Usage")
+    admin.click("By workload")
     assert largest("Workload") == ("web", 6)
 
-    sponsor.click("By label owner")
+    admin.click("By label owner")
     assert largest("owner") == ("ben", 8)
 
 
-def test_a_sponsor_exports_the_last_quarter(sponsor) -> None:
-    sponsor.click("Bill")
-    sponsor.click("Last quarter")
+def test_an_admin_exports_the_last_quarter(admin) -> None:
+    admin.click("Bill")
+    admin.click("Last quarter")
 
-    rows = csv.DictReader(sponsor.download("Export CSV").splitlines())
+    rows = csv.DictReader(admin.download("Export CSV").splitlines())
     (climate,) = (row for row in rows if row["namespace"] == "climate")
     first = date.fromisoformat(climate["from"])
     last = date.fromisoformat(climate["to"])
@@ -243,36 +243,36 @@ def test_a_sponsor_exports_the_last_quarter(sponsor) -> None:
     assert climate["cost"] == f"{2 * 2.5 * 24 * days:.2f}"
 
 
-def test_a_sponsor_grants_half_of_a_request(sponsor, cluster) -> None:
-    sponsor.sees("4 more GPUs", "#attention")
-    sponsor.click("climate/more-gpus")
-    sponsor.sees("4 more: 8 to 12")
-    sponsor.click("Grant half")
+def test_an_admin_grants_half_of_a_request(admin, cluster) -> None:
+    admin.sees("4 more GPUs", "#attention")
+    admin.click("climate/more-gpus")
+    admin.sees("4 more: 8 to 12")
+    admin.click("Grant half")
 
     status = cluster.get("quotarequest", "more-gpus", "-n", "climate")["status"]
     assert (status["phase"], status["decidedBy"]) == ("Granted", "sam")
     assert status["granted"] == {"metrics": {"gpu": "2"}}
 
 
-def test_a_sponsor_ends_the_access_of_a_project(sponsor, cluster) -> None:
-    sponsor.click("Quotas")
-    sponsor.click("research/course")
-    sponsor.click(sponsor.label("main a[href^='/namespaces/visitors/end-access']"))
-    sponsor.click("End the access")
+def test_an_admin_ends_the_access_of_a_project(admin, cluster) -> None:
+    admin.click("Quotas")
+    admin.click("research/course")
+    admin.click(admin.label("main a[href^='/namespaces/visitors/end-access']"))
+    admin.click("End the access")
 
     assert (
         "deletionTimestamp"
         in cluster.get("crosssecretbinding", "aws", "-n", "visitors")["metadata"]
     )
-    sponsor.sees("Access to the account research/aws-account has ended")
-    assert not sponsor.offers("Request more of research/course")
+    admin.sees("Access to the account research/aws-account has ended")
+    assert not admin.offers("Request more of research/course")
     assert "being deleted" in refused_cluster(cluster, "visitors", "small", 1)
 
 
-def test_a_sponsor_with_rights_in_one_namespace_is_not_told_of_missing_rights(
+def test_an_admin_with_rights_in_one_namespace_is_not_told_of_missing_rights(
     start, institute
 ) -> None:
-    task = in_namespace(start(institute.local_sponsor), "research")
+    task = in_namespace(start(institute.local_admin), "research")
 
     task.sees("workshop", "#attention")
     task.click("Quotas")
@@ -318,54 +318,52 @@ def test_a_member_extends_a_cluster_by_the_days_that_were_granted(
     assert datetime.fromisoformat(annotations[EXPIRATION]) == institute.now + timedelta(days=4 + 7)
 
 
-def test_a_sponsor_sets_prices_and_a_budget_for_a_team(sponsor, cluster) -> None:
-    sponsor.click("Set prices")
-    sponsor.fill({"Price per hour 1": "0.04", "Price per hour 3": "2.50"})
-    sponsor.click("Save, and give a team a budget")
-    sponsor.fill({"Namespace": "platform"})
-    sponsor.fill(
-        {"Name": "money", "Labels of the namespaces": "team=ml", "Budget in money": "5000"}
-    )
-    sponsor.fill({"GPUs": "100"})
-    sponsor.click("Continue")
-    sponsor.click("Create this quota")
+def test_an_admin_sets_prices_and_a_budget_for_a_team(admin, cluster) -> None:
+    admin.click("Set prices")
+    admin.fill({"Price per hour 1": "0.04", "Price per hour 3": "2.50"})
+    admin.click("Save, and give a team a budget")
+    admin.fill({"Namespace": "platform"})
+    admin.fill({"Name": "money", "Labels of the namespaces": "team=ml", "Budget in money": "5000"})
+    admin.fill({"GPUs": "100"})
+    admin.click("Continue")
+    admin.click("Create this quota")
 
     assert cluster.get("meter", "pods")["spec"]["prices"] == [
         {"metric": "requests.cpu", "perHour": "0.04"},
         {"metric": GPU, "perHour": "2.50"},
     ]
-    sponsor.sees("5,000.00 a month")
+    admin.sees("5,000.00 a month")
     spec = cluster.get("quotas.garden.sapcloud.io", "money", "-n", "platform")["spec"]
     assert spec["namespaceSelector"] == {"matchLabels": {"team": "ml"}}
 
 
-def test_a_sponsor_learns_that_a_quota_is_not_enforced_and_why(sponsor) -> None:
-    sponsor.click("Quotas")
+def test_an_admin_learns_that_a_quota_is_not_enforced_and_why(admin) -> None:
+    admin.click("Quotas")
     assert "platform/ml" in [
-        row["Quota"] for row in sponsor.table() if row["Enforcement"] == "Not enforced"
+        row["Quota"] for row in admin.table() if row["Enforcement"] == "Not enforced"
     ]
-    sponsor.click("platform/ml")
-    sponsor.sees("This quota is not enforced: the Meter pods only warns")
-    sponsor.click("Meter pods")
+    admin.click("platform/ml")
+    admin.sees("This quota is not enforced: the Meter pods only warns")
+    admin.click("Meter pods")
 
-    sponsor.sees("Only warns")
-    sponsor.sees("no meter has reported yet")
+    admin.sees("Only warns")
+    admin.sees("no meter has reported yet")
 
 
 def test_a_department_admin_divides_her_quota(start, institute, cluster) -> None:
-    admin = in_namespace(start(institute.department_admin), "ml-leads")
+    department_admin = in_namespace(start(institute.department_admin), "ml-leads")
 
-    admin.click("Divide platform/ml")
-    admin.fill({"Name": "training", "Labels of the namespaces": "*"})
-    admin.fill({"GPUs": "20"})
-    admin.click("Continue")
-    admin.sees("but the parent has only 8")
-    admin.sees("The parent has 8")
-    admin.click("Create this quota")
+    department_admin.click("Divide platform/ml")
+    department_admin.fill({"Name": "training", "Labels of the namespaces": "*"})
+    department_admin.fill({"GPUs": "20"})
+    department_admin.click("Continue")
+    department_admin.sees("but the parent has only 8")
+    department_admin.sees("The parent has 8")
+    department_admin.click("Create this quota")
 
-    admin.sees("20 allocated", ".tree")
-    admin.sees("Overcommitted by 12", ".tree")
-    assert admin.offers("Divide platform/ml")
+    department_admin.sees("20 allocated", ".tree")
+    department_admin.sees("Overcommitted by 12", ".tree")
+    assert department_admin.offers("Divide platform/ml")
     spec = cluster.get("quotas.garden.sapcloud.io", "training", "-n", "ml-leads")["spec"]
     assert spec["parentRef"] == {"namespace": "platform", "name": "ml"}
 
@@ -387,10 +385,10 @@ def test_a_team_gets_from_a_refusal_to_a_sent_request(start, institute, cluster)
 
 
 @pytest.fixture
-def administrator(sponsor: Task) -> Task:
+def administrator(admin: Task) -> Task:
     """The administrator of thirty teams, who gets only three clicks for each task."""
-    sponsor.max_clicks = 3
-    return sponsor
+    admin.max_clicks = 3
+    return admin
 
 
 def test_an_administrator_finds_the_team_that_will_overrun_its_budget_first(

@@ -39,7 +39,7 @@ def test_a_sponsor_reads_all_projects_and_a_member_only_the_own(cluster, namespa
             a_claim(namespace=project),
             request,
         )
-    sponsor = member(cluster, namespace, "quotaapi:operator", f"sponsor-{namespace}")
+    operator = member(cluster, namespace, "quotaapi:operator", f"sponsor-{namespace}")
     viewer = member(cluster, namespace, "view", f"viewer-{namespace}")
     admin = member(cluster, blue, "admin", f"admin-{blue}")
     whole = f"{namespace}/quotas/trial/usage"
@@ -52,7 +52,7 @@ def test_a_sponsor_reads_all_projects_and_a_member_only_the_own(cluster, namespa
     assert [entry["name"] for entry in report["projects"]] == [blue, red]
     assert [len(report[name]) for name in ("requests", "bindings", "objects")] == [2, 2, 4]
     assert report["objects"][1]["createdBy"]
-    assert "Forbidden" in refused(cluster, sponsor, f"{blue}/shoots")
+    assert "Forbidden" in refused(cluster, operator, f"{blue}/shoots")
     assert [project["name"] for project in part["projects"]] == [blue]
     billed = read(cluster, viewer, f"{whole}?include=bill&{since}")["bill"]
     (own_bill,) = read(cluster, admin, f"{blue}/bills?quota={namespace}/trial&{since}")["items"]

@@ -89,9 +89,13 @@ async def test_one_decision_serves_a_verb_in_a_namespace(cluster, post, namespac
     assert await codes(post, *patches) == [404] * 20
 
     asked = [
-        review["resourceAttributes"] for review in cluster.reviewed if "resourceAttributes" in review
+        review["resourceAttributes"]
+        for review in cluster.reviewed
+        if "resourceAttributes" in review
     ]
-    assert [attributes.get("name") for attributes in asked if attributes["verb"] == "patch"] == [None]
+    assert [attributes.get("name") for attributes in asked if attributes["verb"] == "patch"] == [
+        None
+    ]
     assert cluster.asked[ACCESS_REVIEWS] <= 2
 
 

@@ -48,7 +48,9 @@ def test_the_cost_is_the_sum_of_the_first_entries_that_match(prices, node, usage
     exact = Fraction()
     for entry in prices:
         if all(node[key] == value for key, value in entry["nodeLabels"].items()):
-            exact += left.pop(entry["metric"], 0) * Fraction(int(entry["perHour"]), int(entry["per"]))
+            exact += left.pop(entry["metric"], 0) * Fraction(
+                int(entry["perHour"]), int(entry["per"])
+            )
 
     cost = cost_of(usage, MeterPrices({"prices": prices}).on_node(node))
 

@@ -79,7 +79,9 @@ def test_every_job_has_a_deadline_and_no_pod_gets_the_key_of_etcds_ca() -> None:
 
 
 def test_every_container_runs_a_command_that_exists() -> None:
-    containers = [container for pod in pods_of(rendered(EVERYTHING)) for container in pod["containers"]]
+    containers = [
+        container for pod in pods_of(rendered(EVERYTHING)) for container in pod["containers"]
+    ]
 
     for command in {container["args"][0] for container in containers if "command" not in container}:
         with pytest.raises(SystemExit, match="0"):

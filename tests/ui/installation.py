@@ -23,7 +23,7 @@ from tests.harness.etcd import running_etcd
 from tests.harness.ports import bound
 from tests.harness.server import GROUP_PATH, ROOT, STOP_SECONDS
 
-SPONSOR = "sam@example.com"
+ADMIN = "sam@example.com"
 OPERATOR = "olga@example.com"
 RULES = {
     role["metadata"]["name"]: role["rules"]
@@ -61,7 +61,7 @@ def _allowed(spec: Object) -> bool:
     The users `view@NAMESPACE`, `edit@NAMESPACE` and `operator@NAMESPACE` have that role in that namespace.
     """
     asked = spec.get("resourceAttributes")
-    if spec["user"] == SPONSOR or asked is None:
+    if spec["user"] == ADMIN or asked is None:
         return True
     if spec["user"] == OPERATOR:
         return asked["resource"] != "namespaces" and (asked["resource"], asked["verb"]) != (
@@ -145,7 +145,7 @@ class Installation:
         headers = {"Content-Type": "application/merge-patch+json"} if method == "PATCH" else {}
         url = f"{server.url}{GROUP_PATH}/{path}"
         ca = str(server.authorities.serving.path)
-        return fetch(method, url, SPONSOR, json=body, headers=headers, verify=ca)
+        return fetch(method, url, ADMIN, json=body, headers=headers, verify=ca)
 
     def plugin(self, token: str, *arguments: str) -> int:
         """Runs `kubectl quota` in this process, and returns its exit code."""
@@ -185,5 +185,5 @@ def installed(directory: Path, **server_options: Any) -> Iterator[Installation]:
         )
         with cluster.server, running_ui(*arguments) as url:
             installation = Installation(url, cluster)
-            installation.user(SPONSOR)
+            installation.user(ADMIN)
             yield installation

@@ -17,7 +17,7 @@ from pathlib import Path
 from apis.garden.storage_keys import object_key
 from tests.builders import a_claim, a_quota
 from tests.harness.api import Object
-from tests.ui.installation import SPONSOR, Installation, fetch, installed
+from tests.ui.installation import ADMIN, Installation, fetch, installed
 from tests.ui.reader import Reader
 from tests.waiting import wait_until
 
@@ -120,15 +120,15 @@ def main(pods: int) -> None:
         member = site.user(f"view@{PROJECT}")
         print(f"Seconds with {pods:,} pods, without the start of the plugin:\n  wall    CPU server")
         for user, arguments in (
-            (SPONSOR, f"--quota {QUOTA} --by workload"),
-            (SPONSOR, f"--quota {QUOTA} --by object"),
+            (ADMIN, f"--quota {QUOTA} --by workload"),
+            (ADMIN, f"--quota {QUOTA} --by object"),
             (member, f"-n {PROJECT} --by workload"),
             (member, f"-n {PROJECT} --sort-by cpu"),
         ):
             _time(site, f"top {arguments}", partial(first_in_the_plugin, site, user, arguments))
         for user, path in (
-            (SPONSOR, "/usage?by=object&objects-sort=-pending:cpu"),
-            (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-pending:cpu"),
+            (ADMIN, "/usage?by=object&objects-sort=-pending:cpu"),
+            (ADMIN, f"/quotas/{QUOTA}?objects-sort=-pending:cpu"),
             (member, f"/namespaces/{PROJECT}?claims-sort=-pending:cpu"),
         ):
             _time(site, path, partial(first_on_the_page, site, user, path))

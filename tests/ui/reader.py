@@ -63,9 +63,15 @@ class Reader:
         for element in self.page.iter():
             if element.tag == "input" and element.get("aria-label") == name:
                 return element
-            if element.tag == "label" and name in (text_of(element), *(child.get("title") for child in element)):
+            if element.tag == "label" and name in (
+                text_of(element),
+                *(child.get("title") for child in element),
+            ):
                 return self._by_id(element.attrib["for"])
-            if element.tag in ("a", "button") and name in (text_of(element), element.get("aria-label")):
+            if element.tag in ("a", "button") and name in (
+                text_of(element),
+                element.get("aria-label"),
+            ):
                 return element
         raise AssertionError(f"no control {name!r} at {self.url}:\n{self.text()}")
 
@@ -94,7 +100,9 @@ class Reader:
         """Returns the values that a field offers or suggests."""
         field = self.control(label)
         options = self._by_id(field.attrib["list"]) if "list" in field.attrib else field
-        return [option.attrib["value"] for option in options.iter("option") if option.attrib["value"]]
+        return [
+            option.attrib["value"] for option in options.iter("option") if option.attrib["value"]
+        ]
 
     def fill(self, fields: Mapping[str, str]) -> None:
         """Types or chooses values. A checkbox is ticked by any text, and cleared by none."""
@@ -110,7 +118,9 @@ class Reader:
             self._load("GET", control.attrib["href"])
             return
         form = next(form for form in self.page.iter("form") if control in form.iter())
-        fields = [element for element in form.iter() if element.tag in ("input", "select", "textarea")]
+        fields = [
+            element for element in form.iter() if element.tag in ("input", "select", "textarea")
+        ]
         values = {
             field.attrib["name"]: value
             for field in (*fields, control)
@@ -147,7 +157,9 @@ def crawl(site: Installation, user: str, *start: str) -> dict[str, str]:
         pages[path] = answer.text
         # Links that sort, filter or export a table lead to the same view.
         links = map(unescape, re.findall(r'(?:<a [^>]*href|action)="(/[^"#]*)', answer.text))
-        found |= {link for link in links if not re.search("-sort=|export=|type=", link)} - set(pages)
+        found |= {link for link in links if not re.search("-sort=|export=|type=", link)} - set(
+            pages
+        )
     return pages
 
 
@@ -156,7 +168,9 @@ def _value(field: Element) -> str | None:
         return "on" if field.get("typed", "checked" in field.attrib) else None
     if field.tag == "select" and "typed" not in field.attrib:
         options = list(field.iter("option"))
-        return next((option for option in options if "selected" in option.attrib), options[0]).attrib["value"]
+        return next(
+            (option for option in options if "selected" in option.attrib), options[0]
+        ).attrib["value"]
     return field.get(
         "typed", (field.text or "") if field.tag == "textarea" else field.get("value", "")
     )

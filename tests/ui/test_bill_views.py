@@ -13,7 +13,7 @@ import pytest
 from tests.builders import a_claim, a_quota, an_object
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
-from tests.ui.installation import SPONSOR, Installation, fetch, installed
+from tests.ui.installation import ADMIN, Installation, fetch, installed
 from tests.ui.reader import Reader
 
 pytestmark = pytest.mark.integration
@@ -80,7 +80,7 @@ def costs(page: Reader) -> list[tuple[str, str]]:
 
 
 def test_the_overview_counts_namespaces_without_a_quota(site) -> None:
-    page = Reader(site.url, SPONSOR)
+    page = Reader(site.url, ADMIN)
 
     assert "1,420.00 EUR" in page.text("spent")
     assert "6.00 EUR" in page.text("hourly")
@@ -93,7 +93,7 @@ def test_the_overview_counts_namespaces_without_a_quota(site) -> None:
 
 
 def test_a_namespace_without_a_quota_has_a_row_and_a_page_for_its_users(site) -> None:
-    rows = {row["Namespace"]: row["Cost"] for row in Reader(site.url, SPONSOR, "/usage").rows()}
+    rows = {row["Namespace"]: row["Cost"] for row in Reader(site.url, ADMIN, "/usage").rows()}
     page = Reader(site.url, site.user("view@sandbox"), "/?namespace=sandbox")
 
     assert rows == {"vision": "3.00", "speech": "2.00", "sandbox": "1.00", "Total": "6.00"}
@@ -104,13 +104,13 @@ def test_a_namespace_without_a_quota_has_a_row_and_a_page_for_its_users(site) ->
 
 
 def test_a_correction_is_a_row_of_its_own_in_the_report_and_its_csv(site) -> None:
-    page = Reader(site.url, SPONSOR, "/bill")
+    page = Reader(site.url, ADMIN, "/bill")
 
-    exported = fetch("GET", urljoin(page.url, page.control("Export CSV").attrib["href"]), SPONSOR)
+    exported = fetch("GET", urljoin(page.url, page.control("Export CSV").attrib["href"]), ADMIN)
 
     assert costs(page) == [
         ("vision", "720.00"),
-        (f"vision (correction)For 9 Dec, by {SPONSOR}: {REASON}", "-20.00"),
+        (f"vision (correction)For 9 Dec, by {ADMIN}: {REASON}", "-20.00"),
         ("speech", "480.00"),
         ("sandbox", "240.00"),
         ("Total", "1,420.00"),
@@ -127,7 +127,7 @@ def test_a_correction_is_a_row_of_its_own_in_the_report_and_its_csv(site) -> Non
     ],
 )  # fmt: skip
 def test_a_report_is_grouped_by_a_billing_label_or_by_quota(site, choice, expected) -> None:
-    page = Reader(site.url, SPONSOR, "/bill")
+    page = Reader(site.url, ADMIN, "/bill")
 
     page.press(choice)
     page.press("This quarter")
@@ -139,7 +139,7 @@ def test_a_report_shows_the_warnings_of_the_server(site) -> None:
     (bill,) = site.api("GET", "bills?groupBy=label:colour").json()["items"]
     (warning,) = bill["warnings"]
 
-    assert warning.lower() in Reader(site.url, SPONSOR, "/bill?by=label:colour").text().lower()
+    assert warning.lower() in Reader(site.url, ADMIN, "/bill?by=label:colour").text().lower()
 
 
 @pytest.mark.parametrize("path", ["/", "/usage", "/bill", "/bill?by=quota"])
@@ -158,7 +158,7 @@ def test_the_overview_sends_no_more_requests_if_there_are_more_quotas(site, monk
     def overview() -> list[str]:
         sent: list[str] = []
         monkeypatch.setattr(site.cluster, "forwarded", sent)
-        assert Reader(site.url, SPONSOR).status == 200
+        assert Reader(site.url, ADMIN).status == 200
         return sorted(address.partition("?")[0].rpartition("/")[2] for address in sent)
 
     before = overview()
@@ -169,13 +169,13 @@ def test_the_overview_sends_no_more_requests_if_there_are_more_quotas(site, monk
 
 
 def test_the_bill_has_gpu_hours_although_nothing_limits_them(site) -> None:
-    page = Reader(site.url, SPONSOR, "/bill?namespace=sandbox")
+    page = Reader(site.url, ADMIN, "/bill?namespace=sandbox")
 
     assert page.rows()[-1]["GPU hours"] == "240.00"
 
 
 def test_three_clicks_show_a_month_by_department(site) -> None:
-    page = Reader(site.url, SPONSOR)
+    page = Reader(site.url, ADMIN)
 
     for control in ("Bill", "By department", "Last month"):
         page.press(control)
@@ -191,4 +191,4 @@ def test_three_clicks_show_a_month_by_department(site) -> None:
     ["by=colour", "label=team", "within=ada", "quota=research", "label=team=a&by=workload", "workload=&by=quota"],
 )  # fmt: skip
 def test_a_filter_is_never_silently_ignored(site, query: str) -> None:
-    assert Reader(site.url, SPONSOR, f"/usage?{query}").status in (400, 404)
+    assert Reader(site.url, ADMIN, f"/usage?{query}").status in (400, 404)

@@ -14,7 +14,7 @@ import pytest
 from tests.builders import a_claim, a_quota
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
-from tests.ui.installation import SPONSOR, Installation, installed
+from tests.ui.installation import ADMIN, Installation, installed
 from tests.ui.reader import Reader, text_of
 from tests.waiting import wait_until
 
@@ -100,7 +100,7 @@ def rows_in(page: Reader, element_id: str) -> list[list[str]]:
 def test_spending_climbs_through_the_period_and_the_forecast_leaves_out_pending_pods(
     site, path
 ) -> None:
-    page = Reader(site.url, SPONSOR, path)
+    page = Reader(site.url, ADMIN, path)
 
     assert spending_by_day(page) == ["96.00", "192.00", "240.00"]
     assert budget_figures(page) == ["240.00", f"{4 * 24 * 7}.00", "4.00 per hour"]
@@ -115,9 +115,9 @@ def test_a_team_member_sees_the_whole_budget_but_only_their_own_days(site) -> No
 
 
 def test_running_and_pending_are_shown_apart(site) -> None:
-    quota = Reader(site.url, SPONSOR, "/quotas/platform/steady")
-    namespace = Reader(site.url, SPONSOR, "/namespaces/steady-a")
-    form = Reader(site.url, SPONSOR, "/quotas/platform/steady/edit")
+    quota = Reader(site.url, ADMIN, "/quotas/platform/steady")
+    namespace = Reader(site.url, ADMIN, "/namespaces/steady-a")
+    form = Reader(site.url, ADMIN, "/quotas/platform/steady/edit")
 
     assert "3 running, 4 pending" in quota.text("usage")
     assert rows_in(quota, "namespaces") == [
@@ -130,7 +130,7 @@ def test_running_and_pending_are_shown_apart(site) -> None:
 
 
 def test_the_form_for_a_new_quota_shows_the_usage_of_the_team_that_it_selects(site) -> None:
-    page = Reader(site.url, SPONSOR, "/quotas/new?namespace=platform")
+    page = Reader(site.url, ADMIN, "/quotas/new?namespace=platform")
     page.fill({"Name": "second", "Labels of the namespaces": "team=steady", "GPUs": "2"})
 
     page.press("Continue")
@@ -140,7 +140,7 @@ def test_the_form_for_a_new_quota_shows_the_usage_of_the_team_that_it_selects(si
 
 
 def test_a_quota_has_the_refusals_of_all_its_namespaces_and_a_namespace_only_its_own(site) -> None:
-    of_quota = rows_in(Reader(site.url, SPONSOR, "/quotas/platform/steady"), "refusals")
+    of_quota = rows_in(Reader(site.url, ADMIN, "/quotas/platform/steady"), "refusals")
     member = site.user("view@steady-a")
     (of_namespace,) = rows_in(Reader(site.url, member, "/namespaces/steady-a"), "refusals")
 
@@ -150,7 +150,7 @@ def test_a_quota_has_the_refusals_of_all_its_namespaces_and_a_namespace_only_its
 
 
 def test_a_quota_is_switched_to_deny_and_back(site) -> None:
-    page = Reader(site.url, SPONSOR, "/quotas/platform/trial")
+    page = Reader(site.url, ADMIN, "/quotas/platform/trial")
     before = spec_of(site, "trial")
     assert rows_in(page, "refusals")[0][-2] == "Warned"
 
@@ -161,7 +161,7 @@ def test_a_quota_is_switched_to_deny_and_back(site) -> None:
     assert spec_of(site, "trial") == before | {"action": "Deny"}
 
     page.press("Switch to Warn")
-    stale = Reader(site.url, SPONSOR, "/quotas/platform/trial/action")
+    stale = Reader(site.url, ADMIN, "/quotas/platform/trial/action")
     page.press("Switch to Warn")
     stale.press("Switch to Warn")
     assert (stale.status, spec_of(site, "trial")) == (409, before)
@@ -169,7 +169,7 @@ def test_a_quota_is_switched_to_deny_and_back(site) -> None:
 
 def test_eviction_needs_a_confirmation_and_its_grace_period_can_be_reset(site) -> None:
     path = "/quotas/platform/edited/edit"
-    page = Reader(site.url, SPONSOR, path)
+    page = Reader(site.url, ADMIN, path)
     page.fill({"When it is spent": "Evict", "Grace period": "1m", "Period": "Quarter"})
     page.press("Save")
     assert "5m" in page.hint("Grace period")
@@ -208,13 +208,13 @@ def test_the_pods_with_a_notice_are_listed_with_the_earliest_first(site) -> None
         rows = rows_in(Reader(site.url, site.user(user), path), "evictions")
         return [(row[0].partition("Job/")[0], row[-1].split()[-2]) for row in rows]
 
-    assert evictions(SPONSOR, "/quotas/platform/evicted") == [
+    assert evictions(ADMIN, "/quotas/platform/evicted") == [
         ("serve", "13:00"),
         ("train", "14:00"),
     ]
     assert evictions("view@evicted-a", "/namespaces/evicted-a") == [("train", "14:00")]
     assert (
-        Reader(site.url, SPONSOR, "/quotas/platform/steady").page.find(".//*[@id='evictions']")
+        Reader(site.url, ADMIN, "/quotas/platform/steady").page.find(".//*[@id='evictions']")
         is None
     )
 
@@ -223,7 +223,7 @@ def test_the_pods_with_a_notice_are_listed_with_the_earliest_first(site) -> None
 @pytest.mark.usefixtures("_notices")
 @pytest.mark.parametrize("path", ["/quotas/platform/evicted", "/namespaces/steady-a"])
 def test_the_views_are_accessible_in_light_and_dark_and_on_a_phone(site, browser, path) -> None:
-    browser.open(site.url + path, SPONSOR)
+    browser.open(site.url + path, ADMIN)
 
     for scheme, width in (("light", 1280), ("dark", 390)):
         browser.emulate(scheme, width)

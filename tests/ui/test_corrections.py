@@ -9,7 +9,7 @@ import pytest
 from tests.builders import a_claim
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
-from tests.ui.installation import SPONSOR, Installation, fetch, installed
+from tests.ui.installation import ADMIN, Installation, fetch, installed
 from tests.ui.reader import Reader, text_of
 from tests.ui.totals import number_in
 
@@ -43,7 +43,7 @@ def stored(site: Installation, reason: str) -> list[Object]:
 
 def reviewed(site: Installation, day: int, reason: str, **fields: str) -> Reader:
     """Fills in the form for a day, and sends it for review."""
-    page = Reader(site.url, SPONSOR, "/bill?namespace=vision")
+    page = Reader(site.url, ADMIN, "/bill?namespace=vision")
     page.press(f"Correct 2090-12-{day:02}")
     page.fill({"Reason": reason, **fields})
     page.press(REVIEW)
@@ -51,7 +51,7 @@ def reviewed(site: Installation, day: int, reason: str, **fields: str) -> Reader
 
 
 def test_three_clicks_credit_a_team_after_showing_the_spending_of_the_day(site, reason) -> None:
-    page = Reader(site.url, SPONSOR)
+    page = Reader(site.url, ADMIN)
 
     page.press("Bill")
     page.fill({"Namespace to correct": "vision", "Amount": "20.50", "Reason": reason})

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot
-from tests.ui.installation import SPONSOR, installed
+from tests.ui.installation import ADMIN, installed
 from tests.ui.reader import Reader
 
 pytestmark = pytest.mark.integration
@@ -31,20 +31,20 @@ def test_clients_learn_the_currency_from_the_api(
         assert applied["spec"]["currency"] == report["spec"]["currency"] == "EUR"
 
         for path in ("/quotas/garden-trial/total", "/namespaces/blue"):
-            text = Reader(site.url, SPONSOR, path).text()
+            text = Reader(site.url, ADMIN, path).text()
             assert "Cost in EUR per hour" in text
             assert "5,000.00 EUR" in text
             assert " EUR in total" in text
 
-        text = Reader(site.url, SPONSOR, "/quotas/garden-trial/total").text()
+        text = Reader(site.url, ADMIN, "/quotas/garden-trial/total").text()
         assert "5,000.00 EUR a month" in text
 
         for path in ("/usage?by=object", "/usage", "/clusters/blue/dev"):
-            assert "EUR per hour" in Reader(site.url, SPONSOR, path).text()
+            assert "EUR per hour" in Reader(site.url, ADMIN, path).text()
 
-        assert site.plugin(SPONSOR, "top", "-n", "blue") == 0
+        assert site.plugin(ADMIN, "top", "-n", "blue") == 0
         assert "EUR/HOUR" in capsys.readouterr().out
-        assert site.plugin(SPONSOR, "-n", "blue") == 0
+        assert site.plugin(ADMIN, "-n", "blue") == 0
         assert "/5000.00 EUR" in capsys.readouterr().out
 
         site.have(
@@ -52,12 +52,12 @@ def test_clients_learn_the_currency_from_the_api(
             a_binding(name="other", namespace="blue", quotas=["share"]),
             a_request(namespace="blue", quota="share", metrics={"cost": "1"}),
         )
-        assert site.plugin(SPONSOR, "approve", "blue/request", "--yes") == 0
+        assert site.plugin(ADMIN, "approve", "blue/request", "--yes") == 0
         assert "To grant cost: 1.00 EUR/h" in " ".join(capsys.readouterr().err.split())
 
         whole = partial(a_quota, scope="shared", metrics={"cost": "10"}, selects={"team": "typo"})
         site.have(whole(name="all"), whole(namespace="blue", parent="garden-trial/all"))
-        assert site.plugin(SPONSOR, "show", "garden-trial/all") == 0
+        assert site.plugin(ADMIN, "show", "garden-trial/all") == 0
         shown = " ".join("".join(capsys.readouterr()).split())
         assert "Namespaces <none>: the quota selects no namespace" in shown
         assert "10.00 EUR/h" in shown

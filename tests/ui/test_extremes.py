@@ -7,7 +7,7 @@ import pytest
 from apis.garden.v1beta1.quotaclaim import MAX_AMOUNT
 from tests.builders import a_claim, a_quota, a_request
 from tests.harness.set_clock import SetClock
-from tests.ui.installation import SPONSOR, Installation, fetch, installed
+from tests.ui.installation import ADMIN, Installation, fetch, installed
 
 pytestmark = pytest.mark.integration
 
@@ -45,6 +45,6 @@ def test_extreme_values_break_no_page(tmp_path) -> None:
             *("/quotas/leads/tight", "/quotas/leads/wide", "/namespaces/tight", "/namespaces/wide"),
         )
 
-        statuses = {path: fetch("GET", site.url + path, SPONSOR).status_code for path in paths}
+        statuses = {path: fetch("GET", site.url + path, ADMIN).status_code for path in paths}
 
     assert statuses == dict.fromkeys(paths, 200)

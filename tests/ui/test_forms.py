@@ -17,7 +17,7 @@ from tests.builders import (
     a_worker,
 )
 from tests.harness.api import Object
-from tests.ui.installation import OPERATOR, SPONSOR, Installation
+from tests.ui.installation import ADMIN, OPERATOR, Installation
 from tests.ui.reader import Reader
 from tests.waiting import until
 
@@ -95,7 +95,7 @@ def team(site: Installation, home: str) -> str:
     return name
 
 
-def sponsor(site: Installation, home: str, user: str = SPONSOR) -> Reader:
+def admin(site: Installation, home: str, user: str = ADMIN) -> Reader:
     return Reader(site.url, site.user(user), f"/?namespace={home}")
 
 
@@ -140,16 +140,16 @@ def test_a_team_with_only_claims_reads_nothing_about_clusters(site, team) -> Non
     assert not re.search("cluster|binding|shoot|garden", text, re.IGNORECASE)
 
 
-def test_a_sponsor_sees_that_the_total_lacks_room_and_grants_half(site, home, project) -> None:
+def test_an_admin_sees_that_the_total_lacks_room_and_grants_half(site, home, project) -> None:
     ask(site, project, home, metrics={"cpu": "8", "gpu": "4"})
-    page = sponsor(site, home)
+    page = admin(site, home)
     page.press("Requests")
     page.press(f"{project}/more")
     before = page.text()
 
     page.press("Grant half")
 
-    assert f"Requested by {SPONSOR}" in before
+    assert f"Requested by {ADMIN}" in before
     assert re.search(
         "CPUs 8 more: 20 to 28 .*At present.* GPUs 4 more: 4 to 8 .*Not enough quota.* 1 of 1 left",
         before,
@@ -183,7 +183,7 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
 
     assert "2 more: 5 to 7 for the whole quota" in capsys.readouterr().err
     assert "Pods 7 left" in member(site, team).text()
-    assert f"{team}/{name}" in Reader(site.url, site.user(SPONSOR), f"/quotas/{home}/all").text()
+    assert f"{team}/{name}" in Reader(site.url, site.user(ADMIN), f"/quotas/{home}/all").text()
     user = site.user(f"edit@{team}")
     assert "Withdraw" not in Reader(site.url, user, f"/requests/{team}/{name}").text()
     page = Reader(site.url, user, f"/requests/{team}/{name}/withdraw")
@@ -191,7 +191,7 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
     assert "this requires the approve verb" in page.text()
 
 
-def test_a_sponsor_without_rights_in_the_project_reads_the_same_in_page_and_plugin(
+def test_an_admin_without_rights_in_the_project_reads_the_same_in_page_and_plugin(
     site, home, project, capsys
 ) -> None:
     ask(site, project, home, metrics={"gpu": "4"})
@@ -213,7 +213,7 @@ def test_half_of_a_request_is_also_half_of_its_budget(site, home, project) -> No
         {"spec": {"budget": {"metrics": {"gpu": "100"}}}},
     )
     ask(site, project, home, budget={"metrics": {"gpu": "50"}})
-    page = Reader(site.url, SPONSOR, f"/requests/{project}/more")
+    page = Reader(site.url, ADMIN, f"/requests/{project}/more")
 
     page.press("Grant half")
 
@@ -302,7 +302,7 @@ def test_a_new_project_gets_the_accounts_total_unless_it_is_cleared(
     site, home, project, ticked, quotas
 ) -> None:
     site.cluster.add_namespace(new := f"n{home}")
-    page = sponsor(site, home)
+    page = admin(site, home)
     page.press(f"{home}/share")
     page.press("Bind to a namespace")
     assert new in page.choices("Bind to namespace")
@@ -320,7 +320,7 @@ def test_pickers_are_text_fields_for_someone_who_may_not_list_their_choices(
 ) -> None:
     site.cluster.secrets.add((home, "unused"))
     path = f"/quotas/{home}/share/bind"
-    with_right, without = (Reader(site.url, site.user(user), path) for user in (SPONSOR, OPERATOR))
+    with_right, without = (Reader(site.url, site.user(user), path) for user in (ADMIN, OPERATOR))
 
     assert (with_right.control("Account").tag, with_right.choices("Account")) == (
         "select",
@@ -337,7 +337,7 @@ def test_ending_access_deletes_all_bindings_to_that_account_and_keeps_the_cluste
         a_binding(name="second", namespace=project, quota_namespace=home),
         a_binding(name="other", namespace=project, quota_namespace=home, secret="another"),
     )
-    page = sponsor(site, home)
+    page = admin(site, home)
     page.press(f"{home}/share")
     page.press("End access")
     assert "(1 cluster)" in page.text()
@@ -355,7 +355,7 @@ def test_ending_access_deletes_all_bindings_to_that_account_and_keeps_the_cluste
 
 
 def test_a_team_quota_shows_its_namespaces_before_it_is_created(site, home, team) -> None:
-    page = sponsor(site, home)
+    page = admin(site, home)
     page.press("New quota")
     assert f"team={team}" in page.choices(LABELS)
     assert "limits.cpu" in page.choices("Metric 1")
@@ -367,12 +367,12 @@ def test_a_team_quota_shows_its_namespaces_before_it_is_created(site, home, team
     page.press("Create this quota")
 
     spec = site.api("GET", f"namespaces/{home}/quotas/all").json()["spec"]
-    assert (spec["metrics"], spec["contact"]) == ({"limits.cpu": "8"}, SPONSOR)
+    assert (spec["metrics"], spec["contact"]) == ({"limits.cpu": "8"}, ADMIN)
     assert page.clicks <= MAX_CLICKS
 
 
 def test_a_misspelt_label_is_pointed_out_before_and_after_it_is_saved(site, home, team) -> None:
-    page = Reader(site.url, SPONSOR, f"/quotas/{home}/each/edit")
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/each/edit")
     page.fill({LABELS: f"taem={team}"})
 
     page.press("Save")
@@ -385,7 +385,7 @@ def test_a_misspelt_label_is_pointed_out_before_and_after_it_is_saved(site, home
 def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, project) -> None:
     path = f"namespaces/{home}/quotas/share"
     site.api("PATCH", path, {"spec": {"machineTypes": ["small", "retired"]}})
-    page = Reader(site.url, SPONSOR, f"/quotas/{home}/share/edit")
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/share/edit")
 
     page.fill({"large": "on"})
     page.press("Save")
@@ -466,7 +466,7 @@ def test_a_request_that_is_sent_twice_is_stored_once(site, home, project) -> Non
     "path", ["/nowhere", "/namespaces/Blue", "/quotas/a/absent", "/requests/a/b"]
 )
 def test_a_wrong_address_gets_a_page_with_a_way_back(site, path) -> None:
-    page = Reader(site.url, SPONSOR, path)
+    page = Reader(site.url, ADMIN, path)
 
     assert (page.status, RAW.search(page.text())) == (404, None)
     page.press("Go to the overview")

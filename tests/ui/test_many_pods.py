@@ -6,7 +6,7 @@ import pytest
 
 from quotaapi.console.object_groups import MAX_GROUPS
 from quotaapi.console.object_reader import MAX_PODS
-from tests.ui.installation import SPONSOR, Installation, installed
+from tests.ui.installation import ADMIN, Installation, installed
 from tests.ui.many_pods import (
     LARGEST_POD,
     LARGEST_WORKLOAD,
@@ -35,8 +35,8 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
 @pytest.mark.parametrize(
     ("user", "path"),
     [
-        (SPONSOR, "/usage?by=object&objects-sort=-pending:cpu"),
-        (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-pending:cpu"),
+        (ADMIN, "/usage?by=object&objects-sort=-pending:cpu"),
+        (ADMIN, f"/quotas/{QUOTA}?objects-sort=-pending:cpu"),
         (MEMBER, f"/namespaces/{PROJECT}?claims-sort=-pending:cpu"),
     ],
 )
@@ -45,7 +45,7 @@ def test_a_table_of_the_page_begins_with_the_largest_pod(site, user: str, path: 
 
 
 def test_a_quota_names_its_largest_workloads(site) -> None:
-    page = Reader(site.url, SPONSOR, f"/quotas/{QUOTA}")
+    page = Reader(site.url, ADMIN, f"/quotas/{QUOTA}")
 
     page.press("Group them by workload, label or creator")
 
@@ -56,14 +56,14 @@ def test_a_quota_names_its_largest_workloads(site) -> None:
 
 @pytest.mark.parametrize("scope", ["", f"&quota={QUOTA}"])
 def test_the_total_includes_the_groups_that_are_cut_off(site, scope: str) -> None:
-    page = Reader(site.url, SPONSOR, f"/usage?by=object-label:pod&usage-page=2{scope}")
+    page = Reader(site.url, ADMIN, f"/usage?by=object-label:pod&usage-page=2{scope}")
 
     assert page.count() == MAX_GROUPS
     assert number_in(page.rows()[-1]["Pending objects"]) == MAX_PODS + 101
     assert wrong_totals(page.page) == []
 
 
-@pytest.mark.parametrize("user", [SPONSOR, MEMBER, "operator@platform"])
+@pytest.mark.parametrize("user", [ADMIN, MEMBER, "operator@platform"])
 def test_a_workload_leads_to_all_of_its_pods(site, user: str) -> None:
     page = Reader(site.url, site.user(user), f"/?namespace={user.partition('@')[2]}")
     page.open("/usage?by=workload")
@@ -77,8 +77,8 @@ def test_a_workload_leads_to_all_of_its_pods(site, user: str) -> None:
 @pytest.mark.parametrize(
     ("user", "arguments", "first"),
     [
-        (SPONSOR, f"--quota {QUOTA} --by workload", f"{PROJECT}/{LARGEST_WORKLOAD} 100"),
-        (SPONSOR, "-A --by object", f"pods/{PROJECT}/{LARGEST_POD} "),
+        (ADMIN, f"--quota {QUOTA} --by workload", f"{PROJECT}/{LARGEST_WORKLOAD} 100"),
+        (ADMIN, "-A --by object", f"pods/{PROJECT}/{LARGEST_POD} "),
         (MEMBER, f"-n {PROJECT} --by label:team", f"<none> {MAX_PODS + 101}"),
         (MEMBER, f"-n {PROJECT} --sort-by cpu --limit 1", f"pods/{LARGEST_POD} "),
     ],

@@ -12,7 +12,7 @@ import pytest
 from tests.builders import a_claim, a_meter, a_quota
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
-from tests.ui.installation import RULES, SPONSOR, Installation, installed
+from tests.ui.installation import ADMIN, RULES, Installation, installed
 from tests.ui.reader import Reader
 from tests.ui.totals import comparisons, number_in
 from tests.waiting import wait_until
@@ -108,7 +108,7 @@ def done_steps(page: Reader) -> list[str]:
 
 
 def test_teams_come_in_the_order_in_which_their_budgets_run_out(site) -> None:
-    rows = teams(Reader(site.url, SPONSOR))
+    rows = teams(Reader(site.url, ADMIN))
 
     assert [(name, row["Runs out"]) for name, row in rows.items()][:-1] == [
         ("leads/speech", "21 Dec"),
@@ -119,7 +119,7 @@ def test_teams_come_in_the_order_in_which_their_budgets_run_out(site) -> None:
 
 
 def test_a_row_keeps_pending_pods_out_of_its_usage_and_its_forecast(site) -> None:
-    vision = teams(Reader(site.url, SPONSOR))["leads/vision"]
+    vision = teams(Reader(site.url, ADMIN))["leads/vision"]
 
     assert (vision["GPUs"], vision["Pending"]) == ("4 of 8", "1 3 GPUs")
     assert number_in(vision["Spent"]) == 4 * 24 * 10
@@ -129,9 +129,7 @@ def test_a_row_keeps_pending_pods_out_of_its_usage_and_its_forecast(site) -> Non
 
 @pytest.mark.parametrize("query", ["", "?teams=notebooks", "?teams-sort=gpu"])
 def test_the_totals_and_the_headlines_are_the_sums_of_the_rows(site, query: str) -> None:
-    found = {
-        check.what: check for check in comparisons(Reader(site.url, SPONSOR, f"/{query}").page)
-    }
+    found = {check.what: check for check in comparisons(Reader(site.url, ADMIN, f"/{query}").page)}
 
     assert all(check.adds_up for check in found.values())
     assert found["column GPUs"].total == sum(HOURLY.values())
@@ -140,7 +138,7 @@ def test_the_totals_and_the_headlines_are_the_sums_of_the_rows(site, query: str)
 
 
 def test_the_month_is_compared_with_the_previous_one(site) -> None:
-    page = Reader(site.url, SPONSOR)
+    page = Reader(site.url, ADMIN)
 
     assert f"{12 * 24 * 30:,}.00 EUR" in page.text("previous")
     assert "3%" in page.text("forecast")
@@ -151,9 +149,9 @@ def test_a_refusal_is_counted_for_the_team_of_its_namespace(site) -> None:
     too_large = a_claim("large", {GPU: "5"}, namespace="notebooks", binding=None)
     assert site.api("POST", "namespaces/notebooks/quotaclaims", too_large).status_code == 403
 
-    wait_until(lambda: "Refusals" in Reader(site.url, SPONSOR).rows()[0])
+    wait_until(lambda: "Refusals" in Reader(site.url, ADMIN).rows()[0])
 
-    counts = {name: row["Refusals"] for name, row in teams(Reader(site.url, SPONSOR)).items()}
+    counts = {name: row["Refusals"] for name, row in teams(Reader(site.url, ADMIN)).items()}
     assert {name: count for name, count in counts.items() if count != EMPTY} == {
         "leads/vision": "1",
         "Total": "1",
@@ -161,7 +159,7 @@ def test_a_refusal_is_counted_for_the_team_of_its_namespace(site) -> None:
 
 
 def test_the_list_of_quotas_has_children_below_their_parents_and_counts_pending_pods(site) -> None:
-    rows = Reader(site.url, SPONSOR, "/quotas").rows()
+    rows = Reader(site.url, ADMIN, "/quotas").rows()
 
     assert [(row["Quota"].split()[0], row["GPUs"]) for row in rows] == [
         ("finance/research", "9 of 20"),
@@ -209,7 +207,7 @@ def test_an_empty_installation_shows_which_first_steps_are_done(tmp_path) -> Non
     with installed(tmp_path) as site:
 
         def overview() -> Reader:
-            return Reader(site.url, SPONSOR)
+            return Reader(site.url, ADMIN)
 
         assert overview().text("first-steps")
         assert done_steps(overview()) == []

@@ -11,7 +11,7 @@ from apis.meta.encoding import codec
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
-from tests.ui.installation import SPONSOR, Installation
+from tests.ui.installation import ADMIN, Installation
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.integration
@@ -73,7 +73,7 @@ def test_refusals_are_read_with_any_right_that_covers_them(
 
     wait_until(lambda: row in quota(f"view@{team}", f"refusals -n {team}")[1])
 
-    assert f"{team} {row}" in quota(SPONSOR, "refusals -A")[1]
+    assert f"{team} {row}" in quota(ADMIN, "refusals -A")[1]
     assert f"{team} {row}" in quota(f"view@{team}-lab", f"refusals -n {team}-lab")[1]
     for home in (team, f"{team}-lab"):
         assert row in quota(f"view@{home}", f"refusals -n {home} --quota {team}-lab/share")[1]
@@ -148,7 +148,7 @@ def test_json_output_lets_no_reason_control_the_terminal(site, quota: Run, team:
     }
     site.have(request)
 
-    _, text = quota(SPONSOR, f"requests -n {team} -o json")
+    _, text = quota(ADMIN, f"requests -n {team} -o json")
 
     assert text.isprintable()
     assert request["spec"]["reason"] in [
@@ -157,7 +157,7 @@ def test_json_output_lets_no_reason_control_the_terminal(site, quota: Run, team:
 
 
 def test_whoever_finds_nothing_is_told_where_to_look(quota: Run, team: str) -> None:
-    for user, expected in ((f"view@{team}", 1), (SPONSOR, 0)):
+    for user, expected in ((f"view@{team}", 1), (ADMIN, 0)):
         code, text = quota(user, "-n elsewhere")
 
         assert (code, text.endswith("with -n NAMESPACE, or all with -A.")) == (expected, True)
@@ -171,21 +171,21 @@ def test_a_user_extends_a_cluster_up_to_its_lifetime(site, quota: Run, team: str
     expires = parse_rfc3339(metadata["annotations"][EXPIRATION])
     assert expires - parse_rfc3339(metadata["creationTimestamp"]) == timedelta(days=14)
     assert (code, f"because {team}-lab/share allows 14 days" in refusal) == (1, True)
-    assert quota(SPONSOR, f"extend {team}/demo --days 1")[0] == 0
+    assert quota(ADMIN, f"extend {team}/demo --days 1")[0] == 0
 
 
 def test_a_claim_is_extended_to_the_end_of_a_day(site, quota: Run, team: str) -> None:
     site.have(a_claim("demo", namespace=team, binding=None, expirationTime="2090-01-01T00:00:00Z"))
 
-    assert quota(SPONSOR, f"extend {team}/demo --claim --until 2090-02-01")[0] == 0
+    assert quota(ADMIN, f"extend {team}/demo --claim --until 2090-02-01")[0] == 0
 
     claim = site.api("GET", f"namespaces/{team}/quotaclaims/demo").json()
     assert claim["spec"]["expirationTime"] == "2090-02-01T23:59:59Z"
 
 
 def test_half_of_one_metric_is_granted_with_all_of_the_other(quota: Run, team: str) -> None:
-    too_much = quota(SPONSOR, f"approve {team}/more --metric gpu=5")
-    code, text = quota(SPONSOR, f"approve {team}/more --metric gpu=2 --until 2090-03-31 --yes")
+    too_much = quota(ADMIN, f"approve {team}/more --metric gpu=5")
+    code, text = quota(ADMIN, f"approve {team}/more --metric gpu=2 --until 2090-03-31 --yes")
 
     assert too_much == (
         1,

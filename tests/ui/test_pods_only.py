@@ -8,7 +8,7 @@ import pytest
 from quotaapi.console.page.application import FORM_VIEWS, LIVE_VIEWS
 from tests.builders import a_claim, a_meter, a_quota, a_request
 from tests.harness.api import Object
-from tests.ui.installation import SPONSOR, Installation, fetch, installed
+from tests.ui.installation import ADMIN, Installation, fetch, installed
 from tests.ui.reader import Reader, crawl
 
 pytestmark = pytest.mark.integration
@@ -63,7 +63,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
 def test_no_view_speaks_of_shoots_bindings_or_cloudprofiles(site) -> None:
     pages = list[str]()
     routes = set[str]()
-    for user, start in ((SPONSOR, "/"), (MEMBER, "/?namespace=vision")):
+    for user, start in ((ADMIN, "/"), (MEMBER, "/?namespace=vision")):
         found = crawl(site, user, start, "/namespace", "/search?q=train")
         pages += found.values()
         pages += (fetch("GET", site.url + path, user).text for path in ("/nowhere", "/quotas/a/b"))
@@ -81,11 +81,13 @@ def test_no_view_speaks_of_shoots_bindings_or_cloudprofiles(site) -> None:
 
 def route_of(path: str) -> str:
     patterns = {re.sub(r"\{\w+:(.*?)\}", r"\1", view): view for view in LIVE_VIEWS | FORM_VIEWS}
-    return next(view for pattern, view in patterns.items() if re.fullmatch(pattern, path.split("?")[0]))
+    return next(
+        view for pattern, view in patterns.items() if re.fullmatch(pattern, path.split("?")[0])
+    )
 
 
 def test_without_money_the_overview_has_no_costs_and_counts_no_pod_twice(site) -> None:
-    page = Reader(site.url, SPONSOR)
+    page = Reader(site.url, ADMIN)
 
     assert [list(row) for row in page.rows()] == [["Team", "GPUs", "Pending"]] * 4
     assert [row["Pending"].split()[0] for row in page.rows()] == ["2", "1", "1", "4"]
@@ -94,9 +96,9 @@ def test_without_money_the_overview_has_no_costs_and_counts_no_pod_twice(site) -
 @pytest.mark.parametrize(
     ("user", "query", "expected"),
     [
-        (SPONSOR, "", [("ben", "2", "9"), ("ada", "2", "6")]),
-        (SPONSOR, "quota=platform/research", [("ada", "2", "6"), ("ben", "1", "4")]),
-        (SPONSOR, "namespace=shop", [("ben", "1", "5")]),
+        (ADMIN, "", [("ben", "2", "9"), ("ada", "2", "6")]),
+        (ADMIN, "quota=platform/research", [("ada", "2", "6"), ("ben", "1", "4")]),
+        (ADMIN, "namespace=shop", [("ben", "1", "5")]),
         (MEMBER, "namespace=vision", [("ada", "2", "6")]),
     ],
 )
@@ -119,7 +121,7 @@ def test_the_usage_of_another_project_is_refused_and_not_shown_as_empty(site) ->
 
 
 def test_a_table_of_pods_has_no_empty_column_and_does_not_name_the_only_cluster(site) -> None:
-    first, *_ = Reader(site.url, SPONSOR, "/usage?by=object").rows()
+    first, *_ = Reader(site.url, ADMIN, "/usage?by=object").rows()
 
     assert list(first) == ["Name", "Namespace", "Pending GPUs", "Pending CPUs"]
     assert "6f1c0d2e" not in first["Name"]

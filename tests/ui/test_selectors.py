@@ -12,7 +12,7 @@ from quotaapi.console.page.models.attention import Rank, unenforced_items
 from quotaapi.console.page.models.object_columns import enforcement
 from tests.builders import a_claim, a_meter, a_quota, a_request
 from tests.harness.api import Object
-from tests.ui.installation import OPERATOR, SPONSOR, Installation
+from tests.ui.installation import ADMIN, OPERATOR, Installation
 from tests.ui.reader import Reader
 from tests.waiting import wait_until
 
@@ -43,11 +43,9 @@ def stored_spec(site: Installation, team: str) -> Object:
     return spec
 
 
-def test_a_sponsor_creates_a_quota_with_a_selector_and_sees_who_uses_it(
-    site, browser, team
-) -> None:
+def test_an_admin_creates_a_quota_with_a_selector_and_sees_who_uses_it(site, browser, team) -> None:
     browser.keyboard = True
-    browser.open(f"{site.url}/quotas/new?namespace={team}", SPONSOR)
+    browser.open(f"{site.url}/quotas/new?namespace={team}", ADMIN)
     browser.fill({"Name": "budget", LABELS: f"team={team}", "requests.cpu": "10"})
     browser.press("Limit other metrics", navigates=False)
     browser.fill({"Metric 1": LICENSES, "Limit 1": "5"})
@@ -62,7 +60,7 @@ def test_a_sponsor_creates_a_quota_with_a_selector_and_sees_who_uses_it(
 
     browser.sees("2 of 5")
     browser.sees("build-4711")
-    assert stored_spec(site, team) == quota_of(team)["spec"] | {"contact": SPONSOR}
+    assert stored_spec(site, team) == quota_of(team)["spec"] | {"contact": ADMIN}
     assert not browser.offers("Bind to a namespace")
 
 
@@ -72,7 +70,7 @@ def test_an_edit_keeps_the_selector_and_the_other_metrics(site, team) -> None:
     quota["spec"]["namespaceSelector"]["matchExpressions"] = [expression]
     site.have(quota)
 
-    page = Reader(site.url, SPONSOR, f"/quotas/{team}/budget/edit")
+    page = Reader(site.url, ADMIN, f"/quotas/{team}/budget/edit")
     page.fill({LICENSES: "6"})
     page.press("Save")
 
@@ -82,7 +80,7 @@ def test_an_edit_keeps_the_selector_and_the_other_metrics(site, team) -> None:
 
 def test_another_selector_must_be_confirmed(site, team) -> None:
     site.have(quota_of(team))
-    page = Reader(site.url, SPONSOR, f"/quotas/{team}/budget/edit")
+    page = Reader(site.url, ADMIN, f"/quotas/{team}/budget/edit")
 
     page.fill({LABELS: "team=other"})
     page.press("Save")
@@ -95,14 +93,14 @@ def test_another_selector_must_be_confirmed(site, team) -> None:
 
 def test_a_child_is_not_said_to_select_namespaces_outside_its_parent(site, team) -> None:
     parent = f"{team}/budget"
-    head = f"{team}-head"
-    child = a_quota(name=team, namespace=head, scope="shared", selects={}, parent=parent)
-    site.cluster.add_namespace(head)
+    department = f"{team}-head"
+    child = a_quota(name=team, namespace=department, scope="shared", selects={}, parent=parent)
+    site.cluster.add_namespace(department)
     site.cluster.add_namespace(f"{team}-outside")
     site.have(quota_of(team), child)
 
-    shown = Reader(site.url, SPONSOR, f"/quotas/{head}/{team}").text()
-    form = Reader(site.url, SPONSOR, f"/quotas/{head}/{team}/edit")
+    shown = Reader(site.url, ADMIN, f"/quotas/{department}/{team}").text()
+    form = Reader(site.url, ADMIN, f"/quotas/{department}/{team}/edit")
     form.fill({LABELS: "team=other"})
     form.press("Save")
 
@@ -126,21 +124,19 @@ def test_the_page_of_a_quota_names_its_namespaces_to_someone_who_cannot_list_the
 
 
 def test_a_part_is_made_from_the_page_of_its_quota_and_shown_in_the_tree(site, team) -> None:
-    site.cluster.add_namespace(head := f"{team}-head")
+    site.cluster.add_namespace(department := f"{team}-head")
     site.have(quota_of(team), a_claim("build", {LICENSES: "2"}, namespace=team, binding=None))
-    page = Reader(site.url, SPONSOR, f"/quotas/{team}/budget")
+    page = Reader(site.url, ADMIN, f"/quotas/{team}/budget")
 
     page.press("Divide")
     assert page.hint(LICENSES) == "The parent has 5."
-    page.fill({"Name": "part", "Namespace": head, LABELS: "*", LICENSES: "7"})
+    page.fill({"Name": "part", "Namespace": department, LABELS: "*", LICENSES: "7"})
     page.press("Continue")
     assert f"add up to {LICENSES}=7, but the parent has only 5" in page.text()
     page.press("Create this quota")
 
     wait_until(
-        lambda: (
-            "2 of 5 7 allocated Overcommitted by 2" in Reader(site.url, SPONSOR, page.url).text()
-        )
+        lambda: "2 of 5 7 allocated Overcommitted by 2" in Reader(site.url, ADMIN, page.url).text()
     )
 
 
@@ -161,7 +157,7 @@ def test_the_server_warns_before_a_grant_overcommits_a_parent_and_before_it_is_d
     site.have(quota_of(team), child)
     site.have(request)
 
-    page = Reader(site.url, SPONSOR, f"/requests/{team}/more")
+    page = Reader(site.url, ADMIN, f"/requests/{team}/more")
     assert f"{LICENSES}=7, but the parent has only 5" in page.text()
     page.fill({LICENSES: "2"})
     page.press("Grant")
@@ -171,8 +167,8 @@ def test_the_server_warns_before_a_grant_overcommits_a_parent_and_before_it_is_d
     page.press("Confirm")
 
     quota = f"/quotas/{team}/budget"
-    wait_until(lambda: "4 + 2 granted" in Reader(site.url, SPONSOR, quota).text())
-    assert f"{home}/part" in Reader(site.url, SPONSOR, f"{quota}/delete").text()
+    wait_until(lambda: "4 + 2 granted" in Reader(site.url, ADMIN, quota).text())
+    assert f"{home}/part" in Reader(site.url, ADMIN, f"{quota}/delete").text()
     stored = site.api("GET", f"namespaces/{team}/quotas/budget").json()
     assert "deletionTimestamp" not in stored["metadata"]
 
@@ -182,7 +178,7 @@ def prices(site: Installation) -> Iterator[Reader]:
     """The form for the prices of the Meter pods, which has one for CPUs and one for GPUs."""
     listed = [{"metric": "requests.cpu", "perHour": "0.04"}, {"metric": GPU, "perHour": "2.50"}]
     site.have(a_meter(prices=listed, namespaceSelector={"matchLabels": {"metered": "yes"}}))
-    yield Reader(site.url, SPONSOR, "/meters/pods/prices")
+    yield Reader(site.url, ADMIN, "/meters/pods/prices")
     site.api("DELETE", "meters/pods").raise_for_status()
     wait_until(lambda: site.api("GET", "meters/pods").status_code == 404)
 
@@ -348,12 +344,12 @@ def test_the_page_and_the_plugin_say_why_a_quota_is_not_enforced(
     site.have(*(quota_of(team, f"q{number:02}") for number in range(MAX_QUOTAS + 1)))
     reason = f"not enforced: more than {MAX_QUOTAS} quotas select"
 
-    browser.open(f"{site.url}/quotas/{team}/q{MAX_QUOTAS}", SPONSOR)
+    browser.open(f"{site.url}/quotas/{team}/q{MAX_QUOTAS}", ADMIN)
     browser.sees(reason)
-    browser.open(f"{site.url}/?namespace={team}", SPONSOR)
+    browser.open(f"{site.url}/?namespace={team}", ADMIN)
     browser.sees("Not enforced")
 
-    assert site.plugin(SPONSOR, "top", "-A") == 0
+    assert site.plugin(ADMIN, "top", "-A") == 0
     assert f"{team}/q{MAX_QUOTAS} is {reason}" in capsys.readouterr().err
 
 

@@ -14,7 +14,7 @@ from tests.builders import a_binding, a_quota, a_request, a_shoot, a_worker
 from tests.harness.api import Object, path_of
 from tests.integration.quotas.review_cases import NAMESPACE, WORLD, Cases
 from tests.ui.hostile import HOSTILE
-from tests.ui.installation import SPONSOR, Installation, fetch
+from tests.ui.installation import ADMIN, Installation, fetch
 from tests.ui.reader import Reader
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]
@@ -50,9 +50,9 @@ def request_of(project: str, home: str, name: str = "more", **spec: object) -> O
 
 def test_an_open_page_shows_a_quota_that_is_created_bound_and_raised(site, browser, home) -> None:
     site.cluster.add_namespace("newcomer")
-    browser.open(f"{site.url}/?namespace={home}", SPONSOR)
+    browser.open(f"{site.url}/?namespace={home}", ADMIN)
     browser.is_live()
-    page = Reader(site.url, SPONSOR, f"/?namespace={home}")
+    page = Reader(site.url, ADMIN, f"/?namespace={home}")
 
     page.press("New quota")
     page.press("For a cloud account")
@@ -88,7 +88,7 @@ def test_a_member_sees_others_use_a_shared_quota_and_keeps_typing(
 
 
 def test_the_focus_follows_a_link_that_moves(site, browser, home, project) -> None:
-    browser.open(f"{site.url}/?namespace={home}", SPONSOR)
+    browser.open(f"{site.url}/?namespace={home}", ADMIN)
     browser.is_live()
     browser.run("arguments[0].focus()", browser.control(f"{home}/share"))
 
@@ -99,7 +99,7 @@ def test_the_focus_follows_a_link_that_moves(site, browser, home, project) -> No
 
 
 def test_a_lower_limit_is_saved_only_as_it_was_confirmed(site, home, project) -> None:
-    page = Reader(site.url, SPONSOR, f"/quotas/{home}/share/edit")
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/share/edit")
     page.fill({"cpu": "6"})
     page.press("Save")
     assert f"{project} (8 of 6)" in page.text()
@@ -113,7 +113,7 @@ def test_a_lower_limit_is_saved_only_as_it_was_confirmed(site, home, project) ->
 
 
 def test_a_warning_of_the_api_comes_before_the_write(site, home) -> None:
-    page = Reader(site.url, SPONSOR, f"/quotas/new-for-account?namespace={home}")
+    page = Reader(site.url, ADMIN, f"/quotas/new-for-account?namespace={home}")
     page.fill({"Name": "tiny", "memory": "200"})
     page.press("Create")
 
@@ -122,7 +122,7 @@ def test_a_warning_of_the_api_comes_before_the_write(site, home) -> None:
 
 
 def test_an_edit_conflicts_with_another_edit_but_not_with_usage(site, home, project) -> None:
-    page = Reader(site.url, SPONSOR, f"/quotas/{home}/total/edit")
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/total/edit")
     site.have(a_shoot(name="another", namespace=project))
     page.press("Preview")
     assert "Nothing has been saved" in page.text()
@@ -136,7 +136,7 @@ def test_a_decision_is_about_the_request_that_was_read(site, home, project) -> N
     path = f"namespaces/{project}/quotarequests/more"
     until = "2099-03-31T08:00:00Z"
     site.have(request_of(project, home, until=until))
-    page = Reader(site.url, SPONSOR, f"/requests/{project}/more")
+    page = Reader(site.url, ADMIN, f"/requests/{project}/more")
     assert "Requested by" in page.text()
     assert site.api("GET", path).json()["status"]["requestedBy"] in page.text()
     site.api("DELETE", path)
@@ -150,14 +150,14 @@ def test_a_decision_is_about_the_request_that_was_read(site, home, project) -> N
 
 
 def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, project) -> None:
-    page = Reader(site.url, SPONSOR, f"/quotas/{home}/share/delete")
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/share/delete")
     assert f"{project}/binding" in page.text()
     page.press("Delete the quota")
     assert "It stays until its last binding is gone" in page.text()
     site.api("DELETE", f"namespaces/{project}/crosssecretbindings/binding")
 
-    quota = fetch("GET", f"{site.url}/quotas/{home}/share", SPONSOR).text
-    of_namespace = fetch("GET", f"{site.url}/namespaces/{project}", SPONSOR).text
+    quota = fetch("GET", f"{site.url}/quotas/{home}/share", ADMIN).text
+    of_namespace = fetch("GET", f"{site.url}/namespaces/{project}", ADMIN).text
 
     assert "This quota is being deleted" in quota
     assert "Access ended" in quota
@@ -168,7 +168,7 @@ def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, pro
 def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
     site.have(a_binding(namespace=home, quota_namespace=home), a_shoot(namespace=home))
     browser.keyboard = True
-    browser.open(f"{site.url}/?namespace={home}", SPONSOR)
+    browser.open(f"{site.url}/?namespace={home}", ADMIN)
     browser.press("New quota")
     browser.press("For a cloud account")
     browser.fill({"Name": "q", "Scope": "One", "cpu": "9"})
@@ -196,7 +196,7 @@ def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
 
 def test_access_is_ended_by_keyboard(site, browser, home, project) -> None:
     browser.keyboard = True
-    browser.open(f"{site.url}/namespaces/{project}", SPONSOR)
+    browser.open(f"{site.url}/namespaces/{project}", ADMIN)
 
     browser.press("End access")
     browser.press("End the access")
@@ -231,7 +231,7 @@ def test_the_life_of_a_request_by_keyboard(site, browser, home, project) -> None
     (request,) = site.api("GET", f"namespaces/{project}/quotarequests").json()["items"]
     name = f"{project}/{request['metadata']['name']}"
 
-    browser.open(f"{site.url}/requests?requests={project}", SPONSOR)
+    browser.open(f"{site.url}/requests?requests={project}", ADMIN)
     browser.press(name)
     browser.press("Grant half")
     browser.sees("4 more: 20 to 24")
@@ -259,7 +259,7 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
     expected = " ".join(HOSTILE.values())
     named = {f"n{number}": text for number, text in enumerate(HOSTILE)}
     browser.emulate(width=360)
-    browser.open(f"{site.url}/quotas/{home}/share", SPONSOR)
+    browser.open(f"{site.url}/quotas/{home}/share", ADMIN)
     browser.is_live()
     patch = {
         "metadata": {"annotations": named},
@@ -313,7 +313,7 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
     browser.open(site.url, "hostile")
     assert name.replace("\u202e", "[U+202E]") in shown()
 
-    browser.open(f"{site.url}/quotas/new-for-account", SPONSOR)
+    browser.open(f"{site.url}/quotas/new-for-account", ADMIN)
     browser.fill({"Namespace": together, "Name": together})
     browser.press("Create")
     browser.sees("<script>alert(1)</script> <img src=x")

@@ -19,7 +19,7 @@ from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoo
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
 from tests.ui.hostile import HOSTILE
-from tests.ui.installation import SPONSOR, Installation, fetch, installed
+from tests.ui.installation import ADMIN, Installation, fetch, installed
 from tests.ui.reader import Reader, text_of
 
 pytestmark = pytest.mark.integration
@@ -70,18 +70,20 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
 
 
 def rows_of(page: Reader, caption: str) -> list[str]:
-    table = next(table for table in page.page.iter("table") if caption in table.get("aria-label", ""))
+    table = next(
+        table for table in page.page.iter("table") if caption in table.get("aria-label", "")
+    )
     return [text_of(row) for row in table.iter("tr")]
 
 
-def download(page: Reader, name: str, user: str = SPONSOR) -> str:
+def download(page: Reader, name: str, user: str = ADMIN) -> str:
     answer = fetch("GET", urljoin(page.url, page.control(name).attrib["href"]), user)
     assert answer.headers["Content-Type"].startswith("text/csv")
     return answer.text
 
 
-def test_a_sponsor_sees_last_weeks_usage_in_four_clicks(site) -> None:
-    page = Reader(site.url, SPONSOR)
+def test_an_admin_sees_last_weeks_usage_in_four_clicks(site) -> None:
+    page = Reader(site.url, ADMIN)
 
     for name in ("Quotas", "garden-trial/total", "Week", "CPUs"):
         page.press(name)
@@ -97,8 +99,8 @@ def test_a_sponsor_sees_last_weeks_usage_in_four_clicks(site) -> None:
     ]
 
 
-def test_a_sponsor_learns_what_a_project_cost_last_month_in_two_clicks(site) -> None:
-    page = Reader(site.url, SPONSOR)
+def test_an_admin_learns_what_a_project_cost_last_month_in_two_clicks(site) -> None:
+    page = Reader(site.url, ADMIN)
 
     page.press("Bill")
     page.press("Previous month, November")
@@ -113,7 +115,7 @@ def test_a_sponsor_learns_what_a_project_cost_last_month_in_two_clicks(site) -> 
 
 
 def test_a_report_covers_a_quarter_or_any_days(site) -> None:
-    page = Reader(site.url, SPONSOR, BILL_OF_TOTAL)
+    page = Reader(site.url, ADMIN, BILL_OF_TOTAL)
 
     page.press("This quarter")
     assert page.rows()[-1]["Cost"] == "2,844.00"
@@ -124,7 +126,7 @@ def test_a_report_covers_a_quarter_or_any_days(site) -> None:
 
 
 def test_a_chart_covers_last_month_or_any_days(site) -> None:
-    page = Reader(site.url, SPONSOR, TOTAL)
+    page = Reader(site.url, ADMIN, TOTAL)
 
     page.press("Last month")
     _, last, *earlier = rows_of(page, "Cost per day · 2,160.00 in total")
@@ -138,7 +140,7 @@ def test_a_chart_covers_last_month_or_any_days(site) -> None:
 
 
 def test_the_start_page_has_the_spending_of_the_month_and_counts_nothing_twice(site) -> None:
-    page = Reader(site.url, SPONSOR)
+    page = Reader(site.url, ADMIN)
 
     assert f"{3 * 228}.00" in page.text("spent")
     assert f"{3 * 24 * 31:,}.00" in page.text("forecast")
@@ -147,9 +149,9 @@ def test_the_start_page_has_the_spending_of_the_month_and_counts_nothing_twice(s
 
 
 def test_the_report_has_the_csv_of_the_plugin(site, capsys) -> None:
-    assert site.plugin(SPONSOR, "report", "-A", "--month=2090-11", "-o", "csv") == 0
+    assert site.plugin(ADMIN, "report", "-A", "--month=2090-11", "-o", "csv") == 0
 
-    exported = download(Reader(site.url, SPONSOR, "/bill?month=2090-11"), "Export CSV")
+    exported = download(Reader(site.url, ADMIN, "/bill?month=2090-11"), "Export CSV")
     assert '"blue"' in exported
     assert exported == capsys.readouterr().out
 
@@ -170,7 +172,7 @@ def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -
 
 
 def test_an_overdrawn_budget_shows_on_the_project(site) -> None:
-    text = Reader(site.url, SPONSOR, "/namespaces/red").text()
+    text = Reader(site.url, ADMIN, "/namespaces/red").text()
 
     assert "Cost budget 56.00 overdrawn" in text
     assert "Overdrawn by 56.00, renews on 1 Jan" in text
@@ -179,8 +181,8 @@ def test_an_overdrawn_budget_shows_on_the_project(site) -> None:
 def test_a_spent_budget_refuses_pods_and_leads_to_a_request_for_the_rest_of_the_month(site) -> None:
     headers = {"Origin": site.url}
     url = f"{site.url}/namespaces/red/fit-amounts"
-    verdict = fetch("POST", url, SPONSOR, data={"metrics[requests.cpu]": "1"}, headers=headers)
-    page = Reader(site.url, SPONSOR, "/namespaces/red")
+    verdict = fetch("POST", url, ADMIN, data={"metrics[requests.cpu]": "1"}, headers=headers)
+    page = Reader(site.url, ADMIN, "/namespaces/red")
 
     page.press("Request more budget")
 
@@ -191,13 +193,13 @@ def test_a_spent_budget_refuses_pods_and_leads_to_a_request_for_the_rest_of_the_
 
 
 def test_shares_are_not_added_up_and_a_year_is_shown_by_week(site) -> None:
-    rows = rows_of(Reader(site.url, SPONSOR, f"{SHARE}?range=year"), "Cost per week")
+    rows = rows_of(Reader(site.url, ADMIN, f"{SHARE}?range=year"), "Cost per week")
 
     assert (rows[0], rows[2], len(rows)) == ("Week red blue", "Week from 27 Nov 336.00 168.00", 53)
 
 
 def test_a_metric_whose_limit_is_a_size_is_charted_in_gib(site) -> None:
-    page = Reader(site.url, SPONSOR, f"{TOTAL}?metric=example.com/disk")
+    page = Reader(site.url, ADMIN, f"{TOTAL}?metric=example.com/disk")
 
     assert rows_of(page, "disk in GiB")[2] == "Sat 9 Dec 10"
     assert "Limit: 1,024" in page.text("history")
@@ -205,14 +207,14 @@ def test_a_metric_whose_limit_is_a_size_is_charted_in_gib(site) -> None:
 
 @pytest.mark.parametrize("path", [TOTAL, "/namespaces/blue"])
 def test_each_bar_has_a_sparkline(site, path) -> None:
-    shapes = [chart.get("class") for chart in Reader(site.url, SPONSOR, path).page.iter("svg")]
+    shapes = [chart.get("class") for chart in Reader(site.url, ADMIN, path).page.iter("svg")]
 
     assert shapes.count("spark") == shapes.count("bar") > 0
 
 
 def test_of_very_many_projects_the_page_reads_little_and_says_what_it_leaves_out(site) -> None:
     month, year = (
-        Reader(site.url, SPONSOR, f"/quotas/garden-crowd/crowd?range={span}")
+        Reader(site.url, ADMIN, f"/quotas/garden-crowd/crowd?range={span}")
         for span in ("month", "year")
     )
 
@@ -221,7 +223,7 @@ def test_of_very_many_projects_the_page_reads_little_and_says_what_it_leaves_out
     assert download(year, "Export CSV of the history").count("2090-11-15") == CROWD
 
 
-def test_a_sponsor_without_rights_in_a_project_sees_its_history_and_cost(site) -> None:
+def test_an_admin_without_rights_in_a_project_sees_its_history_and_cost(site) -> None:
     page = Reader(site.url, site.user("operator@garden-trial"), "/?namespace=garden-trial")
 
     for name in ("Bill", "blue", "Last month"):
@@ -234,7 +236,7 @@ def test_a_sponsor_without_rights_in_a_project_sees_its_history_and_cost(site) -
 def test_hostile_choices_are_ignored_or_refused(site) -> None:
     text = quote(" ".join(HOSTILE))
     chosen = Reader(site.url, MEMBER, f"/namespaces/blue?metric={text}&range={text}&under={text}")
-    month = Reader(site.url, SPONSOR, f"/bill?month={text}")
+    month = Reader(site.url, ADMIN, f"/bill?month={text}")
 
     assert "Cost per day" in chosen.text("history")
     assert len(list(chosen.page.iter("script"))) == 1
@@ -251,7 +253,7 @@ def own(site: Installation) -> Iterator[str]:
 
 
 def edited(site: Installation, own: str, fields: dict[str, str]) -> Reader:
-    page = Reader(site.url, SPONSOR, own.replace("quotas/", "/quotas/garden-trial/") + "/edit")
+    page = Reader(site.url, ADMIN, own.replace("quotas/", "/quotas/garden-trial/") + "/edit")
     page.fill(fields)
     page.press("Save")
     return page
@@ -296,7 +298,7 @@ def test_a_wrong_amount_is_explained_at_its_field(site, own, amount) -> None:
     assert re.match(r'Enter an amount such as|Invalid value: "0": must be greater than 0', hint)
 
 
-def test_a_sponsor_is_warned_of_a_budget_that_would_delete_clusters(site) -> None:
+def test_an_admin_is_warned_of_a_budget_that_would_delete_clusters(site) -> None:
     page = edited(site, "quotas/share", {"Budget in money": "0.5", "When it is spent": "Expire"})
 
     assert "the clusters that spend it will be deleted" in page.text()
@@ -315,7 +317,7 @@ def test_a_sponsor_is_warned_of_a_budget_that_would_delete_clusters(site) -> Non
 def test_a_view_with_history_is_accessible_in_light_and_dark_and_on_a_phone(
     site, browser, path
 ) -> None:
-    browser.open(site.url + path, SPONSOR)
+    browser.open(site.url + path, ADMIN)
     browser.is_live()
     browser.run("for (const each of document.querySelectorAll('details')) each.open = true")
 

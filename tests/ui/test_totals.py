@@ -17,7 +17,7 @@ from quotaapi.console.page.models.paging import LONG_PAGE
 from tests.builders import a_claim, a_meter, a_quota, an_object
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
-from tests.ui.installation import SPONSOR, Installation, installed
+from tests.ui.installation import ADMIN, Installation, installed
 from tests.ui.reader import Reader, text_of
 from tests.ui.totals import comparisons, number_in, wrong_totals
 
@@ -41,7 +41,7 @@ PENDING = {
 }
 WITH_MORE_PODS = NAMESPACES[:3]
 RUNNING_PODS = len(NAMESPACES) + 2 * len(WITH_MORE_PODS)
-HOMES = {SPONSOR: "", "department-admin@leads": "leads", "view@team-00": "team-00"}
+HOMES = {ADMIN: "", "department-admin@leads": "leads", "view@team-00": "team-00"}
 
 
 def add_pod(
@@ -148,11 +148,11 @@ def test_every_total_is_the_sum_of_its_rows(site, user: str) -> None:
 
     assert wrong == {}
     # The others see only one team at a time on their overview.
-    assert checked >= {"/usage", "/bill"} | ({"/"} if user == SPONSOR else set())
+    assert checked >= {"/usage", "/bill"} | ({"/"} if user == ADMIN else set())
 
 
 def test_the_hourly_cost_on_the_overview_is_the_total_of_the_usage_table(site) -> None:
-    page = Reader(site.url, SPONSOR)
+    page = Reader(site.url, ADMIN)
     (hourly,) = (tile for tile in page.page.iter() if tile.get("data-total-of") == "Per hour")
 
     page.press("Usage")
@@ -164,7 +164,7 @@ def test_the_hourly_cost_on_the_overview_is_the_total_of_the_usage_table(site) -
     "by", ["namespace", "label:department", "workload", "creator", "object-label:owner"]
 )
 def test_usage_counts_only_running_pods_and_shows_pending_ones_beside_them(site, by: str) -> None:
-    total = Reader(site.url, SPONSOR, f"/usage?by={by}").rows()[-1]
+    total = Reader(site.url, ADMIN, f"/usage?by={by}").rows()[-1]
 
     assert number_in(total["Cost"]) == round(RUNNING_PODS * Decimal(RUNNING["cost"]), 2)
     assert number_in(total["GPUs"]) == RUNNING_PODS
@@ -173,7 +173,7 @@ def test_usage_counts_only_running_pods_and_shows_pending_ones_beside_them(site,
 
 @pytest.mark.parametrize("by", ["workload", "object"])
 def test_a_workload_that_has_never_started_is_ranked_last(site, by: str) -> None:
-    rows = Reader(site.url, SPONSOR, f"/usage?namespace=team-00&by={by}").rows()
+    rows = Reader(site.url, ADMIN, f"/usage?namespace=team-00&by={by}").rows()
 
     named = {next(iter(row.values())): row for row in rows}
     (queued,) = (row for name, row in named.items() if name.startswith("queued"))
@@ -184,7 +184,7 @@ def test_a_workload_that_has_never_started_is_ranked_last(site, by: str) -> None
 
 
 def test_a_search_keeps_the_total_and_adds_up_the_rows_that_it_hides(site) -> None:
-    page = Reader(site.url, SPONSOR, "/usage?usage=team-01")
+    page = Reader(site.url, ADMIN, "/usage?usage=team-01")
 
     assert [row["GPUs"] for row in page.rows()] == ["3", str(RUNNING_PODS - 3), str(RUNNING_PODS)]
     assert wrong_totals(page.page) == []
@@ -202,7 +202,7 @@ def test_a_search_keeps_the_total_and_adds_up_the_rows_that_it_hides(site) -> No
     ],
 )
 def test_the_details_of_a_row_add_up_to_that_row(site, address: str, steps: list[str]) -> None:
-    page = Reader(site.url, SPONSOR, address)
+    page = Reader(site.url, ADMIN, address)
     column = "GPU hours" if address.startswith("/bill") else "GPUs"
 
     for name in steps:

@@ -22,7 +22,7 @@ from quotaapi.console.page.live import MAX_STREAMS_PER_VISITOR
 from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
 from tests.frontproxy.scene import kubeconfig
 from tests.ui.browser import Browser
-from tests.ui.installation import SPONSOR, Installation, fetch, running_ui
+from tests.ui.installation import ADMIN, Installation, fetch, running_ui
 from tests.ui.reader import crawl
 from tests.waiting import until
 
@@ -35,42 +35,42 @@ PROJECT = "/namespaces/garden-blue"
 REQUEST = "/requests/garden-blue/gpus"
 GRANT = "/requests/garden-blue/workshop"
 CLUSTER = "/clusters/garden-blue/staging"
-LOCAL_SPONSOR = "operator@garden-trial"
+LOCAL_ADMIN = "operator@garden-trial"
 UNBIND = f"{QUOTA}/unbind?project=garden-blue&kind=CrossSecretBinding&binding=trial"
 VIEWS = {
-    "overview": (SPONSOR, "/"),
-    "quota": (SPONSOR, QUOTA),
-    "selecting": (SPONSOR, "/quotas/platform/team-ci"),
-    "edit-selector": (SPONSOR, "/quotas/platform/team-ci/edit"),
-    "quotas": (SPONSOR, "/quotas"),
-    "divide": (SPONSOR, "/quotas/new?parent=platform/team-ci"),
-    "meters": (SPONSOR, "/meters"),
-    "meter": (SPONSOR, "/meters/pods"),
-    "prices": (SPONSOR, "/meters/pods/prices"),
+    "overview": (ADMIN, "/"),
+    "quota": (ADMIN, QUOTA),
+    "selecting": (ADMIN, "/quotas/platform/team-ci"),
+    "edit-selector": (ADMIN, "/quotas/platform/team-ci/edit"),
+    "quotas": (ADMIN, "/quotas"),
+    "divide": (ADMIN, "/quotas/new?parent=platform/team-ci"),
+    "meters": (ADMIN, "/meters"),
+    "meter": (ADMIN, "/meters/pods"),
+    "prices": (ADMIN, "/meters/pods/prices"),
     "claims": ("view@ci", "/namespaces/ci"),
-    "namespaces": (SPONSOR, "/usage"),
-    "usage": (SPONSOR, "/usage?by=creator"),
-    "objects": (SPONSOR, "/usage?by=object"),
+    "namespaces": (ADMIN, "/usage"),
+    "usage": (ADMIN, "/usage?by=creator"),
+    "objects": (ADMIN, "/usage?by=object"),
     "cluster": (MEMBER, CLUSTER),
-    "extend": (SPONSOR, f"{CLUSTER}/extend"),
+    "extend": (ADMIN, f"{CLUSTER}/extend"),
     "extend-refused": (MEMBER, f"{CLUSTER}/extend"),
-    "search": (SPONSOR, "/search?q=blue"),
-    "own-start": (LOCAL_SPONSOR, "/?namespace=garden-trial"),
+    "search": (ADMIN, "/search?q=blue"),
+    "own-start": (LOCAL_ADMIN, "/?namespace=garden-trial"),
     "member-start": (MEMBER, "/?namespace=garden-blue"),
-    "requests": (SPONSOR, "/requests"),
-    "bill": (SPONSOR, "/bill"),
-    "quota-bill": (SPONSOR, "/bill?quota=garden-trial/share"),
+    "requests": (ADMIN, "/requests"),
+    "bill": (ADMIN, "/bill"),
+    "quota-bill": (ADMIN, "/bill?quota=garden-trial/share"),
     "namespace-bill": (MEMBER, "/bill?namespace=garden-blue"),
-    "correction": (SPONSOR, "/bill/correction?namespace=garden-blue"),
-    "new-for-account": (SPONSOR, "/quotas/new-for-account"),
-    "new": (SPONSOR, "/quotas/new?namespace=platform"),
-    "edit": (SPONSOR, f"{QUOTA}/edit"),
-    "delete": (SPONSOR, f"{QUOTA}/delete"),
-    "action": (SPONSOR, f"{QUOTA}/action"),
-    "bind": (SPONSOR, f"{QUOTA}/bind"),
-    "unbind": (SPONSOR, UNBIND),
-    "end-access": (SPONSOR, f"{PROJECT}/end-access?account=garden-trial/account"),
-    "decide": (SPONSOR, REQUEST),
+    "correction": (ADMIN, "/bill/correction?namespace=garden-blue"),
+    "new-for-account": (ADMIN, "/quotas/new-for-account"),
+    "new": (ADMIN, "/quotas/new?namespace=platform"),
+    "edit": (ADMIN, f"{QUOTA}/edit"),
+    "delete": (ADMIN, f"{QUOTA}/delete"),
+    "action": (ADMIN, f"{QUOTA}/action"),
+    "bind": (ADMIN, f"{QUOTA}/bind"),
+    "unbind": (ADMIN, UNBIND),
+    "end-access": (ADMIN, f"{PROJECT}/end-access?account=garden-trial/account"),
+    "decide": (ADMIN, REQUEST),
     "choose": (MEMBER, "/namespace"),
     "project": (MEMBER, PROJECT),
     "fit": (MEMBER, f"{PROJECT}/fit"),
@@ -106,7 +106,7 @@ def _garden(site: Installation) -> None:
         metrics={"cpu": "50", "gpu": "1", "memory": "256Gi", "storage.standard": "1Ti"},
         days=30,
     )
-    total["spec"]["contact"] = SPONSOR
+    total["spec"]["contact"] = ADMIN
     site.have(
         total,
         a_quota(name="share", scope="project", metrics=share, days=14),
@@ -156,7 +156,7 @@ def _garden(site: Installation) -> None:
         a_claim("build-4711", claimed, namespace="ci", binding=None),
     )
     site.user("view@ci")
-    site.user(LOCAL_SPONSOR)
+    site.user(LOCAL_ADMIN)
     site.user(MEMBER)
     site.user(VIEWER)
 
@@ -172,8 +172,8 @@ def show(site: Installation, browser: Browser, view: str) -> None:
         browser.is_live()
 
 
-def test_links_lead_a_sponsor_to_every_view_and_none_is_left_untested(site) -> None:
-    for paths in (crawl(site, SPONSOR, "/", "/namespace"), [path for _, path in VIEWS.values()]):
+def test_links_lead_an_admin_to_every_view_and_none_is_left_untested(site) -> None:
+    for paths in (crawl(site, ADMIN, "/", "/namespace"), [path for _, path in VIEWS.values()]):
         for route in LIVE_VIEWS | FORM_VIEWS:
             pattern = re.sub(r"\{\w+:(.*?)\}", r"\1", route)
             assert any(re.fullmatch(pattern, urlsplit(path).path) for path in paths), route
@@ -249,7 +249,7 @@ def test_what_is_kept_for_one_person_is_not_shown_to_another(site) -> None:
         with fetch("GET", url, user, headers=headers, stream=True) as events:
             return bytes(next(line for line in events.iter_lines() if line.startswith(b"data:")))
 
-    assert b"staging" in first_update(SPONSOR)
+    assert b"staging" in first_update(ADMIN)
     assert b"Access denied" in first_update(MEMBER)
 
 
@@ -258,7 +258,7 @@ def test_only_the_proxy_gets_in_and_only_with_a_valid_token(site) -> None:
     stranger = HTTPConnection(
         urlsplit(site.url).netloc, timeout=60, source_address=("127.0.0.2", 0)
     )
-    stranger.request("GET", "/", headers={"Authorization": f"Bearer {SPONSOR}"})
+    stranger.request("GET", "/", headers={"Authorization": f"Bearer {ADMIN}"})
     status = stranger.getresponse().status
     stranger.close()
 
@@ -285,9 +285,7 @@ def test_a_form_with_too_many_fields_is_refused(site) -> None:
     headers = {"Origin": site.url}
     form = b"a&" * 20_000
 
-    answer = fetch(
-        "POST", f"{site.url}/quotas/new-for-account", SPONSOR, data=form, headers=headers
-    )
+    answer = fetch("POST", f"{site.url}/quotas/new-for-account", ADMIN, data=form, headers=headers)
 
     assert (answer.status_code, answer.text) == (400, "The form has too many fields.")
 
@@ -298,9 +296,7 @@ def test_a_malformed_form_is_refused(site, charset) -> None:
     headers = {"Origin": site.url, "Content-Type": media_type}
     form = b"metadata.name=\xff\\ud800"
 
-    answer = fetch(
-        "POST", f"{site.url}/quotas/new-for-account", SPONSOR, data=form, headers=headers
-    )
+    answer = fetch("POST", f"{site.url}/quotas/new-for-account", ADMIN, data=form, headers=headers)
 
     assert answer.status_code == 400
 
@@ -320,12 +316,12 @@ def form_of(page: str) -> dict[str, str]:
 
 def test_a_decision_replaces_only_one_that_was_read(site, pending) -> None:
     url, path = pending
-    page = fetch("GET", url, SPONSOR)
+    page = fetch("GET", url, ADMIN)
     site.api("PUT", f"{path}/approval", {"decision": "Deny"}).raise_for_status()
 
     for expected in ((409, "Denied"), (303, "Granted")):
         form = form_of(page.text) | {"decision": "Grant"}
-        page = fetch("POST", url, SPONSOR, data=form, headers={"Origin": site.url})
+        page = fetch("POST", url, ADMIN, data=form, headers={"Origin": site.url})
         assert (page.status_code, site.api("GET", path).json()["status"]["phase"]) == expected
 
 
@@ -333,7 +329,7 @@ def test_the_form_keeps_a_metric_that_was_granted_by_its_alias(site, pending) ->
     url, path = pending
     site.api("PUT", f"{path}/approval", {"decision": "Grant", "metrics": {"cpus": "3"}})
 
-    assert form_of(fetch("GET", url, SPONSOR).text)["metrics[cpu]"] == "3"
+    assert form_of(fetch("GET", url, ADMIN).text)["metrics[cpu]"] == "3"
 
 
 def test_a_request_for_budget_is_shown_and_granted_in_part(site) -> None:
@@ -346,11 +342,11 @@ def test_a_request_for_budget_is_shown_and_granted_in_part(site) -> None:
         undo.callback(site.api, "PATCH", quota, {"spec": {"budget": None}})
         site.have(a_request(name="hours", namespace="garden-red", quota="share", budget=budget))
         undo.callback(site.api, "DELETE", path)
-        page = fetch("GET", url, SPONSOR).text
+        page = fetch("GET", url, ADMIN).text
         assert "1M more CPU hours" in page
 
         less = {"decision": "Grant", "budget.metrics[cpu]": "5", "budget.metrics[gpu]": ""}
-        fetch("POST", url, SPONSOR, data=form_of(page) | less, headers={"Origin": site.url})
+        fetch("POST", url, ADMIN, data=form_of(page) | less, headers={"Origin": site.url})
 
         granted = site.api("GET", path).json()["status"]["granted"]
         assert granted == {"budget": {"metrics": {"cpu": "5"}}}
@@ -360,7 +356,7 @@ def test_an_annotation_cannot_pass_for_a_decision(site, pending) -> None:
     url, path = pending
     site.api("PATCH", path, {"metadata": {"annotations": {"Message": "Agreed. Sam"}}})
 
-    page = fetch("GET", url, SPONSOR).text
+    page = fetch("GET", url, ADMIN).text
 
     assert "Agreed. Sam" in page
     assert "<dt>Message</dt>" not in page

@@ -13,7 +13,7 @@ from apis.meta.values import Object
 from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
 from tests.harness.api import path_of
 from tests.ui.hostile import HOSTILE
-from tests.ui.installation import SPONSOR, Installation, fetch
+from tests.ui.installation import ADMIN, Installation, fetch
 from tests.ui.reader import Reader, text_of
 from tests.waiting import until
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.integration
 
 LOCAL = "operator@lab"
 """An administrator who has only the shipped role, in the namespace of their quotas."""
-SPONSORS = pytest.mark.parametrize("user", [SPONSOR, LOCAL])
+ADMINS = pytest.mark.parametrize("user", [ADMIN, LOCAL])
 
 
 def cluster(name: str, project: str, hours: int = 0, **worker: object) -> Object:
@@ -90,7 +90,7 @@ def expiration(site: Installation, project: str) -> datetime:
     return parse_rfc3339(shoot["metadata"]["annotations"][EXPIRATION])
 
 
-@SPONSORS
+@ADMINS
 def test_the_start_page_has_all_that_needs_attention(site, user) -> None:
     page = Reader(site.url, site.user(user), "/?namespace=lab")
 
@@ -104,7 +104,7 @@ def test_the_start_page_has_all_that_needs_attention(site, user) -> None:
     assert "2 of 2" in page.text("attention")
     assert subjects("Expiring") == ["preview"]
     # Meters have no namespace, so a role in one does not show them.
-    assert subjects("Enforcement") == (["Meter pods", "web"] if user == SPONSOR else ["web"])
+    assert subjects("Enforcement") == (["Meter pods", "web"] if user == ADMIN else ["web"])
     assert "lab/total" in page.text("attention")
 
 
@@ -152,7 +152,7 @@ def test_a_remembered_namespace_gives_another_person_nothing(site) -> None:
     assert page.text().startswith("Choose a namespace")
 
 
-def test_a_sponsor_without_the_role_of_an_approver_is_told_how_to_get_it(site) -> None:
+def test_an_admin_without_the_role_of_an_approver_is_told_how_to_get_it(site) -> None:
     page = start(site, LOCAL)
 
     page.press("vision/more")
@@ -162,7 +162,7 @@ def test_a_sponsor_without_the_role_of_an_approver_is_told_how_to_get_it(site) -
     assert not list(page.page.iter("button"))
 
 
-@SPONSORS
+@ADMINS
 def test_one_click_shows_who_uses_most_gpus_and_nothing_counts_twice(site, user) -> None:
     page = start(site, user)
 
@@ -172,7 +172,7 @@ def test_one_click_shows_who_uses_most_gpus_and_nothing_counts_twice(site, user)
     assert [first[title] for title in ("Namespace", "Clusters", "GPUs")] == ["vision", "1", "2"]
 
 
-@SPONSORS
+@ADMINS
 def test_the_export_has_each_object_once_with_plain_numbers(site, user) -> None:
     page = start(site, user)
     page.open("/usage?by=object&objects=vision&objects-sort=-pending:cpu")
@@ -186,7 +186,7 @@ def test_the_export_has_each_object_once_with_plain_numbers(site, user) -> None:
         "training",
         "0.25",
     ]
-    assert {row["Owner"] for row in rows} == {SPONSOR}
+    assert {row["Owner"] for row in rows} == {ADMIN}
 
 
 def test_the_bindings_and_requests_of_a_quota_are_sorted_and_exported(site) -> None:
@@ -201,7 +201,7 @@ def test_the_bindings_and_requests_of_a_quota_are_sorted_and_exported(site) -> N
     assert [row["Namespace"] for row in exported("bindings")] == ["web", "vision"]
     (request,) = exported("requests")
     assert [request[column] for column in ("Request", "Requested by", "Requested", "Decision")] == [
-        *("vision/more", SPONSOR, "1 more GPU", "Pending")
+        *("vision/more", ADMIN, "1 more GPU", "Pending")
     ]
 
 
@@ -220,7 +220,7 @@ def test_a_cluster_shows_what_runs_beside_the_worst_case(site, user, namespace) 
 
 @pytest.mark.parametrize(
     ("words", "found"),
-    [("TOTAL", "lab/total"), ("web", "preview"), ("trainer", "trainer-0"), ("more", "vision/more"), ("sam@", SPONSOR)],
+    [("TOTAL", "lab/total"), ("web", "preview"), ("trainer", "trainer-0"), ("more", "vision/more"), ("sam@", ADMIN)],
 )  # fmt: skip
 def test_one_search_finds_every_kind(site, words, found) -> None:
     page = start(site, LOCAL)
@@ -266,7 +266,7 @@ def test_a_claim_for_a_cluster_elsewhere_has_no_link_to_a_missing_page(site, own
     stands_for = {"resource": "clusters", "name": "elsewhere"}
     site.have(a_claim(metrics={"cpu": "1"}, namespace=own, objectRef=stands_for))
 
-    page = Reader(site.url, SPONSOR, f"/usage?by=object&namespace={own}")
+    page = Reader(site.url, ADMIN, f"/usage?by=object&namespace={own}")
 
     assert "elsewhere" in page.text()
     assert not any("elsewhere" in link.attrib["href"] for link in page.page.iter("a"))
@@ -285,13 +285,13 @@ def test_a_pasted_deployment_is_sent_to_the_check_of_amounts(site, own) -> None:
     form = {"manifest": "kind: Deployment"}
     origin = {"Origin": site.url}
 
-    answer = fetch("POST", f"{site.url}/namespaces/{own}/fit", SPONSOR, data=form, headers=origin)
+    answer = fetch("POST", f"{site.url}/namespaces/{own}/fit", ADMIN, data=form, headers=origin)
 
     assert "This is not a cluster. For pods and other objects" in answer.text
 
 
 def test_amounts_do_not_fit_because_their_binding_has_just_been_deleted(site, own) -> None:
-    page = Reader(site.url, SPONSOR, f"/namespaces/{own}/fit-amounts")
+    page = Reader(site.url, ADMIN, f"/namespaces/{own}/fit-amounts")
     binding = a_binding(namespace=own)
     site.api("DELETE", f"{path_of(binding)}/{binding['metadata']['name']}")
 
@@ -314,7 +314,7 @@ def test_an_open_form_does_not_extend_a_new_cluster_of_the_same_name(site, own) 
     assert expiration(site, own) == before
 
 
-def test_a_spent_budget_stops_a_member_but_not_the_sponsor(site, own) -> None:
+def test_a_spent_budget_stops_a_member_but_not_the_admin(site, own) -> None:
     budget = {"metrics": {"cpu": "1n"}, "period": "Once", "whenSpent": "Expire"}
     site.have(cluster("demo", own))
     regular = expiration(site, own)
@@ -325,7 +325,7 @@ def test_a_spent_budget_stops_a_member_but_not_the_sponsor(site, own) -> None:
 
     assert "Budget spent" in start(site, f"edit@{own}", own).text("attention")
     assert f"The budget of {own}/share is spent" in Reader(site.url, f"edit@{own}", path).text()
-    Reader(site.url, SPONSOR, path).press("Extend the cluster")
+    Reader(site.url, ADMIN, path).press("Extend the cluster")
     assert expiration(site, own) == deadline + timedelta(days=7)
 
 
@@ -344,7 +344,7 @@ def test_tables_search_and_extend_work_by_keyboard_among_hostile_names(site, bro
             browser.run("return [...document.querySelectorAll('bdi')].map(e => e.textContent)")
         )
 
-    browser.open(f"{site.url}/usage?by=object&namespace={own}&objects-sort=name", SPONSOR)
+    browser.open(f"{site.url}/usage?by=object&namespace={own}&objects-sort=name", ADMIN)
     browser.press("CPUs", navigates=False)
     browser.sees("CPUs", "[aria-sort=descending]")
     first = shown()

@@ -101,7 +101,10 @@ class PolicyWithBindings:
 
 def policy(*validations: str | Object, **spec: object) -> PolicyWithBindings:
     """Unless told otherwise, it is for all writes of shoots and has one binding with the action `Deny`."""
-    listed = [{"expression": validation} if isinstance(validation, str) else validation for validation in validations]
+    listed = [
+        {"expression": validation} if isinstance(validation, str) else validation
+        for validation in validations
+    ]
     return PolicyWithBindings({"validations": listed, **spec})
 
 

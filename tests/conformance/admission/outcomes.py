@@ -42,9 +42,9 @@ def _masked(key: str, value: Any, namespace: str) -> Any:
         return {k: _masked(k, item, namespace) for k, item in value.items()}
     if key == "managedFields":  # their order depends on their times
         return {
-            "/".join(filter(None, map(entry.get, ("manager", "operation", "subresource")))): _masked(
-                "", entry, namespace
-            )
+            "/".join(
+                filter(None, map(entry.get, ("manager", "operation", "subresource")))
+            ): _masked("", entry, namespace)
             for entry in value
         }
     if isinstance(value, list):

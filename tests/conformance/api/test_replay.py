@@ -37,6 +37,6 @@ async def test_responses_differ_only_in_wording_and_the_listed_deviations(
         for index, pair in enumerate(zip(EXPECTED[name], transcript, strict=True))
         if (found := [difference for difference in differences(*pair) if not difference.is_wording])
     }
-    assert differing.keys() == {deviation.index for deviation in DEVIATIONS if deviation.scenario == name}, (
-        differing
-    )
+    assert differing.keys() == {
+        deviation.index for deviation in DEVIATIONS if deviation.scenario == name
+    }, differing

@@ -88,7 +88,11 @@ async def test_the_status_of_a_changed_meter_is_behind_until_every_cluster_follo
     both = await report(api, "west", "True", observedGeneration=2)
 
     assert changed.body["metadata"]["generation"] == 2
-    assert [status["observedGeneration"] for status in (changed.body["status"], one, both)] == [1, 1, 2]
+    assert [status["observedGeneration"] for status in (changed.body["status"], one, both)] == [
+        1,
+        1,
+        2,
+    ]
 
 
 @pytest.mark.usefixtures("verified")

@@ -39,9 +39,12 @@ async def test_the_node_chooses_the_price_once(metered: MeteredCluster) -> None:
         async def are_spent() -> bool:
             claims = await metered.api.items("QuotaClaim", team)
             running = {
-                claim["spec"]["objectRef"]["name"]: claim["status"].get("running") for claim in claims
+                claim["spec"]["objectRef"]["name"]: claim["status"].get("running")
+                for claim in claims
             }
-            found = {name: nanos_of(amounts["cost"]) for name, amounts in running.items() if amounts}
+            found = {
+                name: nanos_of(amounts["cost"]) for name, amounts in running.items() if amounts
+            }
             return found == {name: cost * 10**9 for name, cost in costs.items()}
 
         await until(are_spent)

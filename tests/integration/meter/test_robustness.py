@@ -42,7 +42,9 @@ class SlowCluster(FakeKubeApiserver):
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         if request.method == "GET":
-            await until(lambda: all(f"/{namespace}/pods" not in request.path for namespace in self.stalled))
+            await until(
+                lambda: all(f"/{namespace}/pods" not in request.path for namespace in self.stalled)
+            )
         return await super()._handle(request)
 
 

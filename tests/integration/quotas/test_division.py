@@ -88,8 +88,14 @@ class Department:
 
     async def sums_follow_the_labels(self) -> bool:
         api = self.apis[-1]
-        labels = [self.labels[claim["metadata"]["namespace"]] for claim in await api.items("QuotaClaim")]
-        teams = [namespace_labels["team"] for namespace_labels in labels if namespace_labels["site"] == self.site]
+        labels = [
+            self.labels[claim["metadata"]["namespace"]] for claim in await api.items("QuotaClaim")
+        ]
+        teams = [
+            namespace_labels["team"]
+            for namespace_labels in labels
+            if namespace_labels["site"] == self.site
+        ]
         counts = [len(teams), *map(teams.count, TEAMS)]
         return [await api.used(*key) for key in LIMITS] == [{GPU: str(4 * n)} for n in counts]
 
@@ -132,4 +138,6 @@ async def test_no_write_exceeds_a_child_or_its_parent_even_if_the_leader_is_kill
 
 async def is_ready(api: Api, child: str) -> bool:
     conditions = (await api.get("Quota", "research", child)).body["status"]["conditions"]
-    return any((condition["type"], condition["status"]) == ("Ready", "True") for condition in conditions)
+    return any(
+        (condition["type"], condition["status"]) == ("Ready", "True") for condition in conditions
+    )

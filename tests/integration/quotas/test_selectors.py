@@ -51,7 +51,10 @@ async def test_everything_that_shows_quotas_shows_those_with_a_selector(
             assert "garden-trial/each" in (await api.create(a_shoot())).warnings[0]
 
             applied = await api.items("AppliedQuota", "empty")
-            assert [(applied_quota["spec"]["scope"], applied_quota["status"]["used"]) for applied_quota in applied] == [
+            assert [
+                (applied_quota["spec"]["scope"], applied_quota["status"]["used"])
+                for applied_quota in applied
+            ] == [
                 ("project", {"shoots": "0"}),
                 ("shared", {"loadbalancer": "1"}),
             ]

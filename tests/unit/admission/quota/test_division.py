@@ -83,7 +83,12 @@ def test_children_crowd_only_their_parents_namespaces_and_displace_no_younger_ro
     inside = selectors.select("lab", a_namespace(RESEARCH), None)
     outside = selectors.select("shop", a_namespace(SALES), None)
 
-    assert [quota.uid for quota in inside.quotas[:4]] == ["research", "company", "child-0", "child-1"]
+    assert [quota.uid for quota in inside.quotas[:4]] == [
+        "research",
+        "company",
+        "child-0",
+        "child-1",
+    ]
     assert inside.excess == MAX_CHILDREN + 2 - MAX_QUOTAS
     assert ([quota.uid for quota in outside.quotas], outside.excess) == (["company"], 0)
     assert reasons(selectors) == {f"child-{MAX_CHILDREN}": "TooManyChildren"}
@@ -106,4 +111,6 @@ def test_a_parent_can_be_neither_added_nor_changed_nor_removed() -> None:
     two = quota("q", "two")
 
     for new, old in ((one, root), (two, one), (root, one)):
-        assert [error.field for error in QUOTA.schema.validate_update(new, old)] == ["spec.parentRef"]
+        assert [error.field for error in QUOTA.schema.validate_update(new, old)] == [
+            "spec.parentRef"
+        ]

@@ -42,7 +42,9 @@ def test_the_sum_of_stored_charges_has_both_sums(objects) -> None:
     for charge, spends in objects:
         add(ledger, charge | adjustments(charge, spends))
 
-    assert without_adjustments(ledger) == sum((Counter(amounts) for amounts, _ in objects), Counter())
+    assert without_adjustments(ledger) == sum(
+        (Counter(amounts) for amounts, _ in objects), Counter()
+    )
     assert rate_of(ledger) == sum((Counter(amounts) for _, amounts in objects), Counter())
 
 

@@ -29,5 +29,6 @@ def test_the_guide_names_the_kinds_whose_amounts_are_stored_in_canonical_form() 
     assert set(re.findall(r"([A-Z]\w+)s\b", named)) == {
         resource.kind
         for resource in RESOURCES
-        if "update" in resource.verbs and is_rewritten(resource.schema.declaration.fields.get("spec"))
+        if "update" in resource.verbs
+        and is_rewritten(resource.schema.declaration.fields.get("spec"))
     }

@@ -11,7 +11,8 @@ TEAM = applied("team", (), scope="shared", gpu="7/10", pods="1/10")
 
 def left(headroom: Headroom) -> dict[str, tuple[str, str]]:
     return {
-        limit.metric: (limit.left, limit.quota["spec"]["quotaRef"]["name"]) for limit in headroom.limits
+        limit.metric: (limit.left, limit.quota["spec"]["quotaRef"]["name"])
+        for limit in headroom.limits
     }
 
 

@@ -58,7 +58,9 @@ def test_small_projects_become_one_series_and_today_is_not_lower(shared, name, v
 def test_columns_are_stacked_on_the_scale_of_the_limit() -> None:
     drawing = draw([[10, 0], [30, 50]], [100], stacked=True)
 
-    heights = [[float(element.attrib["height"]) for element in fromstring(svg)] for svg in drawing.series]
+    heights = [
+        [float(element.attrib["height"]) for element in fromstring(svg)] for svg in drawing.series
+    ]
     assert drawing.ticks[-1] == 100
     assert heights == [[100, 0], [400, 500]]
 

@@ -58,7 +58,10 @@ def test_an_export_has_the_matches_of_all_pages_with_plain_numbers() -> None:
     found = table("t", COLUMNS, [*ROWS, *many], {"t": "POD", "t-page": "2"})
 
     assert found.part.rows == many[-1:]
-    assert list(found.exported()) == [["Name", "Memory (GiB)"], *([name, "1536"] for name, _ in many)]
+    assert list(found.exported()) == [
+        ["Name", "Memory (GiB)"],
+        *([name, "1536"] for name, _ in many),
+    ]
 
 
 @pytest.mark.parametrize(

@@ -66,5 +66,7 @@ async def test_without_the_right_to_watch_a_list_is_polled() -> None:
 async def test_the_oldest_list_makes_room() -> None:
     client = CountingClient()
     async with watched_reads(capacity=2) as reads:
-        kept = [await reads.get(client.read(plural)) for plural in ("quotas", "shoots", "quotausages")]
+        kept = [
+            await reads.get(client.read(plural)) for plural in ("quotas", "shoots", "quotausages")
+        ]
         assert [entry.outdated.cancelling() for entry in kept] == [1, 0, 0]

@@ -42,7 +42,9 @@ class Etcd:
         names: asyncio.Queue[str] = asyncio.Queue()
 
         async def greet(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            subject = dict(attribute[0] for attribute in writer.get_extra_info("peercert")["subject"])
+            subject = dict(
+                attribute[0] for attribute in writer.get_extra_info("peercert")["subject"]
+            )
             names.put_nowait(subject["commonName"])
             writer.close()
 

@@ -45,7 +45,9 @@ async def test_every_kind_is_listed_as_in_plain_discovery() -> None:
         name, _, subresource = one["name"].partition("/")
         listed = found[name]
         if subresource:
-            by_name = {subresource["subresource"]: subresource for subresource in listed["subresources"]}
+            by_name = {
+                subresource["subresource"]: subresource for subresource in listed["subresources"]
+            }
             listed = by_name[subresource]
         else:
             assert listed["scope"] == ("Namespaced" if one["namespaced"] else "Cluster")

@@ -107,7 +107,10 @@ async def test_a_write_that_is_overtaken_is_admitted_again(gated) -> None:
     gated.opened.set()
     await patch
 
-    assert [sorted(attributes.obj["metadata"]["labels"]) for attributes in gated.seen] == [["a"], ["a", "b"]]
+    assert [sorted(attributes.obj["metadata"]["labels"]) for attributes in gated.seen] == [
+        ["a"],
+        ["a", "b"],
+    ]
     assert (await gated.quota())["metadata"]["labels"] == {"a": "x", "b": "x"}
 
 

@@ -20,7 +20,11 @@ MACHINE_DEPLOYMENTS = METERS["machinedeployments.cluster.x-k8s.io"]
 def test_each_role_lets_the_meter_read_exactly_what_the_meters_of_its_file_need(file) -> None:
     *meters, role = SHIPPED[file]
     needed = {group_and_resource(meter["metadata"]["name"]) for meter in meters}
-    needed |= {(resource.group, resource.resource) for meter in meters for resource in Pricer(meter).resources}
+    needed |= {
+        (resource.group, resource.resource)
+        for meter in meters
+        for resource in Pricer(meter).resources
+    }
     needed |= {("", "nodes")} if ("", "pods") in needed else set()  # for prices with nodeLabels
     rules = role["rules"]
 

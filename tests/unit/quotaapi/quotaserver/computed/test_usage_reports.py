@@ -151,7 +151,8 @@ async def test_objects_and_groups_are_sorted_over_all_projects_and_pages(
     async def groups(by: str, **more: str) -> list[tuple[str, int, str]]:
         report = await world.report(groupBy=by, limit=limit, **more)
         return [
-            (group["name"], group["count"], group["charged"].get("requests.cpu")) for group in report["groups"]
+            (group["name"], group["count"], group["charged"].get("requests.cpu"))
+            for group in report["groups"]
         ]
 
     largest = await world.report(sortBy="cpu", limit=limit)
