@@ -1,6 +1,6 @@
-"""The table of the chart's values in docs/tasks/chart.md, made from the comments in its values.yaml.
+"""Generates the table of Helm values in docs/tasks/chart.md from the comments in the chart's values.yaml.
 
-`python -m hack.chart_values` updates it.
+Run `python -m hack.chart_values` to update the table.
 """
 
 import re
@@ -20,12 +20,12 @@ _KEY = re.compile(r"( *)(\w+):")
 
 
 def table() -> str:
-    """The rows, one for each value that has a comment."""
+    """Returns the Markdown rows of the table, one for each value that has a comment."""
     return "".join(f"| `{path}` | `{default}` | {about} |\n" for path, default, about in _rows())
 
 
 def updated(guide: str) -> str:
-    """The page with the current rows."""
+    """Returns the text of docs/tasks/chart.md with its table of values brought up to date."""
     before, heading, after = guide.partition(HEADING)
     _old, _, rest = after.partition("\n\n")
     return f"{before}{heading}{table()}\n{rest}"

@@ -1,4 +1,7 @@
-"""Writes docs/reference/metrics.md from the declarations: `.venv/bin/python -m hack.metrics_page`."""
+"""Generates docs/reference/metrics.md from the metrics declared in the code.
+
+Run it with `.venv/bin/python -m hack.metrics_page`.
+"""
 
 from collections.abc import Iterable
 from importlib import import_module
@@ -48,7 +51,7 @@ METER_PREFIX = "quotaapi_meter_"
 def declarations() -> list[Declaration]:
     """Imports all modules of the server and the meter, and returns the metrics that they declare."""
     packages = ("apiserver", "https", "controllers", "meter")
-    for name in ("admission", "storage", *(f"quotaapi.{each}" for each in packages)):
+    for name in ("admission", "storage", *(f"quotaapi.{package}" for package in packages)):
         for module in walk_packages(import_module(name).__path__, f"{name}."):
             import_module(module.name)
     return [DECLARED[name] for name in sorted(DECLARED)]

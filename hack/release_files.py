@@ -37,7 +37,9 @@ class ReleaseError(Exception):
 
 
 def version_problems(chart: Object, changelog: str, tag: str) -> Iterator[str]:
-    """Yields a sentence for each place that disagrees with the package's version. An empty `tag` is a trial build."""
+    """Yields an error message for each place whose version differs from the package's. `tag` is empty for a
+    trial build.
+    """
     for field in ("version", "appVersion"):
         if chart[field] != __version__:
             yield f"{field} in Chart.yaml is {chart[field]}, but must be {__version__}"
@@ -51,7 +53,7 @@ def version_problems(chart: Object, changelog: str, tag: str) -> Iterator[str]:
 
 
 def build_wheel(scratch: Path, output: Path) -> None:
-    """Builds from a copy of the sources, so that files left over from an earlier build can't end up in the wheel."""
+    """Builds the wheel from a copy of the sources, so that files left over from an earlier build can't end up in it."""
     source = scratch / "source"
     for package in _PACKAGES:
         shutil.copytree(
@@ -83,9 +85,10 @@ def package_chart(scratch: Path, output: Path, image: str) -> Path:
 
 
 def install_manifest(chart: Path) -> str:
-    """Renders a packaged chart for `kubectl apply`.
+    """Renders a packaged chart as a manifest for `kubectl apply`.
 
-    kubectl doesn't know Helm's hooks, and would run all of them at once. So the hooks for uninstalling are left out.
+    The uninstall hooks are left out, because kubectl doesn't understand Helm's hooks and would run them all
+    at once.
     """
     arguments = (f"--namespace={NAMESPACE}", "--kube-version=1.31.0")
     rendered = _run("helm", "template", "quotaapi", str(chart), *arguments)
@@ -100,10 +103,10 @@ def install_manifest(chart: Path) -> str:
 
 
 def _adapt_job(job: Object) -> None:
-    """Makes a hook's Job clean up after itself, which is otherwise Helm's task."""
+    """Changes the Job of a Helm hook so that it cleans up after itself, which Helm would normally do."""
     spec = job["spec"]
-    # A finished Job must disappear, so that the next `kubectl apply` runs it again. One that has
-    # trouble keeps trying instead, so that its pods and their logs stay visible.
+    # A finished Job must be deleted, so that the next `kubectl apply` runs it again. A failing Job keeps
+    # retrying instead, so that its pods and their logs stay visible.
     spec |= {"ttlSecondsAfterFinished": 0, "backoffLimit": 100}
     del spec["activeDeadlineSeconds"]
     if job["metadata"]["name"] == _REGISTER:
@@ -141,7 +144,10 @@ def checksums(directory: Path) -> str:
 
 
 def build_release(output: Path, image: str = "quotaapi", tag: str = "") -> None:
-    """Builds all files into `output`, which must be missing or empty. Raises ReleaseError, and then creates nothing."""
+    """Builds all release files into the directory `output`, which must be empty or not exist yet.
+
+    Raises ReleaseError on failure, in which case nothing is created.
+    """
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     if problems := list(version_problems(chart, (ROOT / "CHANGELOG.md").read_text(), tag)):
         raise ReleaseError("; ".join(problems))

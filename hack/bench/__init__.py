@@ -1,1 +1,4 @@
-"""Benchmarks that drive server processes over HTTP. They import nothing of the product, so they can measure any commit."""
+"""Benchmarks that send HTTP requests to real server processes.
+
+Apart from `past_days`, they import nothing from quotaapi, so they can measure any commit.
+"""

@@ -1,4 +1,6 @@
-"""The measurements of `--claims`: claims against shoots, and a large quota with a selector against an empty one."""
+"""The `--claims` benchmark, which compares QuotaClaims with Shoots, and a quota that covers many claims with
+an empty one.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -24,7 +26,7 @@ _ALL = replace(_LARGE, collection=workloads.ALL_CLAIMS)
 
 @dataclass(frozen=True, slots=True)
 class ClaimScale:
-    """The size of the loads. The options of the command line explain the fields."""
+    """The size of the benchmark. See the command-line options for the meaning of each field."""
 
     namespaces: int
     claims: int
@@ -37,10 +39,11 @@ class ClaimScale:
 
 
 class ClaimComparison:
-    """Measures servers that have no objects yet.
+    """Runs the `--claims` benchmark on servers that don't contain any objects yet.
 
-    `large` knows the labelled namespaces, and gets the large quota. `small` gets shoots, and an empty quota for
-    each round. `other` runs another checkout, and gets only the loads whose cost is compared with `small`.
+    The server `large` knows the labelled namespaces, and receives the large quota. `small` receives Shoots,
+    and a new empty quota in each round. `other` runs another checkout, and is only used to compare the CPU
+    time of a create with `small`.
     """
 
     def __init__(
@@ -72,7 +75,7 @@ class ClaimComparison:
             list(threads.map(Server.verify, (self._large, self._small)))
 
     def _fill(self) -> None:
-        """Creates the claims first and the quota last, so that it has to take over all of them."""
+        """Creates the claims first and their quota last, so that the new quota has to pick up all existing claims."""
         scale = self._scale
         large = self._large
         for server in filter(None, (self._small, self._other)):
@@ -87,9 +90,10 @@ class ClaimComparison:
         self._size.add("peak RSS until Ready, MB", large.name, large.peak_resident_mb())
 
     def _cost_of_creates(self, other: Server) -> Table:
-        """Compares the CPU time of a create with the other checkout's, alone and in batches.
+        """Compares the CPU time of a create in the two checkouts, both for single requests and for concurrent
+        ones.
 
-        Both servers work at the same time, so that whatever else the machine does affects them equally.
+        Both servers run at the same time, so that any other load on the machine affects them equally.
         """
         contenders = [("this checkout", self._small), (other.name, other)]
         table = Table("CPU time of a create, µs", [name for name, _ in contenders])
@@ -114,7 +118,7 @@ class ClaimComparison:
     def _cpu_seconds_per_create(
         self, server: Server, workload: Workload, connections: int
     ) -> float:
-        """Returns the time that the server and its etcd take together."""
+        """Returns the CPU time that the server and its etcd together spend on one create."""
         count = _CREATES[connections]
         writes = [
             Write(workload.collection, workload.build(uuid4().hex[:10])) for _ in range(count)
@@ -124,7 +128,10 @@ class ClaimComparison:
         return (server.cpu_seconds() + server.etcd.cpu_seconds() - before) / count
 
     def _round(self, number: int) -> dict[str, float]:
-        """Returns the creates per second of each load. The order alternates, so that none always goes first."""
+        """Runs each load once, and returns its rate in creates per second.
+
+        The order is reversed in every other round, so that no load always goes first.
+        """
         say(f"creates: round {number + 1} of {self._scale.rounds}")
         name = f"empty-{number}"
         empty = workloads.claims(name, {"kubernetes.io/metadata.name": name})
@@ -153,7 +160,7 @@ class ClaimComparison:
 
 
 def _rates(title: str, rounds: list[dict[str, float]], loads: dict[str, str]) -> Table:
-    """Returns a table that compares two `loads`, which are given by the headings of their columns."""
+    """Returns a table that compares the rates of two loads. `loads` maps each column heading to the name of a load."""
     table = Table(title, list(loads))
     for rates in rounds:
         for heading, load in loads.items():
@@ -162,7 +169,10 @@ def _rates(title: str, rounds: list[dict[str, float]], loads: dict[str, str]) ->
 
 
 def _counted(server: Server, workload: Workload) -> int:
-    """Waits for the creates in flight, and returns the number of objects, which the quota must agree with."""
+    """Waits for creates that are still in flight, and returns the number of objects.
+
+    Raises BenchError if the quota reports a different number.
+    """
     used, existing = asyncio.run(clients.usage(server, workload))
     if used != existing:
         raise BenchError(f"{server.name} counts {used} of {existing} {workload.name}")

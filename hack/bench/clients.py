@@ -1,4 +1,4 @@
-"""The clients that wrk cannot play: they prepare a server, list, watch, and leave responses unread."""
+"""HTTP clients for the tasks that wrk can't do: preparing a server, listing, watching, and leaving responses unread."""
 
 import asyncio
 import time
@@ -26,7 +26,7 @@ _SUFFIXES = {"k": "000", "M": "000000"}
 
 @dataclass(slots=True)
 class Observation:
-    """The memory of a server under a load, and the durations of another client's GETs during it."""
+    """A server's peak memory under load, and the latency of the GET requests that another client sent meanwhile."""
 
     peak_mb: float = 0.0
     get_ms: list[float] = field(default_factory=list)
@@ -43,7 +43,7 @@ async def prepare(server: Server, *more: Workload) -> None:
 
 
 async def seconds_until_ready(server: Server, write: Write) -> float:
-    """Creates a Meter or a quota with a selector, and waits for its condition Ready."""
+    """Creates a Meter or a quota with a namespace selector, and returns the seconds until it becomes Ready."""
     async with _session(server) as session, asyncio.timeout(_READY_SECONDS):
         start = time.perf_counter()
         await _request(session, write.method, write.path, write.body)
@@ -58,7 +58,7 @@ async def seconds_until_ready(server: Server, write: Write) -> float:
 async def fill(
     server: Server, count: int, collections: Sequence[str], build: Callable[[str], Object]
 ) -> None:
-    """Creates exactly `count` objects, in equal parts in one collection after the other."""
+    """Creates exactly `count` objects, divided evenly among the collections, which are filled in order."""
     writes = (
         Write(collections[number * len(collections) // count], build(f"{STORED}{number}"))
         for number in range(count)
@@ -69,7 +69,7 @@ async def fill(
 async def send(
     server: Server, writes: Iterable[Write], connections: int = _FILL_CONNECTIONS
 ) -> None:
-    """Sends each write once. With one connection, they keep their order."""
+    """Sends each API request once. The requests stay in order only if there is a single connection."""
 
     async def work(session: aiohttp.ClientSession, remaining: Iterator[Write]) -> None:
         for write in remaining:
@@ -84,7 +84,10 @@ async def send(
 async def send_paced(
     server: Server, lives: Iterable[Sequence[Write]], per_second: float, pause_seconds: float
 ) -> None:
-    """Begins `per_second` sequences of writes in each second, and pauses between the writes of each sequence."""
+    """Sends sequences of API requests, starting `per_second` new sequences every second.
+
+    Within a sequence, consecutive requests are `pause_seconds` apart.
+    """
 
     async def live(session: aiohttp.ClientSession, writes: Sequence[Write]) -> None:
         for number, write in enumerate(writes):
@@ -100,7 +103,7 @@ async def send_paced(
 async def request(
     server: Server | Etcd, method: str, path: str, body: Object | None = None
 ) -> Object:
-    """Returns the body of the response. Raises BenchError unless it is a success."""
+    """Sends a request and returns the JSON body of the response. Raises BenchError if the request fails."""
     async with _session(server) as session:
         return await _request(session, method, path, body)
 
@@ -114,7 +117,7 @@ async def read_text(server: Server, path: str) -> str:
 async def list_ms(server: Server) -> float:
     """Returns how long an uncompressed list of all shoots takes, up to its last byte."""
     async with _session(server) as session:
-        await _touch(session, server)  # opens the connection, and outdates any cached list
+        await _touch(session, server)  # opens the connection, and invalidates any cached list
         start = time.perf_counter()
         async with session.get(server.shoots.collection, raise_for_status=True) as response:
             async for _ in response.content.iter_any():
@@ -123,9 +126,10 @@ async def list_ms(server: Server) -> float:
 
 
 async def watch(server: Server, watchers: int, events: int) -> tuple[list[float], Observation]:
-    """Changes a shoot `events` times while `watchers` connections watch all shoots.
+    """Updates a Shoot `events` times while `watchers` connections are watching all Shoots.
 
-    Returns the milliseconds from sending each write until the last watcher has its event.
+    Returns the milliseconds from sending each update until the last watcher received its event, and an
+    Observation of the server during that time.
     """
     delays = []
     async with _session(server) as session, _observed(server) as observation:
@@ -143,7 +147,7 @@ async def watch(server: Server, watchers: int, events: int) -> tuple[list[float]
 
 
 async def leave_lists_unread(server: Server, lists: int, seconds: float) -> Observation:
-    """Requests all shoots on `lists` connections, and keeps them open without reading the bodies."""
+    """Sends `lists` requests to list all Shoots, and keeps the connections open without reading the responses."""
     async with (
         _session(server) as session,
         _observed(server) as observation,
@@ -154,7 +158,9 @@ async def leave_lists_unread(server: Server, lists: int, seconds: float) -> Obse
 
 
 async def usage(server: Server, workload: Workload) -> tuple[int, int]:
-    """Returns how many objects the quota counts and how many exist, once neither number changes."""
+    """Returns the number of objects that the quota counts and the number that exist, once both have stopped
+    changing.
+    """
     previous = None
     async with _session(server) as session, asyncio.timeout(_TIMEOUT_SECONDS):
         while (current := await _read_usage(session, workload)) != previous:
@@ -245,9 +251,9 @@ def _session(server: Server | Etcd) -> aiohttp.ClientSession:
 async def _request(
     session: aiohttp.ClientSession, method: str, path: str, body: Object | None = None
 ) -> Object:
-    """Returns the body of a successful response. A PATCH is a merge patch.
+    """Sends a request and returns the body of its successful response. A PATCH is sent as a merge patch.
 
-    A conflict is retried: kube-apiserver answers with one if it fails to update a ResourceQuota.
+    Conflicts are retried, because kube-apiserver returns one when it fails to update a ResourceQuota.
     """
     headers = {"Content-Type": "application/merge-patch+json"} if method == "PATCH" else {}
     retries = _CONFLICT_RETRIES

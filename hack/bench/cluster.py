@@ -1,6 +1,8 @@
-"""Clusters as users run them: quotaapi behind the aggregator, and server and meter with their shipped rights.
+"""Starts clusters that resemble a real installation.
 
-Registration, chart and programs come from the checkout that is measured. Processes stand in for pods.
+quotaapi runs behind kube-apiserver's aggregation layer, and the server and the meter use the RBAC roles from
+the Helm chart. The API registration, the chart and the programs all come from the checkout that is being
+measured. Local processes take the place of pods.
 """
 
 import asyncio
@@ -21,21 +23,24 @@ from tests.harness.balancer import Balancer
 from tests.harness.ports import reserved_port
 
 _CONTROLLERS = "clusterrole-aggregation,garbagecollector,resourcequota"
-"""The last two watch all pods and all claims, which is a part of what these cost."""
+"""The last two controllers watch all pods and all claims, so their work is part of the cost of those objects."""
 
 _HOLD = "5s"
-"""Shorter than the default, since a Meter is not Ready before a hold has passed."""
+"""The duration of a reservation. It's shorter than the default, because a Meter only becomes Ready after this time."""
 
 _WAIT_SECONDS = 60
 _POLL_SECONDS = 0.25
 _QUIET_SECONDS = 1.75
-"""Longer than the longest tick of the meter's controller."""
+"""This is longer than the longest interval between two runs of the meter's controller."""
 
 _QUIET_CORES = 0.15
 
 
 class Cluster:
-    """Starts a kube-apiserver on `running`. `parts` has all processes of the cluster, by their role."""
+    """A kube-apiserver that runs until the ExitStack `running` is closed.
+
+    `parts` contains all processes of the cluster, grouped by role.
+    """
 
     def __init__(self, running: ExitStack) -> None:
         self._running = running
@@ -57,11 +62,13 @@ class Cluster:
         return asyncio.run(clients.request(self.api, method, path, body))
 
     def cpu_seconds(self) -> dict[str, float]:
-        """Returns the CPU time of each part so far."""
-        return {role: sum(map(Process.cpu_seconds, each)) for role, each in self.parts.items()}
+        """Returns the CPU time that the processes of each role have used so far."""
+        return {
+            role: sum(map(Process.cpu_seconds, processes)) for role, processes in self.parts.items()
+        }
 
     def wait_quiet(self, seconds: float = _WAIT_SECONDS) -> None:
-        """Returns when all parts together are nearly idle, so that they have done what a load left for them."""
+        """Waits until the whole cluster is nearly idle, which means that it has finished the work caused by a load."""
 
         def is_quiet() -> bool:
             before = sum(self.cpu_seconds().values())
@@ -79,7 +86,7 @@ class Cluster:
         return started
 
     def _kubeconfig(self, user: str, token: str) -> str:
-        """Writes a kubeconfig, and returns the flag that names it."""
+        """Writes a kubeconfig file, and returns the `--kubeconfig` flag that points to it."""
         cluster = {"server": self.api.url, "insecure-skip-tls-verify": True}
         config = {
             "clusters": [{"name": "bench", "cluster": cluster}],
@@ -93,7 +100,11 @@ class Cluster:
 
 
 class Installation(Cluster):
-    """Starts a cluster with the chart of a checkout, its servers and their etcd. The meters start later."""
+    """A cluster in which a checkout's Helm chart is installed, and its API servers and their etcd are
+    running.
+
+    The meters aren't running until `start_meters` is called.
+    """
 
     def __init__(self, checkout: Path, replicas: int, running: ExitStack) -> None:
         super().__init__(running)
@@ -112,7 +123,7 @@ class Installation(Cluster):
             "the group is served", lambda: servers.is_healthy(f"{self.api.url}/apis/{API_VERSION}")
         )
         self._apply_chart(checkout / "hack/helm-chart")
-        # Only now, since the controllers look for new kinds just twice a minute.
+        # The controllers start last, because they only discover new kinds every 30 seconds.
         self.start_controllers()
         self._meter_ports, self._meter_front = self._service()
 
@@ -148,7 +159,10 @@ class Installation(Cluster):
         return self._start("meter or webhook", command, f"https://127.0.0.1:{port}/readyz")
 
     def _apply_chart(self, chart: Path) -> None:
-        """Applies the chart for its roles and flow control. No controller turns its Deployments into pods."""
+        """Applies the Helm chart to get its RBAC roles and flow control settings.
+
+        The chart's Deployments have no effect, because no controller is running that would create their pods.
+        """
         values = "--set=etcd.servers={https://unused:2379},meter.enabled=true,register=false"
         objects = _run(
             "helm", "template", "quotaapi", str(chart), "--namespace=quotaapi", "--no-hooks", values
@@ -162,7 +176,7 @@ class Installation(Cluster):
         return self._kubeconfig(name, self.request("POST", path, {})["status"]["token"])
 
     def _service(self) -> tuple[list[int], int]:
-        """Returns a port for each replica, and one that leads to all of them."""
+        """Returns a port for each replica, and a front port that balances connections across them like a Service."""
         ports = [reserved_port() for _ in range(self._replicas)]
         if len(ports) == 1:
             return ports, ports[0]
@@ -172,7 +186,7 @@ class Installation(Cluster):
 
 
 def wait(what: str, holds: Callable[[], bool], seconds: float = _WAIT_SECONDS) -> None:
-    """Polls a condition. Raises BenchError if it does not come about in time."""
+    """Polls until `holds()` returns true. Raises BenchError if that takes longer than `seconds`."""
     deadline = time.monotonic() + seconds
     while not holds():
         if time.monotonic() > deadline:

@@ -1,6 +1,6 @@
-"""The made-up company of `--history`: its namespaces, quotas and claims.
+"""The fictional company that the `--history` benchmark uses, with its namespaces, quotas and claims.
 
-Three quotas apply to each namespace: those of the company, of a department and of a team.
+Three quotas apply to each namespace: the company's, a department's and a team's.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ POD = {
     "requests.cpu": "750m",
     "requests.memory": "1536Mi",
 }
-"""The amounts of each claim."""
+"""The amounts that each claim requests."""
 
 _COMPANY = "platform/company"
 _CONNECTIONS = 25
@@ -45,7 +45,9 @@ class Member:
 
     @property
     def quotas(self) -> list[tuple[str, str]]:
-        """Each quota that applies to the namespace, and that quota's parent, as `namespace/name`."""
+        """The quotas that apply to the namespace, as pairs of a quota and its parent. Both are in the form
+        `namespace/name`.
+        """
         department = f"departments/{self.department}"
         return [
             (_COMPANY, ""),
@@ -75,7 +77,7 @@ class Company:
             yield Member(f"workspace-{number}", f"team-{team}", f"department-{department}")
 
     def manifests(self) -> list[Object]:
-        """Returns the Namespaces, from which a stand-alone server takes their labels."""
+        """Returns the Namespace manifests, from which a stand-alone server reads the namespaces' labels."""
         return [workloads.namespace(member.namespace, member.labels) for member in self.members()]
 
     def create_quotas(self, server: Server) -> None:
@@ -93,7 +95,7 @@ class Company:
             asyncio.run(clients.send(server, writes, _CONNECTIONS))
 
     def create_claims(self, server: Server) -> None:
-        """Writes claims as a meter does for pods that are created and then start."""
+        """Creates the claims and marks them as running, as a meter does when pods are created and then start."""
         creates: list[Write] = []
         starts: list[Write] = []
         for number in range(self.claims_per_namespace):

@@ -1,6 +1,8 @@
-"""One checkout's installation for the company, and the operations whose CPU time `--history` measures.
+"""Installs one checkout for the fictional company, and measures the CPU time of the `--history` operations on
+it.
 
-Each measurement lasts until server and etcd are idle again, so it includes the background work that an operation causes.
+Each measurement lasts until the server and etcd are idle again, so it includes any background work that the
+operation causes.
 """
 
 import asyncio
@@ -31,9 +33,10 @@ _RESYNC_SECONDS = 5
 
 
 class Site:
-    """Runs an etcd and a stand-alone server on `running`, and fills them with the company's quotas and claims.
+    """An etcd and a stand-alone server that contain the company's quotas and claims.
 
-    `figures` collects the measurements by their name, with one value for each round.
+    Both run until the ExitStack `running` is closed. `figures` collects the measurements by name, with one
+    value for each round.
     """
 
     def __init__(self, name: str, checkout: Path, company: Company, running: ExitStack) -> None:
@@ -45,7 +48,8 @@ class Site:
         self.etcd = running.enter_context(servers.etcd(past_days.ETCD_FLAGS))
         self._serving = running.enter_context(ExitStack())
         say(f"{name}: creating {company.quotas:,} quotas")
-        # The namespaces appear afterwards, so that each of them joins its three quotas in one step.
+        # The namespaces are only added by the restart below, so that each joins its three quotas in a single
+        # step.
         self.server = self._serving.enter_context(
             servers.quotaapi_on(self.etcd, name, checkout, flags=_PATIENT_SERVER)
         )
@@ -59,7 +63,9 @@ class Site:
 
     @contextmanager
     def measured(self, operation: str, repeats: int = 1) -> Iterator[None]:
-        """Records the CPU time that server and etcd spend on a block, which does the operation `repeats` times."""
+        """Records the CPU time that the server and etcd spend on an operation, which the `with` block runs
+        `repeats` times.
+        """
         server_before = self.server.cpu_seconds()
         etcd_before = self.etcd.cpu_seconds()
         yield
@@ -75,7 +81,7 @@ class Site:
 
     @contextmanager
     def stopped(self) -> Iterator[None]:
-        """Stops the server for a block, and then starts another with empty caches."""
+        """Stops the server for the duration of the `with` block, and then starts a new one with empty caches."""
         self._stop()
         yield
         self.server = self._serve()
@@ -86,7 +92,7 @@ class Site:
             pass
 
     def measure_start(self) -> None:
-        """Measures a start until the server has become the leader, and its controllers have nothing left to do."""
+        """Measures a server's startup, until it has become the leader and its controllers are idle."""
         with self.stopped():
             etcd_before = self.etcd.cpu_seconds()
         self._record("start", self.server.cpu_seconds(), self.etcd.cpu_seconds() - etcd_before)
@@ -94,7 +100,9 @@ class Site:
             raise BenchError(f"{self.name} was idle before its controllers had run")
 
     def measure_resync(self) -> None:
-        """Measures a server that does nothing but resync, and then replaces it with an ordinary one."""
+        """Measures the periodic resync on an otherwise idle server, and then restarts the server with its
+        usual settings.
+        """
         self._stop()
         self.server = self._serve(f"--resync-interval={_RESYNC_SECONDS}s")
         wait("the first resync has ended", lambda: self._resyncs() > 0, _WAIT_SECONDS)
@@ -113,9 +121,11 @@ class Site:
         self.restart()
 
     def measure_verify(self) -> None:
-        """Measures `verify --continue` with no revisions to catch up on: the cost that each periodic run has.
+        """Measures `verify --continue` when there are no new revisions to check, which is the fixed cost of
+        every periodic run.
 
-        This compacts etcd first, so from the second time on, `verify` says that it has missed some revisions.
+        etcd is compacted first, so from the second call on, `verify` reports that it has missed some
+        revisions.
         """
         revision = self.etcd_request("maintenance/status", {})["header"]["revision"]
         self.etcd_request("kv/compaction", {"revision": revision, "physical": True})
@@ -201,7 +211,9 @@ class Site:
         return self._serving.enter_context(server)
 
     def _stop(self) -> None:
-        """Lets the server shut down in order, so that the next one doesn't have to wait for the leader's lease."""
+        """Shuts the server down gracefully, so that the next one doesn't have to wait for the leader's lease
+        to expire.
+        """
         pid = self.server.pid
         os.kill(pid, signal.SIGTERM)
         without_reaping = os.WEXITED | os.WNOHANG | os.WNOWAIT

@@ -1,4 +1,7 @@
-"""The measurements of one run. The servers take turns, so that all see the machine in the same state."""
+"""The default benchmark, which compares servers on reads, memory and creates.
+
+The servers take turns, so that they are all measured under the same conditions on the machine.
+"""
 
 import asyncio
 from collections import Counter
@@ -16,7 +19,7 @@ _EVENTS = 20
 
 @dataclass(frozen=True, slots=True)
 class Scale:
-    """The size of the loads. The options of the command line explain the fields."""
+    """The size of the benchmark. See the command-line options for the meaning of each field."""
 
     shoots: int
     watchers: int
@@ -27,7 +30,7 @@ class Scale:
 
 
 class Comparison:
-    """Measures servers that have no objects yet."""
+    """Runs the default benchmark on servers that don't contain any objects yet."""
 
     def __init__(self, servers: Sequence[Server], scale: Scale) -> None:
         self._servers = servers
@@ -115,7 +118,9 @@ class Comparison:
         return table
 
     def _exactness(self) -> Table:
-        """Compares each quota with what exists. Raises BenchError if quotaapi has miscounted."""
+        """Compares each quota's usage with the number of existing objects. Raises BenchError if quotaapi has
+        miscounted.
+        """
         table = self._table("after the load", ratios=False)
         for server in self._servers:
             for workload in server.workloads:
@@ -129,7 +134,7 @@ class Comparison:
         return table
 
     def _turns(self, what: str) -> Iterator[Server]:
-        """Yields each server once per round. The order alternates, so that none always goes first."""
+        """Yields each server once per round. The order alternates, so that no server always goes first."""
         for number in range(self._scale.rounds):
             say(f"{what}: round {number + 1} of {self._scale.rounds}")
             yield from reversed(self._servers) if number % 2 else self._servers

@@ -1,4 +1,6 @@
-"""The measurements of `--existing`: how long a meter takes to charge the pods of a cluster, and how much memory."""
+"""The `--existing` benchmark, which measures the time and memory that a meter needs to charge a cluster's
+existing pods.
+"""
 
 import asyncio
 import json  # noqa: TID251 -- the benchmarks import nothing of the product
@@ -18,7 +20,7 @@ from hack.bench.workloads import Object
 from tests.harness.ports import reserved_port
 
 _PODS_IN_NAMESPACE = 100
-"""They are stored in one Txn, which may have 128 operations."""
+"""A namespace's pods are stored in one etcd transaction, which is limited to 128 operations."""
 
 _QUIET_WITHIN_SECONDS = 300
 
@@ -54,13 +56,18 @@ def _first_start(cluster: Installation, size: int) -> Iterator[tuple[str, float]
         ("server", "server"),
         ("etcd", "server's etcd"),
     ):
-        yield f"{name}: RSS, MB", max(each.resident_mb() for each in cluster.parts[part])
-        yield f"{name}: peak RSS, MB", max(each.peak_resident_mb() for each in cluster.parts[part])
+        yield f"{name}: RSS, MB", max(process.resident_mb() for process in cluster.parts[part])
+        yield (
+            f"{name}: peak RSS, MB",
+            max(process.peak_resident_mb() for process in cluster.parts[part]),
+        )
     yield "etcd: database, MB", int(_post(cluster.etcd, "maintenance/status", {})["dbSize"]) / 1e6
 
 
 def _further_replicas(cluster: Installation) -> Iterator[tuple[str, float]]:
-    """Starts processes that have to read all claims, as after an upgrade."""
+    """Measures the startup of an additional server and meter, which have to read all claims, as they do after
+    an upgrade.
+    """
     for name, start_one in (("server", cluster.start_server), ("meter", cluster.start_meter)):
         start = time.perf_counter()
         process = start_one(reserved_port())
@@ -79,10 +86,12 @@ def _table(title: str, rows: Iterator[tuple[str, float]]) -> Table:
 
 
 def _fill(cluster: Cluster, size: int) -> None:
-    """Copies a running pod straight into kube-apiserver's etcd, which is many times faster than its API."""
+    """Stores `size` copies of a running pod directly in kube-apiserver's etcd, which is much faster than
+    using the API.
+    """
     original = pods.in_namespace("original", {})
     stages = pods.life(original.collection, pods.typical_pod)
-    writes = [*original.setup, *(stages[each]("web") for each in ("create", "bind", "start"))]
+    writes = [*original.setup, *(stages[stage]("web") for stage in ("create", "bind", "start"))]
     asyncio.run(clients.send(cluster.api, writes, connections=1))
     pod = cluster.request("GET", f"{original.collection}/web")
     del pod["metadata"]["resourceVersion"]
@@ -101,7 +110,10 @@ def _post(etcd: Etcd, path: str, body: Object) -> Object:
 
 
 def _replica_set(cluster: Cluster, namespace: str, pod: Object) -> Object:
-    """Creates an owner, without which the garbage collector would delete the pods, and returns a reference to it."""
+    """Creates a ReplicaSet and returns an owner reference to it.
+
+    The pods need an existing owner, or the garbage collector would delete them.
+    """
     labels = pod["metadata"]["labels"]
     template = {"metadata": {"labels": labels}, "spec": pod["spec"]}
     spec = {"selector": {"matchLabels": labels}, "template": template}

@@ -1,4 +1,7 @@
-"""A validating webhook that admits everything, on the meter's libraries. Usage: idle_webhook.py PORT CERT KEY"""
+"""A validating webhook that admits every request. It is built on the same libraries as the meter.
+
+Usage: idle_webhook.py PORT CERT KEY
+"""
 
 import json  # noqa: TID251 -- the benchmarks import nothing of the product
 import ssl

@@ -1,4 +1,4 @@
-"""The measurements of `--meter`: pods under the meter, under a webhook that does nothing, and under a ResourceQuota."""
+"""The `--meter` benchmark, which compares the cost of pods under the meter, an empty webhook and a ResourceQuota."""
 
 import asyncio
 import uuid
@@ -20,12 +20,15 @@ _CONNECTIONS = 20
 
 _ARRIVAL_SECONDS = 30
 _STAGE_SECONDS = 2
-"""The time between two stages of a pod that arrives by itself. It is longer than a tick, so the meter sees every stage."""
+"""The time between two lifecycle stages of a pod, when pods arrive one by one.
+
+It's longer than the interval at which the meter's controller runs, so the meter sees every stage.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class MeterScale:
-    """The size of the loads. The options of the command line explain the fields."""
+    """The size of the benchmark. See the command-line options for the meaning of each field."""
 
     lives: int
     replicas: int
@@ -36,7 +39,7 @@ class MeterScale:
 
 @dataclass(frozen=True, slots=True)
 class _Contender:
-    """Pods under one kind of admission."""
+    """One of the setups being compared: a cluster, and pods that go through one kind of admission control."""
 
     name: str
     cluster: Cluster
@@ -46,7 +49,7 @@ class _Contender:
         return asyncio.run(clients.count_objects(self.cluster.api, workload))
 
     def wait_used(self, count: int) -> None:
-        """Waits until the quota, if there is one, counts that many pods."""
+        """Waits until the quota reports `count` pods. Returns immediately if this setup has no quota."""
         if self.pods.quota:
             wait(
                 f"the quota counts {count} pods",
@@ -54,9 +57,11 @@ class _Contender:
             )
 
     def lives(self, count: int) -> Iterator[str]:
-        """Takes new pods through their life, and yields each stage when the cluster has dealt with it.
+        """Takes `count` new pods through their lifecycle, and yields the name of each stage once the cluster
+        has processed it.
 
-        All pods are in the same stage, so that the meter cannot skip a state of any.
+        All pods complete one stage before the next begins, so that the meter can't skip a stage for any of
+        them.
         """
         prefix = uuid.uuid4().hex[:6]
         for stage, write in pods.life(self.pods.collection, self.pods.build).items():
@@ -70,7 +75,7 @@ class _Contender:
             yield stage
 
     def arrivals(self, per_second: int) -> int:
-        """Takes pods that arrive one by one through their life, and returns their number."""
+        """Creates pods at a steady rate, takes each through its lifecycle, and returns the number of pods."""
         prefix = uuid.uuid4().hex[:6]
         stages = pods.life(self.pods.collection, self.pods.build).values()
         names = [f"{prefix}-{number}" for number in range(per_second * _ARRIVAL_SECONDS)]
@@ -87,13 +92,17 @@ class _Contender:
 
 
 def prepare_metering(cluster: Installation) -> None:
-    """Creates a namespace for pods, their quota, and the meter's right to read them."""
+    """Creates a namespace for the pods, a quota for them, and a role that allows the meter to read them."""
     asyncio.run(clients.prepare(cluster.api, pods.UNDER_METER))
     asyncio.run(clients.seconds_until_ready(cluster.api, *pods.CLAIMS.setup))
 
 
 class MeterComparison:
-    """Starts its processes on `running`: a cluster for each checkout, and one for the other two contenders."""
+    """Runs the `--meter` benchmark.
+
+    It starts one cluster for each checkout, and another for the empty webhook and the ResourceQuota. The
+    clusters run until the ExitStack `running` is closed.
+    """
 
     def __init__(
         self, checkouts: Mapping[str, Path], scale: MeterScale, running: ExitStack
@@ -109,8 +118,9 @@ class MeterComparison:
         self._contenders = [*self._metered_ones, *peers]
 
     def tables(self) -> Iterator[Table]:
-        """Runs all measurements. If a contender fails, the others go on, and BenchError is raised at the end."""
-        # Lives come first, because creates leave the clusters with different numbers of pods.
+        """Runs all measurements. If one setup fails, the others continue, and BenchError is raised at the end."""
+        # The lifecycle is measured first, because the creates leave the clusters with different numbers of
+        # pods.
         life = self._table("CPU time for a pod's life, ms")
         self._turns(self._contenders, self._lives, life)
         yield life
@@ -150,13 +160,13 @@ class MeterComparison:
     def _turns(
         self, contenders: list[_Contender], turn: Callable[[_Contender, Table], None], table: Table
     ) -> None:
-        for each in contenders:
+        for contender in contenders:
             try:
-                if each.name not in self._failed:
-                    turn(each, table)
+                if contender.name not in self._failed:
+                    turn(contender, table)
             except* (BenchError, TimeoutError) as errors:
-                say(f"{each.name} has failed, and is left out: {errors.exceptions[0]!r}")
-                self._failed.append(each.name)
+                say(f"{contender.name} has failed, and is left out: {errors.exceptions[0]!r}")
+                self._failed.append(contender.name)
 
     def _lives(self, contender: _Contender, table: Table) -> None:
         count = self._scale.lives
@@ -198,19 +208,23 @@ class MeterComparison:
             table.add(f"CPU time for each, µs: {part}", contender.name, ms * 1e3)
 
     def _count(self, contender: _Contender, table: Table) -> None:
-        """Fails unless the quota is exact once the holds of abandoned creates have ended."""
+        """Checks that the quota counts exactly the existing pods, once the reservations for abandoned creates
+        have expired.
+        """
         existing = contender.existing(contender.pods)
         contender.wait_used(existing)
         table.add("pods that exist, and that the quota counts", contender.name, existing)
 
     def _table(self, title: str, *, ratios: bool = True) -> Table:
         contenders = self._contenders if ratios else self._metered_ones
-        return Table(title, [each.name for each in contenders], ratios=ratios)
+        return Table(title, [contender.name for contender in contenders], ratios=ratios)
 
 
 def _ms_each(
     before: Mapping[str, float], after: Mapping[str, float], count: int
 ) -> dict[str, float]:
-    """Returns the CPU time for one of `count` pods, of all parts together and of each."""
+    """Returns the CPU time per pod in milliseconds, for the whole cluster (key `all`) and for each of its
+    components.
+    """
     spent = {part: (after[part] - before[part]) / count * 1e3 for part in after}
     return {"all": sum(spent.values()), **spent}

@@ -1,6 +1,7 @@
-"""Writes the history of the company's spending straight into etcd, as the leader would have recorded it day by day.
+"""Writes the company's spending history directly into etcd, as the leader would have recorded it day by day.
 
-This is the only part of the benchmarks that imports the product, so that it always writes the present format.
+This is the only benchmark module that imports quotaapi. It does so in order to always write the current
+storage format.
 """
 
 import asyncio
@@ -22,13 +23,16 @@ from hack.bench.workloads import Object
 from storage.etcd import records
 
 _RECORDS_PER_TXN = 900
-"""A record's position in its Txn has three digits."""
+"""This must stay below 1,000, because a record's position in its transaction is stored as three digits."""
 
 ETCD_FLAGS = (f"--max-txn-ops={_RECORDS_PER_TXN}", f"--quota-backend-bytes={8 << 30}")
 
 
 def store(etcd: Etcd, company: Company, uids: Mapping[str, str], today: date, days: int) -> None:
-    """Stores spending for each namespace on each of the `days` before today. `uids` has the uid of each quota, by `namespace/name`."""
+    """Stores each namespace's spending for each of the last `days` days before today.
+
+    `uids` maps each quota's `namespace/name` to its UID.
+    """
     remaining = _records(company, uids, [today - timedelta(age) for age in range(days, 0, -1)])
     while batch := list(islice(remaining, _RECORDS_PER_TXN)):
         txn_id = secrets.token_hex(8).encode()
@@ -47,7 +51,7 @@ def _records(
     daily = {metric: nanos_of(amount) * pod_hours for metric, amount in POD.items()}
     for day in dates:
         for number, (namespace, owner) in enumerate(owners.items()):
-            # No two records are equal, so that a reader can't gain from that.
+            # Every record is different, so that a reader can't benefit from identical records.
             spent = {metric: amount + number * day.toordinal() for metric, amount in daily.items()}
             yield day_key(day, namespace), encode_day(Day(day, spent, owner))
             if day.day == 1 or day == dates[0]:

@@ -1,4 +1,6 @@
-"""The pods that the benchmarks create, the writes of their life, and the three kinds of admission for them."""
+"""The pods that the benchmarks create, the API requests in a pod's lifecycle, and three kinds of admission
+control for pods.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -28,7 +30,7 @@ def _small_pod(name: str) -> Object:
 
 
 def typical_pod(name: str) -> Object:
-    """Returns a pod as a Deployment would have it: with labels, annotations, an environment, probes and limits."""
+    """Returns a pod like one from a Deployment, with labels, annotations, environment variables, probes and limits."""
     pod = _small_pod(name)
     probe = {"httpGet": {"path": "/healthz", "port": 8080}}
     labels = {f"app.kubernetes.io/{key}": "web" for key in ("name", "instance", "component")}
@@ -42,7 +44,7 @@ def typical_pod(name: str) -> Object:
 
 
 def _status(path: str, phase: str, state: Object) -> Write:
-    """Returns the write with which a kubelet reports a phase."""
+    """Returns the status update that a kubelet sends when a pod enters a phase."""
     is_ready = phase == "Running"
     container = {
         "name": "main",
@@ -63,7 +65,9 @@ def _status(path: str, phase: str, state: Object) -> Write:
 
 
 def life(collection: str, build: Callable[[str], Object]) -> Mapping[str, Callable[[str], Write]]:
-    """Returns the stages of a pod's life in their order. Each makes its write from the pod's name."""
+    """Returns the stages of a pod's lifecycle in order, each with a function that builds its API request from
+    the pod's name.
+    """
     running = {"running": {"startedAt": _TIME}}
     ended = {"terminated": {"exitCode": 0}}
     return {
@@ -78,7 +82,11 @@ def life(collection: str, build: Callable[[str], Object]) -> Mapping[str, Callab
 
 
 def in_namespace(name: str, labels: Mapping[str, str], *setup: Write, quota: str = "") -> Workload:
-    """Returns pods in a new namespace. No controller runs to create its service account."""
+    """Returns a Workload that creates pods in a new namespace.
+
+    Its setup also creates the default service account, because the controller that normally does so isn't
+    running.
+    """
     path = f"/api/v1/namespaces/{name}"
     own = (
         Write("/api/v1/namespaces", workloads.namespace(name, labels)),
@@ -109,7 +117,7 @@ _READER = {
 CLAIMS = replace(
     workloads.claims("metered", METERED), collection=workloads.ALL_CLAIMS, metric="pods"
 )
-"""The claims that the meter keeps, and their quota."""
+"""The claims that the meter creates for the pods, and the quota that counts them."""
 
 UNDER_METER = in_namespace(
     "metered",
@@ -123,7 +131,7 @@ METER = Write(f"/apis/{API_VERSION}/meters", manifest("Meter", "pods", spec=_MET
 
 
 def under_webhook(client_config: Object) -> Workload:
-    """Returns pods that only a validating webhook checks."""
+    """Returns a Workload whose pods are checked only by a validating webhook."""
     labels = {"webhook": "idle"}
     rule = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"]}
     webhook = {

@@ -1,4 +1,4 @@
-"""Markdown tables that compare servers or loads, and messages about progress."""
+"""Formats benchmark results as Markdown tables, and prints progress messages."""
 
 import sys
 from collections import defaultdict
@@ -7,10 +7,10 @@ from statistics import median
 
 
 class Table:
-    """Collects the values of several servers, one for each round, and shows their medians.
+    """A table of results. It collects one value per server and round, and shows the median of the rounds.
 
-    A ratio divides the first server's value by another's. It is the median of the rounds' ratios, since a machine's
-    speed changes less within a round than during a run.
+    The ratio columns divide the first server's value by another server's. Ratios are computed for each round
+    before taking their median, because a machine's speed varies less within a round than over a whole run.
     """
 
     def __init__(self, title: str, servers: Sequence[str], *, ratios: bool = True) -> None:

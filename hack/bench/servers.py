@@ -1,4 +1,4 @@
-"""Starts the servers that are measured, each on loopback and with an etcd of its own."""
+"""Starts the servers to be measured. Each listens on the loopback interface and has its own etcd."""
 
 import json  # noqa: TID251 -- the benchmarks import nothing of the product
 import os
@@ -33,7 +33,7 @@ class BenchError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A running program. Its methods need Linux."""
+    """A running process whose memory and CPU time can be measured. The methods only work on Linux."""
 
     name: str
     pid: int
@@ -44,11 +44,11 @@ class Process:
         return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
 
     def peak_resident_mb(self) -> float:
-        """Returns the highest value that `resident_mb` has had."""
+        """Returns the peak resident memory of the process so far, in MB."""
         return self._status_mb("VmHWM")
 
     def anonymous_mb(self) -> float:
-        """Returns the resident memory without mapped files, whose pages the kernel can take back."""
+        """Returns the resident memory in MB, excluding mapped files, whose pages the kernel can reclaim."""
         return self._status_mb("RssAnon")
 
     def _status_mb(self, field: str) -> float:
@@ -56,14 +56,14 @@ class Process:
         return int(kib) * 1024 / 1e6
 
     def cpu_seconds(self) -> float:
-        """Returns the time that all its threads have spent in user and kernel mode."""
+        """Returns the CPU time that all threads of the process have spent in user and kernel mode."""
         user, kernel = Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
         return (int(user) + int(kernel)) / os.sysconf("SC_CLK_TCK")
 
 
 @dataclass(frozen=True, slots=True)
 class Etcd(Process):
-    """A running etcd. `directory` is temporary, and has room for the files of its clients."""
+    """A running etcd. `directory` is a temporary directory, in which etcd's clients can keep their files too."""
 
     url: str
     directory: Path
@@ -71,14 +71,14 @@ class Etcd(Process):
 
 @dataclass(frozen=True, slots=True)
 class Server(Process):
-    """A running API server. `directory` has its certificates."""
+    """A running API server. `directory` contains its certificates."""
 
     url: str
     directory: Path
     etcd: Etcd
     workloads: Sequence[Workload]
     verify_command: Sequence[str] = ()
-    """The command that checks the ledgers. It is empty for kube-apiserver."""
+    """The command that verifies the server's usage records (the ledgers). It is empty for kube-apiserver."""
 
     @property
     def shoots(self) -> Workload:
@@ -90,7 +90,9 @@ class Server(Process):
         return bool(self.verify_command)
 
     def verify(self) -> None:
-        """Raises BenchError unless every ledger was exact at every revision."""
+        """Checks that the recorded usage of every quota was exact at every etcd revision, and raises
+        BenchError if not.
+        """
         done = subprocess.run(
             self.verify_command,
             capture_output=True,
@@ -106,7 +108,10 @@ class Server(Process):
 def quotaapi(
     name: str, checkout: Path, namespaces: Sequence[Object] = (), workload: Workload = SHOOTS
 ) -> Iterator[Server]:
-    """Runs a stand-alone quotaapi from a checkout that has a .venv. It knows the labels of `namespaces`."""
+    """Runs a stand-alone quotaapi server from a checkout, which must contain a .venv.
+
+    `namespaces` are Namespace manifests from which the server learns the namespaces' labels.
+    """
     with etcd() as store, quotaapi_on(store, name, checkout, namespaces, workload) as server:
         yield server
 
@@ -120,7 +125,7 @@ def quotaapi_on(
     workload: Workload = SHOOTS,
     flags: Sequence[str] = (),
 ) -> Iterator[Server]:
-    """Like `quotaapi`, but with an etcd that is already running, and with further flags."""
+    """Runs a stand-alone quotaapi server on an etcd that is already running, with additional command-line `flags`."""
     program = str(checkout / ".venv/bin/quotaapi")
     directory = store.directory
     port = reserved_port()
@@ -174,7 +179,10 @@ def kube_apiserver(workloads: Sequence[Workload] = (CUSTOM_SHOOTS,)) -> Iterator
 
 @contextmanager
 def idle_webhook(cluster: Server) -> Iterator[tuple[Process, Object]]:
-    """Runs a webhook that admits everything, with kube-apiserver's certificate. Yields it and its `clientConfig`."""
+    """Runs a webhook that admits every request, and yields its process and its `clientConfig`.
+
+    The webhook reuses kube-apiserver's serving certificate.
+    """
     port = reserved_port()
     certificate = cluster.directory / "apiserver.crt"
     script = Path(__file__).with_name("idle_webhook.py")
@@ -187,7 +195,9 @@ def idle_webhook(cluster: Server) -> Iterator[tuple[Process, Object]]:
 
 
 def kube_apiserver_binary() -> Path:
-    """Returns the kube-apiserver in KUBE_BIN, or else conda-forge's, which is installed on first use."""
+    """Returns the path of kube-apiserver in KUBE_BIN. If that isn't set, conda-forge's build is installed on
+    first use.
+    """
     if directory := os.environ.get("KUBE_BIN"):
         return Path(directory, "kube-apiserver")
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
@@ -206,7 +216,7 @@ def kube_apiserver_binary() -> Path:
 
 
 def etcd_binary() -> str:
-    """Returns the etcd that QUOTAAPI_ETCD names, or else the system's, or else the one on the PATH."""
+    """Returns the path of etcd. It tries QUOTAAPI_ETCD first, then the system's directories, and then the PATH."""
     found = (
         os.environ.get("QUOTAAPI_ETCD")
         or shutil.which("etcd", path="/usr/local/bin:/usr/bin")
@@ -248,7 +258,7 @@ def _shared_flags(store: Etcd) -> list[str]:
 
 @contextmanager
 def process(command: Sequence[str], log: Path, health_url: str) -> Iterator[int]:
-    """Runs a program. Yields its process id as soon as `health_url` answers with success."""
+    """Runs a program, and yields its process ID as soon as a request to `health_url` succeeds."""
     with (
         log.open("wb") as output,
         subprocess.Popen(

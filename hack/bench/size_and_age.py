@@ -1,4 +1,6 @@
-"""The measurements of `--history`: how the cost of reads and background work grows with a company's size and age."""
+"""The `--history` benchmark, which measures how the cost of reads and background work grows with a company's
+size and age.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -16,15 +18,17 @@ from hack.bench.workloads import API_VERSION
 
 _SMALLER_BY = 4
 _TEAM_REPORTS = 20
-"""One team's report takes about as long as a tick of the clock that measures CPU time."""
+"""A team's report is repeated this often, because a single one takes only about one tick of the CPU time clock."""
 
 Figures = Mapping[str, Sequence[float]]
 
 
 class SizeAndAge:
-    """Measures the company with and without `days` of history, at a quarter of its size, and on another checkout.
+    """Runs the `--history` benchmark.
 
-    The other checkout gets no history, because it may store that in another format. This favours the other checkout.
+    The company is measured with and without `days` of history, at a quarter of its size, and on another
+    checkout. The other checkout gets no history, because it may use a different storage format. This favours
+    the other checkout.
     """
 
     def __init__(
@@ -41,7 +45,8 @@ class SizeAndAge:
     def tables(self) -> Iterator[Table]:
         """Runs all measurements. Raises BenchError if a report is incomplete or a verification fails.
 
-        The installations work at the same time. That shortens the run, and only their CPU time is compared.
+        The installations run concurrently to save time, which is fair because only their CPU time is
+        compared.
         """
         company = self._company
         smaller = replace(
@@ -104,7 +109,7 @@ class SizeAndAge:
         return _take_figures(site)
 
     def _company_reports(self, site: Site, *, has_history: bool) -> dict[str, list[float]]:
-        """Measures each report on a new server, so that it gains nothing from an earlier one."""
+        """Measures the company-wide reports. The server is restarted before each one, so that its caches are empty."""
         *_, last_member = site.company.members()
         for _ in range(self._rounds):
             site.restart()
@@ -116,7 +121,9 @@ class SizeAndAge:
         return _take_figures(site)
 
     def _team_reports(self, site: Site) -> dict[str, list[float]]:
-        """Measures last month's bill of one team, as its owner reads it and as finance does."""
+        """Measures reading one team's bill for last month, both as the quota's owner and as the finance
+        department would.
+        """
         period = f"from={self._end_of_last_month.replace(day=1)}&to={self._end_of_last_month}"
         paths = {
             "a team's usage and bill": f"{FIRST_TEAM_PATH}/usage?include=bill&{period}",
@@ -133,13 +140,13 @@ class SizeAndAge:
 
 
 def _say_if_failed(future: Future[Figures]) -> None:
-    """Reports a failure at once, because the result is only needed minutes later."""
+    """Prints a background task's error immediately, because its result won't be collected until minutes later."""
     if error := future.exception():
         say(f"one installation has failed: {error!r}")
 
 
 def _take_figures(site: Site) -> dict[str, list[float]]:
-    """Returns the measurements since the previous call."""
+    """Returns the measurements that the site has collected since the previous call, and clears them."""
     figures = dict(site.figures)
     site.figures.clear()
     return figures

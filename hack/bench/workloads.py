@@ -18,7 +18,7 @@ _GARDEN = f"/apis/{API_VERSION}/namespaces/{NAMESPACE}"
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """A request that changes something."""
+    """An API request that creates, updates or deletes an object."""
 
     path: str
     body: Object
@@ -27,7 +27,7 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """A kind of object that is created under a quota."""
+    """A kind of object that a benchmark creates, together with the quota that counts it."""
 
     name: str
     collection: str
@@ -142,7 +142,10 @@ def namespace(name: str, labels: Mapping[str, str]) -> Object:
 
 
 def claims(name: str, labels: Mapping[str, str]) -> Workload:
-    """Returns claims in the namespace `name`, under a quota of that name that selects `labels`."""
+    """Returns a Workload that creates claims in the namespace `name`.
+
+    Its quota is also called `name`, and selects the namespaces that have `labels`.
+    """
     spec = {
         "scope": "shared",
         "namespaceSelector": {"matchLabels": labels},
@@ -200,10 +203,11 @@ CUSTOM_SHOOTS = Workload(
         Write("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", _DEFINITION),
         Write("/api/v1/namespaces", manifest("Namespace", NAMESPACE, api_version="v1")),
         Write(_RESOURCE_QUOTAS, _RESOURCE_QUOTA),
-        # A quota admits nothing before it has a status, and no kube-controller-manager runs to write one.
+        # A ResourceQuota admits nothing until it has a status, and no kube-controller-manager is running to
+        # set one.
         Write(f"{_RESOURCE_QUOTAS}/total/status", _RESOURCE_QUOTA, "PUT"),
     ),
     quota=f"{_RESOURCE_QUOTAS}/total",
     metric=_COUNT,
 )
-"""The same shoots for kube-apiserver: a custom resource whose objects a ResourceQuota counts."""
+"""The same Shoots for kube-apiserver, defined as a custom resource and counted by a ResourceQuota."""

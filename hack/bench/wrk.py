@@ -21,7 +21,7 @@ _TIMEOUT_SECONDS = 30
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """The result of one run. Neither the warm-up nor failed requests count in `per_second`."""
+    """The result of one run of wrk. `per_second` excludes the warm-up and failed requests."""
 
     per_second: float
     median_ms: float
@@ -31,9 +31,10 @@ class Load:
 def create(
     server: Server, workload: Workload, *, connections: int, seconds: int, collections: int = 1
 ) -> Load:
-    """Creates objects with new names for the given time.
+    """Creates objects with unique names for `seconds` seconds.
 
-    If the workload's path contains NUMBER, the numbers below `collections` take turns in its place.
+    If the workload's path contains the placeholder NUMBER, it is replaced in turn with each number below
+    `collections`.
     """
     variables = {"PREFIX": f"{uuid.uuid4().hex[:6]}-", "BODY": json.dumps(workload.build("NAME"))}
     variables["COUNT"] = str(collections)
@@ -41,7 +42,9 @@ def create(
 
 
 def get(server: Server, prefix: str, count: int, *, connections: int, seconds: int) -> Load:
-    """Reads the shoots whose names are `prefix` and a number below `count`."""
+    """Sends GET requests for `seconds` seconds, for the Shoots whose names consist of `prefix` and a number
+    below `count`.
+    """
     variables = {"PREFIX": prefix, "COUNT": str(count)}
     return _run(server.url + server.shoots.collection, connections, seconds, variables)
 

@@ -1,4 +1,6 @@
-"""Prints a CycloneDX SBOM of the packages of an image: Debian's, and those of the Python that runs this."""
+"""Prints a CycloneDX SBOM for the container image. It lists the Debian packages and the running interpreter's
+Python packages.
+"""
 
 import platform
 from collections.abc import Iterator, Mapping

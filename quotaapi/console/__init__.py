@@ -1,7 +1,15 @@
-"""Clients for people: the web page (`quotaapi ui`) and the plugin (`kubectl quota`).
+"""The two user interfaces: the web UI (`quotaapi ui`) and the kubectl plugin (`kubectl quota`).
 
-Both show one model, which lives here and does no I/O: `limits` (a limit or budget with its usage), `headroom` (what a
-project has left), `fullness` (how full a quota is), `charged` (the objects), `bill_values` (the bill), and
-`grant_effects`. Both get it from `reader`, `usage_reports`, `object_reader`, `object_groups`, `bills` and
-`division` (the trees of divided quotas). `page` and `plugin` only present it, and write.
+Both display the same model, which is defined in this package and does no I/O:
+
+* `limits`: a limit or a budget, together with its usage
+* `headroom`: the remaining quota of a namespace
+* `fullness`: how close a quota is to its limits
+* `charged`: the objects that count against quotas
+* `bill_values`: the bill
+* `grant_effects`: the effects of granting a quota request
+
+Both read the model from the API through `reader`, `usage_reports`, `object_reader`, `object_groups`, `bills`
+and `division` (trees of parent and child quotas). The subpackages `page` (the web UI) and `plugin` only
+present the model, and send the user's changes to the API.
 """

@@ -1,7 +1,8 @@
-"""The server's bill as typed values. `bills` reads it.
+"""Typed representations of the bill that the server returns. The module `bills` fetches it.
 
-Spending is in nanos of a metric times hours, and is negative in a credit. Usage is in nanos of a metric.
-Every sum comes from the server, so that the plugin and the web UI cannot disagree with it or with each other.
+Usage is given in nanos (billionths) of a metric's unit. Spending is given in nanos multiplied by hours, and
+is negative for a credit. All sums are computed by the server, so that the plugin and the web UI can't
+disagree with it or with each other.
 """
 
 from collections.abc import Mapping, Sequence
@@ -27,7 +28,7 @@ _CORRECTION_TITLES: Final = ("correction", "corrected day", "reason", "created b
 
 @dataclass(frozen=True, slots=True)
 class Correction:
-    """The Correction that a row of the bill stands for."""
+    """The details of a Correction (a manual adjustment of the bill) that appears as a row of the bill."""
 
     name: str
     namespace: str
@@ -38,11 +39,12 @@ class Correction:
 
 @dataclass(frozen=True, slots=True)
 class BillRow:
-    """The spending of one group, or one correction to it.
+    """One row of the bill: either the spending of a group, or a correction to that spending.
 
-    `name` is a namespace, a label's value (empty if the label is missing) or a quota's `namespace/name`.
-    `rounded_cost` is in whole cents, chosen so that the rows add up to the total. `net` is the group's spending after
-    its corrections. `day` is set only in a bill by day, and `labels` only in a bill by namespace.
+    `name` identifies the group. It is a namespace, a label value (empty if the label is missing) or a quota's
+    `namespace/name`. `rounded_cost` is rounded to whole cents in such a way that the rows add up to the
+    total. `net` is the group's spending after its corrections. `day` is only set if the bill is broken down
+    by day, and `labels` only if it is grouped by namespace.
     """
 
     name: str
@@ -60,7 +62,9 @@ class BillRow:
 
 @dataclass(frozen=True, slots=True)
 class InUse:
-    """The present usage of one group. If the group is a namespace, it has its `quotas` and its billing `labels`."""
+    """The current usage of one group in the bill. `quotas` and the billing `labels` are only set if the group
+    is a namespace.
+    """
 
     name: str
     charged: Amounts
@@ -72,14 +76,17 @@ class InUse:
 
 @dataclass(frozen=True, slots=True)
 class Bill:
-    """The spending in the days of `period`, as the server computed it at the time `as_of`.
+    """The spending during `period`, as the server computed it at the time `as_of`.
 
-    `quota` (as `namespace/name`) and `namespace` say what the bill is limited to, and are empty otherwise.
-    `units` has every metric that was spent, with the cost first. `restricted` has the metrics with a limit or a budget.
-    Rows by quota overlap, so such a bill has no `total`, no `days` and no `in_use_total`.
-    `in_use` is empty unless the period includes today. `next_page` is a token if a bill by day continues.
-    `teams` is empty unless the bill is by team, and `outlook` is None unless it was requested.
-    `body` is the Bill as the API returned it.
+    * `quota` (as `namespace/name`) and `namespace` are set if the bill covers only that quota or namespace.
+    * `units` contains the unit of every metric with any spending, starting with the cost.
+    * `restricted` contains the metrics that have a limit or a budget.
+    * `total`, `days` and `in_use_total` are absent if the bill is grouped by quota, because such rows
+      overlap.
+    * `in_use` is empty unless the period includes today.
+    * `next_page` is the continue token if a daily bill has more pages.
+    * `teams` is empty unless the bill is grouped by team, and `outlook` is None unless it was requested.
+    * `body` is the Bill object exactly as the API returned it.
     """
 
     period: DayRange
@@ -109,12 +116,12 @@ class Bill:
 
     @property
     def subject(self) -> str:
-        """The quota or else the namespace that the bill is limited to. It is empty for the whole bill."""
+        """The quota that the bill covers or, if there is none, the namespace. It is empty for the cluster-wide bill."""
         return self.quota or self.namespace
 
     @property
     def group_noun(self) -> str:
-        """What a row stands for: `namespace`, `quota`, or the key of a label."""
+        """The name of the field that the rows are grouped by: `namespace`, `quota`, or a label key."""
         return self.group_by.removeprefix(LABEL_PREFIX)
 
     def exported(self) -> list[list[str]]:
@@ -150,7 +157,7 @@ def _correction_cells(correction: Correction | None) -> list[str]:
 
 
 def parse_bill(obj: Object, *, quota: str = "", namespace: str = "", next_page: str = "") -> Bill:
-    """Converts a Bill of the API to typed values. The keyword arguments say how it was requested."""
+    """Converts a Bill object from the API to typed values. The keyword arguments describe how it was requested."""
     body = cast("RawBill", obj)
     currency = body.get("currency", "")
     in_use = body.get("inUse", {})

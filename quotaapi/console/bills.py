@@ -1,13 +1,14 @@
-"""Reads the bill for the plugin and the web UI, using whichever right the user has.
+"""Reads the bill for the plugin and the web UI, through whichever endpoint the user is allowed to use.
 
-The server gives the same answer in three places, each with a right of its own:
+The server offers the same data at three endpoints, each of which requires a different RBAC permission:
 
     bills                                   the whole bill, including deleted namespaces and quotas
     namespaces/NS/bills                     one namespace, from the day on which it was created
     namespaces/NS/quotas/NAME/usage         the spending under one existing quota
 
-A query tries them from the widest to the narrowest. Someone who may only read some quotas gets one bill for each of
-the top-most ones. Those bills may overlap, so clients show them one after the other and never add them up.
+A query tries them from the widest to the narrowest. A user who may only read some quotas gets a separate bill
+for each of the top-most ones. Those bills may overlap, so clients show them one after the other and never add
+them up.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -29,14 +30,18 @@ from quotaapi.kube.errors import Forbidden
 T = TypeVar("T")
 
 PRESENT: Final = DayRange(date(2999, 12, 31), date(2999, 12, 31))
-"""A period without any spending. Its bill has the present usage and the server's time, and reads no history."""
+"""A period in the far future, which has no spending.
+
+Request it to get the current usage and the server's time without making the server read any history.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class ObjectGrouping:
-    """A request for the `limit` largest groups of objects by the metric `sort_by`, such as the largest workloads.
+    """Asks the server to group objects, for example by workload, and to return the `limit` largest groups by
+    the metric `sort_by`.
 
-    Unless `within` is empty, only the objects of that group count, such as `label:owner=ada`.
+    If `within` is set, for example to `label:owner=ada`, only the objects in that group are included.
     """
 
     by: str
@@ -56,9 +61,10 @@ class ObjectGrouping:
 
 @dataclass(frozen=True, slots=True)
 class BillQuery:
-    """A request for the bill. Without a `period`, it covers the server's present month until today.
+    """The parameters of a request for the bill. Without a `period`, it covers the server's current month up
+    to today.
 
-    `quota`, `namespace`, `label` and `metrics` filter the bill, unless they are empty. `label` has the form `KEY=VALUE`.
+    `quota`, `namespace`, `label` and `metrics` are optional filters. `label` has the form `KEY=VALUE`.
     """
 
     period: DayRange | None = None
@@ -79,16 +85,18 @@ def scope_of(bill: Bill) -> BillQuery:
 
 
 async def read_bill(asker: Asker, query: BillQuery, *, past: bool = False) -> Bill:
-    """Returns the bill. A long bill by day has further pages, which `later_pages` reads.
+    """Fetches the bill for a query. A long daily bill has further pages, which `later_pages` reads.
 
-    Set `past` if the web UI may cache the answer for as long as possible.
-    Raises Forbidden if the person has no right that covers the query, and KubeError for other failures.
+    Set `past` if the web UI may cache the response for as long as possible. Raises Forbidden if none of the
+    user's permissions covers the query, and KubeError for other failures.
     """
     return await _first_allowed(asker, query, {}, past)
 
 
 async def later_pages(asker: Asker, query: BillQuery, first: Bill) -> AsyncIterator[Bill]:
-    """Yields the pages that follow `first`, which may be any of the bills that were returned for the query."""
+    """Yields the remaining pages of a paginated bill. `first` may be any of the bills that were returned for
+    the query.
+    """
     scope = scope_of(first)
     query = replace(query, quota=scope.quota, namespace=scope.namespace)
     page = first
@@ -98,9 +106,10 @@ async def later_pages(asker: Asker, query: BillQuery, first: Bill) -> AsyncItera
 
 
 async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
-    """Returns the one bill that answers the query or, if that is forbidden, the parts that the person may read.
+    """Returns a single bill for the query or, if that is forbidden, the partial bills that the user may read.
 
-    Those are the bills of their top-most quotas, and that of their own namespace. Raises Forbidden if there is none.
+    The partial bills cover the user's top-most quotas and their own namespace. Raises Forbidden if they may
+    read none of these.
     """
     try:
         return [await read_bill(asker, query, past=past)]
@@ -119,17 +128,18 @@ async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> l
 
 
 async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
-    """Returns a bill for each of the person's own quotas that is not below another quota that they may read."""
+    """Returns a bill for each of the user's own quotas, except for descendants of another quota that they may read."""
     return await read_topmost_quotas(
         asker, lambda quota: read_bill(asker, replace(query, quota=quota), past=past)
     )
 
 
 async def read_topmost_quotas(asker: Asker, read: Callable[[QuotaKey], Awaitable[T]]) -> list[T]:
-    """Returns the result of `read` for each of the person's own quotas, unless it succeeds for a quota above.
+    """Calls `read` for the top-most quotas that the user may read, and returns the results.
 
-    Their parents and the quotas that they may divide are tried first, because department admins may read the usage of the quota that they divide, even
-    though they cannot list it.
+    If `read` succeeds for a quota, its descendants are skipped. The search starts with the parents of the
+    user's own quotas and with the quotas that they may divide, because a department admin may read the usage
+    of the quota that they divide even though they can't list it.
     """
     parents = {namespace_and_name(quota): parent_of(quota) for quota in await own_quotas(asker)}
     outside = {*filter(None, parents.values()), *await divisible_quotas(asker)} - parents.keys()
@@ -146,7 +156,11 @@ async def read_topmost_quotas(asker: Asker, read: Callable[[QuotaKey], Awaitable
 
 
 async def _first_allowed(asker: Asker, query: BillQuery, extra: dict[str, str], past: bool) -> Bill:
-    """Sends the query to each place in turn. If all are forbidden, it raises the error for the quota or namespace."""
+    """Tries each endpoint that can answer the query, and returns the first bill that the user is allowed to
+    read.
+
+    If all endpoints are forbidden, it raises the error that concerns the requested quota or namespace.
+    """
     refusals = []
     for path, scope, namespace in _places(query, asker.home):
         parameters = _common_parameters(query) | scope | extra
@@ -165,13 +179,17 @@ async def _first_allowed(asker: Asker, query: BillQuery, extra: dict[str, str], 
 
 
 def _places(query: BillQuery, home: str) -> Iterator[tuple[str, dict[str, str], str]]:
-    """Yields each path that can answer the query, its own parameters, and the namespace that limits its answer."""
+    """Yields the endpoints that can answer a bill query.
+
+    Each is a tuple of the URL path, the query parameters specific to it, and the namespace to which its
+    response is limited.
+    """
     quota = "/".join(query.quota or ())
     yield path_of(BILL.plural), {"quota": quota, "namespace": query.namespace}, query.namespace
     if query.quota:
         scope = {"include": "bill", "project": query.namespace}
         yield usage_path(*query.quota), scope, query.namespace
-    # A team member who names a quota gets the share of their own namespace.
+    # A user who asks about a quota gets their own namespace's share of it.
     if namespace := query.namespace or (home if query.quota else ""):
         yield path_of(BILL.plural, namespace), {"quota": quota}, namespace
 

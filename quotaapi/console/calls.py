@@ -1,4 +1,4 @@
-"""Requests to the API group, and the errors that the console raises itself."""
+"""Helpers for sending requests to the quota API, and the errors that the web UI and the plugin raise themselves."""
 
 import re
 from collections.abc import Awaitable, Sequence
@@ -22,11 +22,16 @@ NAME_RULE: Final = (
 _STORED: Final = re.compile(
     rf"{re.escape(GROUP_PATH)}/(meters/|corrections|namespaces/[^/]+/(?!quotareviews))"
 )
-"""The paths of the objects that clients write. Reviews store nothing."""
+"""Matches the paths of the objects that clients create or change. Reviews are excluded, because they are
+never stored.
+"""
 
 
 class ConsoleError(Refused):
-    """The console refuses a request itself. It has the form of a Status, so it is shown like those of the server."""
+    """An error that the web UI or the plugin detects itself.
+
+    It has the form of a Kubernetes Status, so it is displayed in the same way as an error from the server.
+    """
 
     def __init__(self, message: str, status: int = 400, causes: Sequence[Object] = ()) -> None:
         body = {"message": message, "details": {"causes": list(causes)}}
@@ -34,12 +39,14 @@ class ConsoleError(Refused):
 
     @classmethod
     def at(cls, field: str, message: str) -> "ConsoleError":
-        """Returns the error for a field whose input cannot be sent."""
+        """Returns an error about invalid input in one field of a form."""
         return cls(f"{field}: {message}", 422, [{"field": field, "message": message}])
 
 
 class WriteUnconfirmed(ConsoleError):
-    """The response to a write was lost. The message says how to find out whether it was stored."""
+    """The response to a create, update or delete was lost. The message explains how to check whether the
+    change was stored.
+    """
 
     def __init__(self, path: str) -> None:
         parts = path.removeprefix(f"{GROUP_PATH}/").split("/")
@@ -65,7 +72,7 @@ async def call(
     except KubeError as error:
         if writes and error.response_lost:
             raise WriteUnconfirmed(path) from error
-        # A webhook may refuse a write with the same status. Reads pass no webhook.
+        # A webhook can reject a change with the same status code, but reads never go through a webhook.
         if isinstance(error, NotServed) and method == "GET" and path.startswith(GROUP_PATH):
             raise ConsoleError("The API server does not serve quotas.", 404) from error
         raise
@@ -90,9 +97,9 @@ async def if_readable(read: Awaitable[T]) -> T | None:
 
 
 def path_of(plural: str, namespace: str = "", name: str = "") -> str:
-    """Returns the path of a collection or an object.
+    """Returns the URL path of a collection or an object in the quota API.
 
-    Raises ConsoleError for an invalid name, which could lead to another path.
+    Raises ConsoleError if a name is invalid, because such a name could make the path point somewhere else.
     """
     for part in filter(None, (namespace, name)):
         if dns1123_subdomain(part):

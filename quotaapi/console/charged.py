@@ -1,4 +1,6 @@
-"""Describes what is charged: clusters, claims, and the metered objects that claims stand for."""
+"""Describes the objects that count against quotas: Shoot clusters, QuotaClaims, and the metered objects that
+claims represent.
+"""
 
 import re
 from collections import Counter
@@ -29,16 +31,22 @@ _TYPES: Final = {
     "clusters": "claimed cluster",
     RESOURCE_CLAIMS: "device claim",
 }
-"""The words for some resources, by the names of their Meters. Only a Shoot may be a `CLUSTER`, since that has a page."""
+"""Display names for some resources, keyed by the name of their Meter.
+
+The type `CLUSTER` is reserved for Shoots, because the web UI links objects of that type to a Shoot's detail
+page.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class ChargedObject:
-    """A cluster, a claim, or the object that a claim stands for. `amounts` are nanos by metric.
+    """An object that counts against a quota: a Shoot, a QuotaClaim, or the metered object that a claim
+    represents.
 
-    `item` is its entry in the `objects` of a UsageReport.
-    `type` is a word for people, such as "pod". `place` says where a metered object is, and `shoot` names the cluster
-    of the project that it goes with. `expires` is in UTC, so that it sorts as text; it is empty for never.
+    `item` is its entry in the `objects` of a UsageReport, and `amounts` maps each metric to nanos. `type` is
+    a display name such as "pod". `place` says where a metered object is located, and `shoot` names the Shoot
+    in the same namespace that it belongs to. `expires` is in UTC, so that it can be sorted as text, and is
+    empty if the object never expires.
     """
 
     item: RawChargedObject
@@ -56,7 +64,9 @@ class ChargedObject:
 
     @property
     def link(self) -> str:
-        """The page of the cluster, or of the cluster that the object is in. It is empty if there is none."""
+        """The web UI's address for this Shoot, or for the Shoot that contains this object. It is empty if
+        there is no such Shoot.
+        """
         cluster = self.name if self.type == CLUSTER else self.shoot
         return f"/clusters/{self.namespace}/{cluster}" if cluster else ""
 
@@ -69,7 +79,7 @@ class ChargedObject:
 
     @property
     def in_cluster(self) -> str:
-        """The cluster that has a metered object."""
+        """The name of the cluster that contains a metered object."""
         return self.item.get("objectRef", {}).get("cluster", "")
 
     @property
@@ -79,7 +89,9 @@ class ChargedObject:
 
     @property
     def not_running(self) -> str:
-        """The state of a metered object that spends nothing, such as `Pending`. It is empty for all others."""
+        """The state of a metered object that isn't running and so costs nothing, such as `Pending`. It is
+        empty for other objects.
+        """
         state = self.item.get("state", "")
         return "" if state == RUNNING else state
 
@@ -94,7 +106,7 @@ class ChargedObject:
         return Counter(self.amounts) - Counter(self.running)
 
     def name_from(self, here: str) -> str:
-        """Returns the name by which kubectl finds the object, after its namespace if that is not `here`."""
+        """Returns the object's name for use with kubectl, prefixed with its namespace unless that is `here`."""
         metadata = (
             self.item["metadata"] if self.kind in (CLUSTER, CLAIM) else self.item["objectRef"]
         )
@@ -106,7 +118,7 @@ class ChargedObject:
 
 
 def of_report_item(obj: Object) -> ChargedObject:
-    """Converts an item of a UsageReport's `objects`."""
+    """Converts an entry in the `objects` of a UsageReport to a ChargedObject."""
     item = cast("RawChargedObject", obj)
     metadata = item["metadata"]
     ref = item.get("objectRef", {})
@@ -129,11 +141,15 @@ def of_report_item(obj: Object) -> ChargedObject:
 
 
 def once_each(objects: Iterable[ChargedObject]) -> list[ChargedObject]:
-    """Drops repetitions, since several quotas report one object. A claim without an owner gets that of its cluster."""
-    unique = {each.item["metadata"]["uid"]: each for each in objects}.values()
-    owners = {each.link: each.owner for each in unique if each.type == CLUSTER}
+    """Removes duplicates, which occur when several quotas report the same object.
+
+    A claim that has no owner inherits the owner of the Shoot that it belongs to.
+    """
+    unique = {obj.item["metadata"]["uid"]: obj for obj in objects}.values()
+    owners = {obj.link: obj.owner for obj in unique if obj.type == CLUSTER}
     return [
-        replace(it, owner=it.owner or owners.get(it.link, "")) if it.shoot else it for it in unique
+        replace(obj, owner=obj.owner or owners.get(obj.link, "")) if obj.shoot else obj
+        for obj in unique
     ]
 
 
@@ -142,7 +158,9 @@ def nanos_by_metric(amounts: Mapping[str, str]) -> dict[str, int]:
 
 
 def _type_of(ref: RawObjectRef) -> str:
-    """Returns the singular of a resource after its group: "pod", or "kubevirt.io virtualmachine"."""
+    """Returns the display name of a resource: its API group and singular name, as in "pod" or "kubevirt.io
+    virtualmachine".
+    """
     group = ref.get("group", "")
     resource = ref.get("resource", "")
     if known := _TYPES.get(meter_name(group, resource)):

@@ -11,9 +11,9 @@ from quotaapi.console.calls import new_object
 
 @dataclass(frozen=True, slots=True)
 class CorrectionRequest:
-    """The correction that the user has asked for. Without a `name`, the server generates one.
+    """A correction to the bill, as the user entered it. If `name` is empty, the server generates one.
 
-    `metrics` has signed quantities, in the metric times hours.
+    The values in `metrics` are signed quantities, in the metric's unit multiplied by hours.
     """
 
     namespace: str

@@ -5,15 +5,17 @@ from collections.abc import Iterable
 from typing import Final
 
 _FORMULA: Final = re.compile(r"\s*[=+\-@\uff1d\uff0b\uff0d\uff20]|[\t\r\n]")
-"""The starts of cells that spreadsheets evaluate, in ASCII and in full width."""
+"""Matches the start of a cell that a spreadsheet would evaluate as a formula, including the full-width characters."""
 _NUMBER: Final = re.compile(r"-?[0-9]+(\.[0-9]+)?")
 
 
 def csv_text(rows: Iterable[Iterable[object]]) -> str:
-    """Returns RFC 4180 text. A cell that could be taken for a formula begins with an apostrophe.
+    """Formats rows as RFC 4180 CSV. A cell that could be mistaken for a formula is prefixed with an
+    apostrophe.
 
-    All cells are quoted, since a spreadsheet that splits at semicolons would otherwise find new cells in them.
-    The exception is None, which is written as nothing at all, so that importers can tell a null from an empty string.
+    All cells are quoted, because a spreadsheet that splits at semicolons would otherwise find new cells
+    inside them. The exception is None, which is written as an empty field without quotes, so that importers
+    can tell a null from an empty string.
     """
     return "".join(",".join(map(_field, row)) + "\r\n" for row in rows)
 

@@ -1,4 +1,4 @@
-"""Formats times and texts for people, in a terminal or in a browser."""
+"""Formats times, amounts and other text for display in a terminal or a browser."""
 
 import unicodedata
 from collections.abc import Iterable, Mapping
@@ -19,12 +19,16 @@ END_OF_DAY: Final = time(23, 59, 59)
 
 _INVISIBLE: Final = ("Cc", "Cf", "Cs", "Zl", "Zp")
 _HARMLESS: Final = "\n\t\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
-"""Persian, Indic scripts and emoji need the joiners."""
+"""Control characters that are shown unchanged. Persian, Indic scripts and emoji need the joiners."""
 _SPANS: Final = (("years", 365 * 86400), ("days", 86400), ("hours", 3600), ("minutes", 60))
 
 
 def why_not_enforced(quota: Object) -> str:
-    """Returns a clause such as "is not enforced: ..." for a Quota or AppliedQuota, or "" if there is no doubt."""
+    """Explains why a Quota or AppliedQuota isn't enforced, or might not be, in a clause such as "is not
+    enforced: ...".
+
+    Returns "" if there is nothing to report.
+    """
     condition = enforced_condition(quota)
     if condition and condition.get("reason") == NO_LIMITS:
         return ""
@@ -35,21 +39,25 @@ def why_not_enforced(quota: Object) -> str:
 
 
 def unenforced(quotas: Iterable[Object]) -> list[tuple[str, str]]:
-    """Returns `namespace/name` and `why_not_enforced` of those Quotas and AppliedQuotas that are in doubt."""
+    """Finds the Quotas and AppliedQuotas that might not be enforced, and returns the `namespace/name` and the
+    reason for each.
+    """
     found = (
-        (quota_name_of(it) if "quotaRef" in it["spec"] else full_name(it), why)
-        for it in quotas
-        if (why := why_not_enforced(it))
+        (quota_name_of(quota) if "quotaRef" in quota["spec"] else full_name(quota), why)
+        for quota in quotas
+        if (why := why_not_enforced(quota))
     )
     return list(dict.fromkeys(found))
 
 
 def missing_quotas(bindings: Iterable[Object], applied: Iterable[Object]) -> list[tuple[str, str]]:
-    """Returns each binding that waits for a quota, and that quota, both as `namespace/name`.
+    """Finds bindings that refer to a quota that doesn't exist, and returns (binding, quota) pairs in the form
+    `namespace/name`.
 
-    The AppliedQuotas must be those of the bindings' namespaces. Such a binding would otherwise seem to be unlimited.
+    Such a binding would otherwise appear to be unlimited. `applied` must contain the AppliedQuotas of the
+    bindings' namespaces.
     """
-    existing = {quota_of(each) for each in applied}
+    existing = {quota_of(applied_quota) for applied_quota in applied}
     return [
         (full_name(binding), "/".join(quota))
         for binding in bindings
@@ -69,7 +77,7 @@ def is_end_of_day(moment: datetime) -> bool:
 
 
 def amounts_words(amounts: Mapping[str, str], currency: str = "") -> str:
-    """Formats amounts with people's words: `Cost: 1.50 EUR per hour, CPUs: 18, Memory: 72Gi`."""
+    """Formats amounts with readable metric names, as in `Cost: 1.50 EUR per hour, CPUs: 18, Memory: 72Gi`."""
     unit = {COST: f" {PlainUnit.of(COST, currency=currency).name}"}
     parts = (
         f"{metric_title(name, amounts)}: {readable(name, text)}{unit.get(name, '')}"
@@ -79,13 +87,13 @@ def amounts_words(amounts: Mapping[str, str], currency: str = "") -> str:
 
 
 def terms_words(terms: ReadOnlyObject, currency: str = "") -> str:
-    """Formats what is requested or granted: `gpu: 2, +14d, until 2027-03-31`."""
+    """Formats the requested or granted terms of a quota request, as in `gpu: 2, +14d, until 2027-03-31`."""
     named = dict(terms) | {"metrics": worded(dict_at(terms, "metrics"))}
     return with_end(terms_text(named, currency=currency), terms)
 
 
 def with_end(text: str, terms: ReadOnlyObject) -> str:
-    """Appends `until 2027-03-31` to the text of what is requested or granted, if that has an end."""
+    """Appends the end date of a quota request's terms to `text`, as in `until 2027-03-31`, if they have one."""
     until = f"until {time_words(parse_rfc3339(terms['until']))}" if "until" in terms else ""
     return ", ".join(filter(None, (text, until)))
 
@@ -104,7 +112,9 @@ def relative_time(text: str, now: datetime) -> str:
 
 
 def visible(text: str) -> str:
-    """Spells out characters that would control a terminal, or hide or reorder text, as in `[U+202E]`."""
+    """Escapes characters that could control a terminal, or hide or reorder text. They are replaced with codes
+    like `[U+202E]`.
+    """
     if text.isprintable():
         return text
     return "".join(
@@ -116,5 +126,5 @@ def visible(text: str) -> str:
 
 
 def day_text(day: date, today: date) -> str:
-    """Formats a day as "24 Dec", with its year if that is not the year of `today`."""
+    """Formats a date as "24 Dec", and adds the year if it isn't the current one."""
     return f"{day.day} {day:%b}" + ("" if day.year == today.year else f" {day.year}")

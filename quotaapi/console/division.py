@@ -1,7 +1,8 @@
-"""Reads the trees of divided quotas: each quota's limits, its usage, and how much it has given to its children.
+"""Reads trees of parent and child quotas, with each quota's limits, its usage, and the amounts given to its
+children.
 
-The server computes all amounts. They come from the parent's UsageReport, because a department admin may not read the
-parent itself.
+The server computes all amounts. They are read from the parent's UsageReport, because a department admin isn't
+allowed to read the parent Quota itself.
 """
 
 from collections.abc import Iterator, Sequence
@@ -23,10 +24,12 @@ from quotaapi.console.names import namespace_and_name
 
 @dataclass(frozen=True, slots=True)
 class DividedLimit:
-    """A limit or a budget of a quota in a tree. Amounts are in nanos. `period` is that of a budget, and "" for a limit.
+    """A limit or a budget of one quota in a quota tree. Amounts are in nanos.
 
-    `limit` is for all the quota's namespaces together, and includes `granted`. `per_namespace` is None unless the quota
-    has scope `project`. `used` is None if it is unknown, and `given` is None if the quota has no children.
+    `period` is the period of a budget, and is empty for a limit. `limit` applies to all of the quota's
+    namespaces together, and includes the `granted` amount. `per_namespace` is None unless the quota has
+    `scope: project`. `used` is None if the usage is unknown. `given` is the amount given to child quotas, or
+    None if there are none.
     """
 
     metric: str
@@ -45,7 +48,7 @@ class DividedLimit:
 
     @property
     def percent(self) -> int:
-        """How much of the limit is used, rounded down."""
+        """The percentage of the limit that is in use, rounded down."""
         if not self.used:
             return 0
         return self.used * 100 // self.limit.nanos if self.limit.nanos else 100
@@ -60,9 +63,10 @@ class DividedLimit:
 
 @dataclass(frozen=True, slots=True)
 class Branch:
-    """A quota in a tree, whose root has the `depth` 0.
+    """One quota in a quota tree. The root has a `depth` of 0.
 
-    `quota` is None for a root whose Quota the person may not read. `namespaces` is the number of namespaces of a child.
+    `quota` is None for a root whose Quota object the user may not read. `namespaces` is the number of
+    namespaces that a child quota covers.
     """
 
     key: reader.QuotaKey
@@ -79,7 +83,7 @@ class Branch:
 
 @dataclass(frozen=True, slots=True)
 class Tree:
-    """A quota and its descendants. In `branches`, each quota is followed by its own descendants."""
+    """A quota and its descendants. `branches` lists them in depth-first order."""
 
     branches: Sequence[Branch]
     currency: str = ""
@@ -90,7 +94,9 @@ class Tree:
 
     @property
     def columns(self) -> list[DividedLimit]:
-        """The columns of a table: one limit or budget for each metric and period that a parent in the tree restricts."""
+        """The columns for a table of the tree: one limit or budget for each metric and period that any parent
+        quota restricts.
+        """
         found: dict[tuple[str, str], DividedLimit] = {}
         for branch in self.branches:
             for limit in branch.limits:
@@ -100,10 +106,12 @@ class Tree:
 
 
 async def read_trees(asker: reader.Asker, quotas: Sequence[Object]) -> list[Tree]:
-    """Returns the trees of the Quotas and of their parents, as far as the user may read them. Raises KubeError."""
+    """Returns the quota trees of the given Quotas and of their parents, as far as the user may read them.
+    Raises KubeError.
+    """
     known = {namespace_and_name(quota): quota for quota in quotas}
     keys = set(filter(None, map(parent_of, quotas)))
-    # In a list of all namespaces, the children have named every parent.
+    # If the quotas of all namespaces were listed, the children's references already include every parent.
     if not asker.everywhere or len(quotas) == 1:
         keys.update(key for key, quota in known.items() if quota["spec"]["scope"] == Scope.SHARED)
     reports = await _reports(asker, sorted(keys))
@@ -117,7 +125,9 @@ async def read_trees(asker: reader.Asker, quotas: Sequence[Object]) -> list[Tree
 
 
 async def read_tree(asker: reader.Asker, key: reader.QuotaKey) -> Tree | None:
-    """Returns the tree of one quota, even without children, or None if it may not be read. Raises KubeError."""
+    """Returns the tree rooted at one quota, even if it has no children, or None if the user may not read it.
+    Raises KubeError.
+    """
     reports = await _reports(asker, [key])
     return _tree(reports[0], None) if reports else None
 
@@ -152,7 +162,7 @@ def _branch(
     reported: RawUsageReport | RawDescendant,
     namespaces: int = 0,
 ) -> Branch:
-    """Decodes a quota's part of a report: `reported` is the UsageReport itself, or one of its descendants."""
+    """Builds the Branch for one quota. `reported` is either a UsageReport or one of the descendants listed in it."""
     return Branch(
         key=key,
         depth=depth,

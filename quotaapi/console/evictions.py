@@ -1,7 +1,7 @@
-"""Reads which pods are due to be evicted because of a spent budget, and when.
+"""Reads which pods are due to be evicted because a budget is spent, and when.
 
-The meter copies each notice into the pod's QuotaClaim, and usage reports include it. So anyone who may see a quota's
-usage sees the evictions too, without any right on pods or Events.
+The meter copies each eviction notice into the pod's QuotaClaim, and usage reports include it. As a result,
+anyone who may see a quota's usage can see the evictions too, without needing access to pods or Events.
 """
 
 from collections.abc import Iterable, Sequence
@@ -41,17 +41,18 @@ class Eviction:
 
 @dataclass(frozen=True, slots=True)
 class Evictions:
-    """The upcoming evictions, earliest first. Unless they are `complete`, more pods have a notice."""
+    """The upcoming evictions, earliest first. If `complete` is false, there are more than the ones listed here."""
 
     pods: Sequence[Eviction]
     complete: bool
 
 
 async def read_evictions(asker: Asker, quotas: Iterable[Object]) -> Evictions:
-    """Returns the evictions that the given quotas cause. Raises KubeError.
+    """Returns the upcoming evictions that the given quotas cause. Raises KubeError.
 
-    Pass a Quota for the pods in all of its namespaces, or an AppliedQuota for those in its own namespace. Nothing is
-    sent for a quota without `whenSpent: Evict`, and reports that the user may not read are left out.
+    Pass a Quota to get the pods in all of its namespaces, or an AppliedQuota to get the pods in its own
+    namespace. Quotas without `whenSpent: Evict` are skipped without an API request, and reports that the user
+    may not read are left out.
     """
     pods: set[Eviction] = set()
     complete = True

@@ -1,4 +1,4 @@
-"""Says how long someone may keep a cluster, by the rules of `admission.shoots.lifetimes`."""
+"""Computes how far a Shoot's expiration can be extended, following the rules in `admission.shoots.lifetimes`."""
 
 from collections.abc import Iterable
 from contextlib import suppress
@@ -17,9 +17,10 @@ from quotaapi.console.headroom import bindings_of
 
 @dataclass(frozen=True, slots=True)
 class Bound:
-    """The latest expiration that a quota allows, except to those who may update the quota.
+    """The latest expiration time that a quota allows for a Shoot. Users who may update the quota are exempt
+    from it.
 
-    It comes from a lifetime of `days`, or from a spent budget if `days` is 0.
+    The bound comes from a maximum lifetime of `days` or, if `days` is 0, from a spent budget.
     """
 
     quota: tuple[str, str]
@@ -28,7 +29,9 @@ class Bound:
 
 
 def bounds_of(shoot: Object, applied: Iterable[Object]) -> list[Bound]:
-    """Returns the bounds on a Shoot's expiration, the earliest first. `applied` are its project's AppliedQuotas."""
+    """Returns the upper bounds on a Shoot's expiration time, earliest first. `applied` are its namespace's
+    AppliedQuotas.
+    """
     annotations = annotations_of(shoot)
     began = parse_rfc3339(shoot["metadata"]["creationTimestamp"])
     with suppress(ValueError):
@@ -36,15 +39,20 @@ def bounds_of(shoot: Object, applied: Iterable[Object]) -> list[Bound]:
     binding = text_at(shoot, "spec", "cloud", "secretBindingRef", "name")
     budgets = [Bound(quota, deadline) for quota, deadline in deadlines_of(annotations).items()]
     lifetimes = [
-        Bound(quota_of(each), end_of_life(began, days).astimezone(UTC), days)
-        for each in applied
-        if binding in bindings_of(each) and (days := each["status"].get("clusterLifetimeDays"))
+        Bound(quota_of(applied_quota), end_of_life(began, days).astimezone(UTC), days)
+        for applied_quota in applied
+        if binding in bindings_of(applied_quota)
+        and (days := applied_quota["status"].get("clusterLifetimeDays"))
     ]
     return sorted([*budgets, *lifetimes], key=lambda bound: bound.latest)
 
 
 def expiration_on(day: date, expires: datetime, bound: Bound | None) -> datetime:
-    """Returns the expiration on a day: at the present time of day, or at the bound if that falls on the day."""
+    """Returns the new expiration time for a Shoot that is extended until `day`.
+
+    The time of day stays the same as in `expires`, unless the bound falls on that day, in which case the
+    bound is used.
+    """
     if bound is not None and bound.latest.date() == day:
         return bound.latest
     return datetime.combine(day, expires.astimezone(UTC).timetz())

@@ -1,7 +1,7 @@
-"""Says what went wrong with a request, and in which field of a form.
+"""Turns API errors into messages for the user, and finds the form field that each message is about.
 
-Messages are shown as they came, since many are from webhooks, policies or kube-apiserver. The console adds words of
-its own only from an error's class, details and causes.
+The server's messages are shown unchanged, because many come from webhooks, policies or kube-apiserver. Where
+this module uses its own wording, it relies only on the error's class, details and causes.
 """
 
 import re
@@ -43,7 +43,9 @@ _NAMESPACE_FIELDS: Final = ("project", "metadata.namespace")
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A message about the field with the path `field`, or about the whole request if that is empty."""
+    """An error message for the user. `field` is the path of the field that it's about, or empty for the whole
+    request.
+    """
 
     text: str
     field: str = ""
@@ -53,19 +55,24 @@ class Fault:
 
     @property
     def with_path(self) -> str:
-        """The message after the field's path, as kubectl prints it. `str()` has the label of the page's form."""
+        """The message prefixed with the field's path, as kubectl prints it. `str()` uses the field's label in
+        the web UI instead.
+        """
         return f"{self.field}: {self.text}" if self.field else self.text
 
     def concerns(self, path: str) -> bool:
-        """Reports whether this is about the field with that path, or about a part of a selector or list in it."""
+        """Reports whether this error is about the field at `path`, or about an element of the selector or
+        list at that path.
+        """
         is_whole = self.field.startswith((f"{path}.", f"{path}[")) and not path.endswith("metrics")
         return self.field == path or is_whole
 
 
 def faults(error: KubeError, server: str, form: Mapping[str, str]) -> list[Fault]:
-    """Returns what went wrong with a request to `server`.
+    """Converts an error from the API server at `server` into messages for the user.
 
-    `form` has the posted fields, to find the one that a Status without causes is about.
+    `form` contains the submitted form fields. It's used to find the offending field when the Status has no
+    causes.
     """
     name = text_at(error.details, "name")
     if isinstance(error, Unauthorized):
@@ -80,13 +87,15 @@ def faults(error: KubeError, server: str, form: Mapping[str, str]) -> list[Fault
             Fault(f'"{name}" was changed or replaced in the meantime. Review it and try again.')
         ]
     if isinstance(error, NotFound) and text_at(error.details, "kind") == "namespaces":
-        field = next((each for each in _NAMESPACE_FIELDS if form.get(each) == name), "")
+        field = next((path for path in _NAMESPACE_FIELDS if form.get(path) == name), "")
         return [Fault(f'There is no namespace "{name}".', field)]
     return _of_fields(error.causes) or [Fault(error.message)]
 
 
 def objections(review: Object) -> list[Fault]:
-    """Returns the reasons in a QuotaReview's status other than limits and budgets, which callers show themselves."""
+    """Returns the reasons why a QuotaReview was denied, except for exceeded limits and budgets, which callers
+    show themselves.
+    """
     reason = review.get("reason", "")
     causes = review.get("causes", ())
     if shortages_of(causes):
@@ -95,11 +104,13 @@ def objections(review: Object) -> list[Fault]:
 
 
 def label_of(path: str) -> str:
-    """Returns the words for a field's path: "gpu" for `spec.metrics[gpu]`, "Volume size" for `….volumeSize`."""
+    """Returns the form label for a field path, such as "gpu" for `spec.metrics[gpu]` or "Volume size" for
+    `….volumeSize`.
+    """
     if metric := re.search(r"(budget\.)?metrics\[(.*)\]$", path):
         return metric_word(metric[2]) + (" budget" if metric[1] else "")
     names = re.sub(r"\[[^\]]*\]", "", path).split(".")
-    name = next((each for each in names if each in _LABELS), names[-1])
+    name = next((segment for segment in names if segment in _LABELS), names[-1])
     label = _LABELS.get(name) or re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name).capitalize()
     if row := re.search(r"prices\[(\d{1,9})\]\.", path):
         return f"{label} in row {int(row[1]) + 1}"
@@ -108,7 +119,9 @@ def label_of(path: str) -> str:
 
 
 def _of_fields(causes: Sequence[Object]) -> list[Fault]:
-    """Returns the causes that are errors of fields. Their paths are cut, since a webhook may send any."""
+    """Converts the field errors among a Status's causes to Faults. Paths are truncated, because a webhook can
+    send any text.
+    """
     return [
         Fault(text_at(cause, "message"), text_at(cause, "field")[:1000])
         for cause in causes

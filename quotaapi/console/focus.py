@@ -54,9 +54,11 @@ _PROVIDER: Final = "quotaapi"
 
 
 def focus_rows(page: Bill, currency: str) -> Iterator[list[str | None]]:
-    """Yields the cells of `COLUMNS` for each row that has a cost. None is a null.
+    """Yields a FOCUS row, in the order of `COLUMNS`, for each row of a bill that has a cost. None represents
+    a null.
 
-    The page must be grouped by namespace and by day. `currency` is an ISO 4217 code.
+    `page` is one page of a bill, which must be grouped by namespace and by day. `currency` is an ISO 4217
+    code.
     """
     for row in page.rows:
         if row.day is not None and COST in row.spent:
@@ -88,7 +90,7 @@ def _common_cells(row: BillRow, day: date, currency: str) -> dict[str, str]:
 
 
 def _charge_cells(row: BillRow) -> dict[str, str]:
-    """Returns the cells in which a day's usage differs from a correction."""
+    """Returns the FOCUS cells whose values depend on whether the row is a day's usage or a correction."""
     if row.correction is None:
         return {
             "ChargeCategory": "Usage",

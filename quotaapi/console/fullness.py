@@ -1,4 +1,4 @@
-"""Computes how full a quota or a project is."""
+"""Computes how close a quota or a namespace is to its limits and budgets."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -24,9 +24,10 @@ _LEVELS: Final = ("over", "full", "near", "ok")
 
 @dataclass(frozen=True, slots=True)
 class Fullness:
-    """The limits and budgets of a quota or project with their usage.
+    """The limits and budgets of a quota or a namespace, together with their usage.
 
-    `source` is the Quota or AppliedQuota. `measured` is false if its usage may not be read.
+    `source` is the Quota or AppliedQuota that they come from. `measured` is false if the user may not read
+    the usage.
     """
 
     name: str
@@ -37,17 +38,19 @@ class Fullness:
 
     @property
     def level(self) -> str:
-        levels = [each.level for each in self.limits] + [each.level for each in self.budgets]
+        levels = [limit.level for limit in self.limits] + [budget.level for budget in self.budgets]
         return min(levels, key=_LEVELS.index, default="ok")
 
     @property
     def is_about_budget(self) -> bool:
-        """Reports whether a budget, and no limit, is the reason for `level`."""
+        """Reports whether `level` is caused by a budget rather than by any of the limits."""
         return all(limit.level != self.level for limit in self.limits)
 
     def urgency(self) -> tuple[int, int, str]:
-        """Returns the sort key that puts the fullest first."""
-        percents = [it.percent for it in self.limits] + [it.percent for it in self.budgets]
+        """Returns a sort key that puts the quota or namespace with the highest usage first."""
+        percents = [limit.percent for limit in self.limits] + [
+            budget.percent for budget in self.budgets
+        ]
         return _LEVELS.index(self.level), -max(percents, default=0), self.name
 
 
@@ -57,25 +60,31 @@ def of_quota(
     now: datetime | None = None,
     currency: str = "",
 ) -> Fullness:
-    """Returns how full a Quota is, given its AppliedQuotas, or None if those may not be read.
+    """Returns how close a Quota is to its limits and budgets.
 
-    With scope `project`, each metric shows the namespace that is nearest to its limit, or the first to run out.
+    `in_namespaces` contains its AppliedQuotas, or is None if the user may not read them. For a quota with
+    `scope: project`, each metric shows the namespace that is closest to its limit, or whose budget runs out
+    first.
     """
     currency = currency or currency_of(*in_namespaces or ())
     ledgers = [with_currency(quota, currency), *(in_namespaces or ())]
     if is_shared(quota):
-        # All have the same numbers, but were read at different times.
+        # These objects all report the same usage, but were read at different times.
         limits = applied_limits(ledgers[:1])
-        ledgers = [max(ledgers, key=lambda it: text_at(it, "status", "budget", "asOf"))]
+        ledgers = [max(ledgers, key=lambda ledger: text_at(ledger, "status", "budget", "asOf"))]
     else:
-        limits = list({it.metric: it for it in sorted(applied_limits(ledgers), key=_rank)}.values())
+        limits = list(
+            {limit.metric: limit for limit in sorted(applied_limits(ledgers), key=_rank)}.values()
+        )
     budgets = first_to_run_out(applied_budgets(ledgers, now))
     measured = is_shared(quota) or in_namespaces is not None
     return Fullness(full_name(quota), with_currency(quota, currency), limits, budgets, measured)
 
 
 def of_namespace(applied: Object, now: datetime) -> Fullness:
-    """Returns a project's part of a shared quota, or its usage of its own share."""
+    """Returns one namespace's usage of a quota, compared with either the shared limits or the namespace's own
+    limits.
+    """
     if is_shared(applied):
         status = {"hard": applied["status"]["hard"], "used": applied["status"]["usedHere"]}
         applied = applied | {"spec": applied["spec"] | {"budget": {}}, "status": status}
@@ -84,10 +93,17 @@ def of_namespace(applied: Object, now: datetime) -> Fullness:
 
 
 def in_use(in_namespaces: Sequence[Object]) -> list[Object]:
-    """Returns those AppliedQuotas on which their project is charged for anything."""
-    return [it for it in in_namespaces if any(it["status"].get(plural) for plural in CHARGED_KINDS)]
+    """Returns the AppliedQuotas whose namespace has at least one object that counts against the quota."""
+    return [
+        applied
+        for applied in in_namespaces
+        if any(applied["status"].get(plural) for plural in CHARGED_KINDS)
+    ]
 
 
 def _rank(it: AppliedLimit) -> tuple[str, bool, int, int, int]:
-    """Sorts the fullest project last. If none uses anything, that is one without a grant."""
+    """Returns a sort key that puts the namespace with the highest usage last.
+
+    If no namespace uses anything, one without a grant comes last.
+    """
     return it.metric, it.level == "over", it.percent, it.used_nanos, -it.limit.nanos

@@ -1,7 +1,8 @@
-"""Computes what a grant would change for a project, and compares it with the present usage of the project's other quotas.
+"""Describes how granting a quota request would change a namespace's limits, and whether its other quotas have
+enough headroom.
 
-The web UI and the plugin show the same sentences before a decision. Whether a grant overcommits a parent quota is the
-server's answer: they show the warnings of a dry run beside these sentences.
+The web UI and the plugin show the same sentences before an administrator decides. Only the server can tell
+whether a grant overcommits a parent quota, so both also show the warnings from a dry run.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -30,7 +31,9 @@ from quotaapi.console.names import metric_word, quota_name_of
 
 @dataclass(frozen=True, slots=True)
 class OtherLimit:
-    """A sentence about another quota that limits the same thing."""
+    """A sentence about another quota that limits the same metric. `enough` says whether that quota leaves
+    enough for the grant.
+    """
 
     text: str
     enough: bool
@@ -38,7 +41,7 @@ class OtherLimit:
 
 @dataclass(frozen=True, slots=True)
 class Increase:
-    """The effect of a grant on a limit, a budget or the lifetime. `text` is like "8 more: 12 to 20"."""
+    """The effect of a grant on one limit, budget or cluster lifetime. An example of `text` is "8 more: 12 to 20"."""
 
     subject: str
     text: str
@@ -47,16 +50,19 @@ class Increase:
 
     @property
     def usable(self) -> bool:
-        """Reports whether the project could use all of its new limit today."""
+        """Reports whether the namespace's other quotas would let it use all of its new limit today."""
         return all(other.enough for other in self.other_limits)
 
 
 def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[Object]) -> list[Increase]:
-    """Returns the effects of granting `terms` in place of what the request has been granted so far.
+    """Returns the effects of granting `terms` for a quota request, replacing any earlier grant for the same
+    request.
 
-    `applied` are the AppliedQuotas of the request's namespace. Terms that the API would refuse are left out.
+    `applied` are the AppliedQuotas of the request's namespace. Terms that the API would reject are left out.
     """
-    quota = next((each for each in applied if quota_of(each) == quota_of(request)), None)
+    quota = next(
+        (candidate for candidate in applied if quota_of(candidate) == quota_of(request)), None
+    )
     if quota is None:
         return []
     others = companions(quota, applied)
@@ -71,7 +77,7 @@ def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[Object]
         for own in limits_of([quota]):
             if more := asked.get(own.metric):
                 before = own.limit.nanos - replaced.get(own.metric, 0)
-                same = [each for each in limits_of(others) if each.metric == own.metric]
+                same = [limit for limit in limits_of(others) if limit.metric == own.metric]
                 found.append(_increase(own, before, more, same, is_budget="budget" in path))
     days = terms.get("additionalLifetimeDays")
     now = quota["status"].get("clusterLifetimeDays")
@@ -87,18 +93,18 @@ def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[Object]
 
 
 def companions(quota: Object, applied: Sequence[Object]) -> list[Object]:
-    """Returns the other AppliedQuotas that can refuse a cluster or claim that counts against this one."""
+    """Returns the other AppliedQuotas that can refuse a cluster or claim that counts against `quota`."""
     own = bindings_of(quota)
     return [
-        each
-        for each in applied
-        if quota_of(each) != quota_of(quota)
-        and (not own or not bindings_of(each) or own & bindings_of(each))
+        other
+        for other in applied
+        if quota_of(other) != quota_of(quota)
+        and (not own or not bindings_of(other) or own & bindings_of(other))
     ]
 
 
 def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
-    """Formats what is requested or granted as increases: "2 more GPUs, 14 more days of lifetime"."""
+    """Formats the terms of a quota request as increases, as in "2 more GPUs, 14 more days of lifetime"."""
     metrics = dict_at(terms, "metrics")
     budget = dict_at(terms, "budget", "metrics")
     parts = []
@@ -119,7 +125,9 @@ def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
 
 
 def halved(terms: ReadOnlyObject) -> Object:
-    """Returns half of the amounts, the budget and the days. Whole numbers stay whole, and are rounded up."""
+    """Returns a quota request's terms with the amounts, budget and days halved. Halves of whole numbers are
+    rounded up.
+    """
 
     def halves(*path: str) -> Object:
         return {metric: _half(text) for metric, text in dict_at(terms, *path).items()}
@@ -133,7 +141,7 @@ def halved(terms: ReadOnlyObject) -> Object:
 
 
 def _budgets_as_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
-    """Returns the budgets as limits, with what is spent as their usage."""
+    """Converts the quotas' budgets to AppliedLimits, treating the amount spent as the usage."""
     return [
         AppliedLimit(quota, name, Quantity.parse(entry["hard"]), nanos_of(entry["spent"]))
         for quota in quotas
@@ -156,7 +164,7 @@ def _increase(
     unit = "" if own.metric == COST else " in hours"
     subject = metric_word(own.name) + (f" budget{unit}" if is_budget else "")
     text = f"{added} more: {old} to {new}{' for the whole quota' if own.shared else ''}"
-    return Increase(subject, text, used, [_other_limit(it, added_nanos) for it in others])
+    return Increase(subject, text, used, [_other_limit(other, added_nanos) for other in others])
 
 
 def _other_limit(other: AppliedLimit, added_nanos: int) -> OtherLimit:

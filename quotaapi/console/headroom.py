@@ -1,7 +1,8 @@
-"""Answers "what is left" with one amount for each metric, however many quotas apply.
+"""Computes a namespace's remaining quota as a single amount for each metric, however many quotas apply.
 
-A cluster or claim needs room in every quota that selects its namespace, and in every quota of its binding. So the
-quota with the least room sets what is left, and the answer can differ from one binding to the next.
+A cluster or claim must fit into every quota that selects its namespace, and into every quota of its binding.
+The remaining amount is therefore set by the quota with the least headroom, and it can differ from one binding
+to the next.
 """
 
 from collections import defaultdict
@@ -26,10 +27,11 @@ from quotaapi.console.names import quota_name_of
 
 @dataclass(frozen=True, slots=True)
 class Headroom:
-    """The room that a namespace has left through any of `bindings`, or without a binding if there are none.
+    """The remaining quota of a namespace when it uses any one of `bindings`, or no binding if that is empty.
 
-    `quotas` are the AppliedQuotas that count, and `limits` has the tightest limit of each metric. If `closed` is set,
-    the bindings admit nothing, because they are being deleted or wait for a quota.
+    `quotas` are the AppliedQuotas that apply, and `limits` contains the tightest limit for each metric. If
+    `closed` is true, the bindings admit nothing, because they are being deleted or refer to a quota that
+    doesn't exist yet.
     """
 
     bindings: Sequence[str]
@@ -39,7 +41,9 @@ class Headroom:
 
     @property
     def lifetime(self) -> tuple[int, str] | None:
-        """The days that a cluster may live and the quota that sets them, or None if no quota does."""
+        """The maximum lifetime of a cluster in days and the name of the quota that sets it, or None if there
+        is no maximum.
+        """
         lifetimes = (
             (days, quota_name_of(quota))
             for quota in self.quotas
@@ -49,7 +53,9 @@ class Headroom:
 
     @property
     def spent(self) -> list[AppliedBudget]:
-        """The spent budgets that refuse requests. Their metrics cannot grow, whatever the limits have left."""
+        """The spent budgets that cause refusals. Usage of their metrics can't increase, even if the limits
+        would allow it.
+        """
         denying = [quota for quota in self.quotas if action_of(quota) is Action.DENY]
         return [budget for budget in applied_budgets(denying) if budget.use.is_exhausted]
 
@@ -62,29 +68,36 @@ class Headroom:
 
 
 def bindings_of(quota: Object) -> set[str]:
-    """Returns the names of the bindings through which an AppliedQuota applies; none if it selects the namespace."""
+    """Returns the names of the bindings through which an AppliedQuota applies. The set is empty if it applies
+    by selector.
+    """
     return set(quota["status"].get("bindings") or ())
 
 
 def headroom_of(
     applied: Sequence[Object], binding: str = "", bindings: Iterable[Object] = ()
 ) -> Headroom:
-    """Returns what is left through the binding of that name, or without a binding if the name is empty.
+    """Returns a namespace's remaining quota when it uses the named binding, or no binding if the name is
+    empty.
 
-    `applied` and `bindings` are those of one namespace. The latter may be left out if they cannot be read.
+    `applied` and `bindings` are the namespace's AppliedQuotas and bindings. `bindings` may be omitted if the
+    user can't read them.
     """
-    quotas = [each for each in applied if binding in bindings_of(each) or not bindings_of(each)]
+    quotas = [quota for quota in applied if binding in bindings_of(quota) or not bindings_of(quota)]
     tightest: dict[str, AppliedLimit] = {}
-    # Of two limits with equal room the shared one is named, because raising the other would not help.
-    for each in sorted(applied_limits(quotas), key=lambda it: (it.left_nanos, not it.shared)):
-        tightest.setdefault(each.metric, each)
-    existing = {quota_of(each) for each in applied}
+    # If two limits have the same headroom, the shared one is reported, because raising the other would not
+    # help.
+    for applied_limit in sorted(
+        applied_limits(quotas), key=lambda limit: (limit.left_nanos, not limit.shared)
+    ):
+        tightest.setdefault(applied_limit.metric, applied_limit)
+    existing = {quota_of(quota) for quota in applied}
     closed = any(
-        binding in each["status"].get("terminatingBindings", ()) for each in quotas
+        binding in quota["status"].get("terminatingBindings", ()) for quota in quotas
     ) or any(
-        "deletionTimestamp" in each["metadata"] or not existing.issuperset(quotas_of(each))
-        for each in bindings
-        if each["metadata"]["name"] == binding
+        "deletionTimestamp" in obj["metadata"] or not existing.issuperset(quotas_of(obj))
+        for obj in bindings
+        if obj["metadata"]["name"] == binding
     )
     limits = [tightest[metric] for metric in sorted(tightest)]
     return Headroom([binding] if binding else [], quotas, limits, closed)
@@ -93,12 +106,12 @@ def headroom_of(
 def headroom_by_binding(
     applied: Sequence[Object], bindings: Sequence[Object] = ()
 ) -> list[Headroom]:
-    """Returns what is left in one namespace, with as few answers as its quotas permit.
+    """Returns a namespace's remaining quota for all of its bindings, in as few entries as possible.
 
-    Bindings with the same quotas share an answer. If there are several answers, the metrics that are limited only
-    for the whole namespace come last, in one without bindings.
+    Bindings with the same quotas share an entry. If there are several entries, the metrics that are only
+    limited for the namespace as a whole go into a final entry without bindings.
     """
-    names = {each["metadata"]["name"] for each in bindings}.union(*map(bindings_of, applied))
+    names = {binding["metadata"]["name"] for binding in bindings}.union(*map(bindings_of, applied))
     groups: defaultdict[object, list[Headroom]] = defaultdict(list)
     for name in sorted(names):
         one = headroom_of(applied, name, bindings)
@@ -108,18 +121,22 @@ def headroom_by_binding(
     ]
     if not applied or (len(found) == 1 and not found[0].closed):
         return found if applied else []
-    bound = {each.metric for each in applied_limits(filter(bindings_of, applied))}
-    found = [replace(one, limits=[it for it in one.limits if it.metric in bound]) for one in found]
+    bound = {limit.metric for limit in applied_limits(filter(bindings_of, applied))}
+    found = [
+        replace(one, limits=[limit for limit in one.limits if limit.metric in bound])
+        for one in found
+    ]
     rest = headroom_of(applied)
     if any(not one.closed for one in found):
-        rest = replace(rest, limits=[it for it in rest.limits if it.metric not in bound])
+        rest = replace(rest, limits=[limit for limit in rest.limits if limit.metric not in bound])
     return [*found, rest] if rest.limits or not found else found
 
 
 def quota_to_request(found: Iterable[Headroom]) -> str:
-    """Returns the quota that a namespace most likely needs more of, as `namespace/name`, or "" if none can be raised.
+    """Suggests the quota for which a namespace should request an increase, as `namespace/name`, or "" if none
+    can be raised.
 
-    Of the limits that set the remaining quota, and of the budgets, it takes the one that is closest to its end.
+    It considers the tightest limits and all budgets, and picks the one with the highest percentage used.
     """
     usable = [headroom for headroom in found if not headroom.closed]
     restrictions: list[AppliedLimit | AppliedBudget] = []
@@ -132,15 +149,15 @@ def quota_to_request(found: Iterable[Headroom]) -> str:
 
 
 def grants_of(headroom: Headroom, requests: Iterable[RawQuotaRequest]) -> list[RawQuotaRequest]:
-    """Returns the granted QuotaRequests that raise the limits in `headroom`, the first to end first."""
+    """Returns the granted QuotaRequests that raise the limits in `headroom`, sorted by when they end."""
     quotas = set(map(quota_of, headroom.quotas))
-    metrics = {each.metric for each in headroom.limits}
+    metrics = {limit.metric for limit in headroom.limits}
 
     def counts(request: RawQuotaRequest) -> bool:
         raised = request["status"].get("granted", {}).get("metrics")
         return not raised or not metrics.isdisjoint(map(canonical_name, raised))
 
-    found = (each for each in requests if is_granted(each) and quota_of(each) in quotas)
+    found = (request for request in requests if is_granted(request) and quota_of(request) in quotas)
     return sorted(
-        filter(counts, found), key=lambda it: it["status"]["granted"].get("until", "never")
+        filter(counts, found), key=lambda grant: grant["status"]["granted"].get("until", "never")
     )

@@ -36,14 +36,14 @@ _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 @dataclass(frozen=True, slots=True)
 class _Restriction:
-    """What the AppliedQuota `quota` says about one metric, which it calls `name`."""
+    """The base class for a limit or a budget that the AppliedQuota `quota` sets on the metric called `name`."""
 
     quota: Object
     name: str
 
     @property
     def metric(self) -> str:
-        """The canonical name. Two quotas may call one metric by different names."""
+        """The canonical name of the metric. Two quotas may use different names for the same metric."""
         return canonical_name(self.name)
 
     @property
@@ -52,7 +52,7 @@ class _Restriction:
 
     @property
     def shared(self) -> bool:
-        """Reports whether other projects use it too."""
+        """Reports whether other namespaces count against the same limit or budget."""
         return is_shared(self.quota)
 
     @property
@@ -61,7 +61,7 @@ class _Restriction:
 
     @property
     def namespace(self) -> str:
-        """The project whose usage this is, or "" if it is that of all projects."""
+        """The namespace whose usage this describes, or "" if it describes all of the quota's namespaces together."""
         is_own = _is_applied(self.quota) and not self.shared
         return text_at(self.quota, "metadata", "namespace") if is_own else ""
 
@@ -79,7 +79,9 @@ class AppliedLimit(_Restriction):
 
     @property
     def unit(self) -> str:
-        """The words that follow an amount: ` EUR per hour`. Only money in a known currency has any."""
+        """The suffix to print after an amount, such as ` EUR per hour`. It is empty except for money in a
+        known currency.
+        """
         unit = PlainUnit.of(self.metric, currency=currency_of(self.quota))
         return f" {unit.name}" if unit.is_money and unit.currency else ""
 
@@ -116,13 +118,15 @@ class AppliedLimit(_Restriction):
         return min(1, pending.get(self.metric, 0) / self.used_nanos) if self.used_nanos else 0
 
     def texts(self, *more: int) -> list[str]:
-        """Formats the limit, the usage, what is left, and further nanos for the same line."""
+        """Formats the limit, the usage, the remaining amount and any additional amounts (in nanos), all in
+        the same unit.
+        """
         return in_one_unit(self.name, self.limit, self.used_nanos, self.left_nanos, *more)
 
 
 @dataclass(frozen=True, slots=True)
 class AppliedBudget(_Restriction):
-    """A budget at the time `now`. `hard`, `spent` and `balance` are formatted in one unit."""
+    """The state of a budget at the time `now`. `hard`, `spent` and `balance` are formatted in the same unit."""
 
     use: BudgetUse
     now: datetime
@@ -147,7 +151,7 @@ class AppliedBudget(_Restriction):
 
     @property
     def unit(self) -> str:
-        """The words that follow an amount: ` hours`, or the currency."""
+        """The suffix to print after an amount: ` hours`, or the currency."""
         return f" {self.use.unit.name_over_time}".rstrip()
 
     @property
@@ -160,14 +164,17 @@ class AppliedBudget(_Restriction):
 
     @property
     def balance(self) -> str:
-        """The amount that is left, or by which the budget is overdrawn."""
+        """The remaining budget or, if the budget is overdrawn, the excess."""
         return self._text(
             abs(self.use.hard - self._floor(self.use.spent)) or self.use.spent - self.use.hard
         )
 
     @property
     def falls_short(self) -> bool:
-        """Reports whether the budget is spent, or will be before it renews. One that never renews must be low."""
+        """Reports whether the budget is spent, or will run out before it renews.
+
+        A budget that never renews only counts once it has reached its warning threshold.
+        """
         ends_soon = self.use.runs_out and (self.renews or self.level == "near")
         return self.use.is_exhausted or bool(ends_soon)
 
@@ -196,12 +203,15 @@ class AppliedBudget(_Restriction):
         return self.use.spent + self.use.rate * int((moment - self.now).total_seconds()) // 3600
 
     def urgency(self) -> tuple[datetime, int, int]:
-        """Returns the sort key that puts the first to run out first."""
+        """Returns a sort key that orders budgets by when they run out, earliest first."""
         end = self.now if self.use.is_exhausted else self.use.runs_out or _NEVER
         return end, -self.use.percent, self.use.hard - self.use.spent
 
     def _floor(self, nanos: int) -> int:
-        """Rounds down, so that a budget never looks spent before it is. Large budgets of hours lose their decimals."""
+        """Rounds an amount down for display, so that a budget never looks spent before it is.
+
+        For large budgets that are measured in hours, the amount is rounded to a whole number.
+        """
         unit = self.use.unit.nanos
         whole = self.metric != COST and self.use.hard >= 100 * unit and self.use.hard % unit == 0
         return nanos - nanos % (unit if whole and nanos >= unit else unit // 100)
@@ -225,7 +235,7 @@ def when_spent_text(quota: Object) -> str:
 
 
 def is_shared(quota: Object) -> bool:
-    """Reports whether all projects of a Quota or AppliedQuota count against the same limits."""
+    """Reports whether all namespaces of a Quota or AppliedQuota count against the same limits."""
     return bool(quota["spec"]["scope"] != Scope.PROJECT)
 
 
@@ -235,7 +245,7 @@ def is_requestable(quota: Object) -> bool:
 
 
 def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
-    """Returns all limits of the AppliedQuotas, those of each quota sorted by name."""
+    """Returns all limits of the given AppliedQuotas. Each quota's limits are sorted by name."""
     return [
         AppliedLimit(
             quota,
@@ -249,7 +259,9 @@ def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
 
 
 def hard_limits(quota: Object) -> Mapping[str, str]:
-    """Returns the limits including grants. A Quota with scope `project` has limits only in its spec."""
+    """Returns a quota's limits, including grants. A Quota with `scope: project` has none in its status, so
+    its spec is used.
+    """
     return dict_at(quota, "status", "hard") or dict_at(quota, "spec", "metrics")
 
 
@@ -258,7 +270,10 @@ def _is_applied(quota: Object) -> bool:
 
 
 def applied_budgets(quotas: Iterable[Object], now: datetime | None = None) -> list[AppliedBudget]:
-    """Returns all budgets of the AppliedQuotas: as the server has counted them, or carried forward to `now`."""
+    """Returns all budgets of the given AppliedQuotas.
+
+    Spending is as the server last reported it or, if `now` is given, extrapolated to that time.
+    """
     found = []
     for quota in quotas:
         if budget := dict_at(quota, "status", "budget"):
@@ -282,10 +297,11 @@ def declared_budgets(quota: Object, now: datetime) -> list[AppliedBudget]:
 
 
 def tightest_budgets(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
-    """Returns the budget of each metric that restricts a namespace the most, with `cost` first.
+    """Returns the most restrictive budget for each metric, with `cost` first.
 
-    That is the first to run out or, if all last until they renew, the one with the least left. A department's
-    budget may be the fuller one, but a team can't spend more than what is left of its own.
+    That is the budget that runs out first or, if all last until they renew, the one with the smallest
+    remaining amount. Percentages aren't compared, because a team can't spend more than its own remaining
+    budget, even if its department has used a higher percentage.
     """
 
     def tightness(budget: AppliedBudget) -> tuple[datetime, int]:
@@ -296,7 +312,7 @@ def tightest_budgets(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
 
 
 def first_to_run_out(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
-    """Returns the most urgent budget of each metric, with `cost` first."""
+    """Returns the budget that runs out first for each metric, with `cost` first."""
     return _first_of_each_metric(sorted(budgets, key=AppliedBudget.urgency))
 
 

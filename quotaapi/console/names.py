@@ -1,4 +1,4 @@
-"""Names objects and metrics as the page and the plugin show them."""
+"""The names under which the web UI and the plugin display objects and metrics."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -27,15 +27,15 @@ def quota_name_of(obj: ReadOnlyObject) -> str:
 
 
 def metric_word(metric: str) -> str:
-    """Returns the name under which a metric is shown: `clusters` for shoots."""
+    """Returns the display name of a metric, such as `clusters` for `shoots`."""
     return _METRICS.get(metric, metric)
 
 
 def metric_named(word: str) -> str:
-    """Returns the canonical name of a metric that is given by any of its names, or as it is shown."""
+    """Returns the canonical name of a metric, given its display name or any of its aliases."""
     return next((name for name, shown in _METRICS.items() if shown == word), canonical_name(word))
 
 
 def worded(amounts: Mapping[str, str]) -> dict[str, str]:
-    """Returns amounts by the words for their metrics."""
+    """Returns the same amounts, keyed by the display names of their metrics."""
     return {metric_word(metric): amount for metric, amount in amounts.items()}

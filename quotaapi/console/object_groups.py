@@ -1,4 +1,4 @@
-"""Reads the objects that are charged now, added up by the server by workload, creator or label."""
+"""Reads the current usage grouped by workload, creator or label. The server computes the sums."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -19,10 +19,11 @@ MAX_GROUPS: Final = 1000
 
 @dataclass(frozen=True, slots=True)
 class ObjectGroup:
-    """The objects that share a workload, a creator or a label's value. `name` is empty for those without one.
+    """The total usage of the objects that share a workload, a creator or a label value.
 
-    Amounts are in nanos. `count` also includes finished and gated pods, which are neither running nor pending.
-    A total or a remainder has no name, and is the sum of `group_count` groups.
+    `name` is empty for the objects that have no such value. Amounts are in nanos. `count` also includes
+    finished and gated pods, which are neither running nor pending. A total or a remainder has no name, and is
+    the sum of `group_count` groups.
     """
 
     name: str
@@ -65,7 +66,7 @@ async def read_groups(
 
 
 def parse_groups(body: RawUsageReport | RawInUse) -> ObjectGroups:
-    """Converts the groups in a UsageReport, or in the field `inUse` of a Bill, to typed values."""
+    """Converts the groups in a UsageReport, or in a Bill's `inUse` field, to typed values."""
     no_groups: RawSumOfGroups = {"groupCount": 0}
     return ObjectGroups(
         groups=[_group(item, name=item.get("name", "")) for item in body.get(GROUPS, ())],
@@ -100,7 +101,9 @@ def _report_paths(scope: BillQuery) -> tuple[str, ...]:
 
 
 async def _under_quota(asker: Asker, scope: BillQuery, grouping: ObjectGrouping) -> RawUsageReport:
-    """Reads the groups from the quota's UsageReport, which knows the objects that are charged through bindings."""
+    """Reads the groups from the quota's UsageReport, which also covers the objects that are charged through
+    bindings.
+    """
     parameters = (
         ("groupBy", grouping.by),
         ("within", grouping.within),

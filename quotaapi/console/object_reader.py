@@ -1,8 +1,9 @@
-"""Reads what is charged, for page and plugin.
+"""Reads the objects that count against quotas, for the web UI and the plugin.
 
-Those who may list Shoots and claims do so, because a list can be watched and also has what no quota limits. Others
-read UsageReports. A Shoot does not show its charge, so the amounts of clusters always come from reports.
-If there are too many objects to read, the server picks the largest.
+If the user may list Shoots and claims, they are listed, because a list can be watched and also includes
+objects that no quota limits. Otherwise the objects come from UsageReports. A Shoot doesn't show the amounts
+that it's charged, so those always come from reports. If there are too many objects to read, the server picks
+the largest.
 """
 
 from collections.abc import Mapping, Sequence
@@ -31,9 +32,11 @@ LARGEST: Final = 200
 
 @dataclass(frozen=True, slots=True)
 class ObjectQuery:
-    """The Shoots or claims that match `terms`, which are those of a report's field selector.
+    """A query for the Shoots or claims that match `terms`, which use the field selector syntax of a
+    UsageReport.
 
-    At most `limit` are read, unless it is 0. If they change all the time, `watched` is false. `noun` is for people.
+    At most `limit` objects are read, and 0 means no limit. `watched` is false for objects that change too
+    often to watch. `noun` describes the objects in messages.
     """
 
     noun: str
@@ -56,14 +59,17 @@ PODS: Final = ObjectQuery(
 )
 CLAIMS: Final = (OTHER_CLAIMS, PODS)
 EVERYTHING: Final = (CLUSTERS, *CLAIMS)
-"""Each has a limit of its own, so that many pods hide no cluster and no database."""
+"""The queries for all charged objects. Each has its own limit, so that a large number of pods can't crowd out
+clusters or databases.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class ChargedObjects:
-    """The charged objects that were read. `cut` has the nouns of the queries that were not read to their end.
+    """The charged objects that were read, and a record of which kinds may be incomplete.
 
-    `unlisted` has the nouns of those that may not be listed, and are known only from reports.
+    `cut` contains the nouns of the queries whose results were truncated. `unlisted` contains the nouns of the
+    queries that the user may not list, whose objects are only known from usage reports.
     """
 
     objects: Sequence[ChargedObject]
@@ -72,7 +78,7 @@ class ChargedObjects:
 
     @property
     def cut_off(self) -> str:
-        """A sentence about what is missing, or ""."""
+        """A sentence that tells the user which kinds of objects are incomplete, or "" if none are."""
         nouns = " and ".join(self.cut)
         return nouns and f"There are too many {nouns} to read, so some are missing here."
 
@@ -87,11 +93,12 @@ async def charged(
     amounts: bool = True,
     largest_by: str = "",
 ) -> ChargedObjects:
-    """Returns each charged object once. If `quotas` are given, it returns only what is charged on them.
+    """Reads the charged objects, without duplicates. If `quotas` are given, only objects that count against
+    them are returned.
 
-    `until` allows, but does not ensure, that objects are left out if they outlive that day. Without `amounts`,
-    clusters may lack theirs. Even if some objects are cut off, it includes the largest of each quota by the metric
-    `largest_by`, if that is given. Raises KubeError.
+    With `until`, objects that expire after that day may be left out, but this isn't guaranteed. If `amounts`
+    is false, clusters may be returned without their amounts. If `largest_by` names a metric, each quota's
+    largest objects by that metric are included even if the result is truncated. Raises KubeError.
     """
     items = list[Object]()
     cut = []
@@ -109,13 +116,13 @@ async def charged(
         if listed is None or (listed.items and amounts and query.plural == SHOOT.plural):
             after = found[0].version if found else ""
             found.append(await _reported(asker, query, quotas, parameters, after))
-        if not all(each.complete for each in found):
+        if not all(result.complete for result in found):
             cut.append(query.noun)
             if largest_by:
                 few = replace(query, limit=LARGEST)
                 ranked = {**parameters, "sortBy": largest_by}
                 found.append(await _reported(asker, few, quotas, ranked, ""))
-        items += (item for each in found for item in each.items)
+        items += (item for result in found for item in result.items)
     return ChargedObjects(once_each(map(of_report_item, items)), cut, unlisted)
 
 
@@ -128,30 +135,37 @@ async def findable(
     quotas: Sequence[Object] | None = None,
     largest_by: str = "",
 ) -> ChargedObjects:
-    """Returns the charged objects. Even if some are cut off, it includes all that have the name."""
+    """Reads the charged objects for a search. All objects called `name` are included, even if the result is
+    truncated.
+    """
     found = await charged(asker, queries, namespace=namespace, quotas=quotas, largest_by=largest_by)
     name = name.strip()
     if not found.cut or dns1123_subdomain(name):
         return found
-    named = [each.having("metadata.name", name) for each in queries]
-    named += [each.having("objectRef.name", name) for each in queries if each != CLUSTERS]
+    named = [query.having("metadata.name", name) for query in queries]
+    named += [query.having("objectRef.name", name) for query in queries if query != CLUSTERS]
     more = await charged(asker, named, namespace=namespace, quotas=quotas)
     return replace(found, objects=once_each([*found.objects, *more.objects]))
 
 
 async def listing(asker: Asker, query: ObjectQuery, namespace: str) -> Listing | None:
-    """Lists objects as the items of a report, or returns None if that is forbidden. Shoots have no amounts."""
-    fields = ",".join(it if it.startswith("metadata.") else f"spec.{it}" for it in query.terms)
+    """Lists Shoots or claims, and converts them to the format of a UsageReport's objects.
+
+    Returns None if the user may not list them. The Shoots in the result have no amounts.
+    """
+    fields = ",".join(
+        term if term.startswith("metadata.") else f"spec.{term}" for term in query.terms
+    )
     read = ListRead(asker.visitor, query.plural, namespace, fields, query.limit, query.watched)
     if (found := await if_allowed(asker.fetch(read))) is None:
         return None
     kind = BY_PLURAL[query.plural].kind
-    # A project can write the status of its Shoots, but not that of its claims.
+    # Users can modify the status of their Shoots, so only the status of a claim can be trusted.
     items = [
         charged_item(
-            it | {"kind": kind}, {} if kind == SHOOT.kind else dict_at(it, "status", "charged")
+            obj | {"kind": kind}, {} if kind == SHOOT.kind else dict_at(obj, "status", "charged")
         )
-        for it in found.items
+        for obj in found.items
     ]
     return replace(found, items=items)
 
@@ -166,9 +180,9 @@ async def _reported(
     if quotas is None:
         paths = await report_paths(asker, parameters["project"])
     else:
-        paths = tuple(usage_path(*namespace_and_name(each)) for each in quotas)
+        paths = tuple(usage_path(*namespace_and_name(quota)) for quota in quotas)
         if asker.home and parameters["project"] == asker.home:
-            # Team members can read only their own namespace's part of a quota's report.
+            # Team members can only read their own namespace's share of a quota's report.
             paths += tuple(
                 usage_path(*namespace_and_name(quota), member_of=asker.home) for quota in quotas
             )

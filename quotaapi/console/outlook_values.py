@@ -1,4 +1,4 @@
-"""The fields `teams` and `outlook` of the server's bill as typed values. Amounts are in nanos."""
+"""Typed representations of the `teams` and `outlook` fields of a Bill. Amounts are in nanos."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ from apis.meta.types.times import parse_rfc3339
 
 @dataclass(frozen=True, slots=True)
 class TeamLimit:
-    """A limit that counts exactly what a team has in use. `state` is that of the API, such as NearLimit."""
+    """A limit that covers exactly one team's usage. `state` is the state that the API reports, such as NearLimit."""
 
     hard: int
     state: str
@@ -22,7 +22,7 @@ class TeamLimit:
 
 @dataclass(frozen=True, slots=True)
 class TeamBudget:
-    """The budget of a team that runs out first."""
+    """The team's budget that will run out first."""
 
     use: BudgetUse
     period: Period
@@ -31,9 +31,10 @@ class TeamBudget:
 
 @dataclass(frozen=True, slots=True)
 class Team:
-    """A shared quota with its namespaces, or a namespace on its own. `limits` are by `gpu`, `cpu` and `memory`.
+    """A team in the bill, which is either a shared quota with its namespaces or a single namespace.
 
-    `quota` is the narrowest quota as `namespace/name`, or empty if there is none.
+    The keys of `limits` are `gpu`, `cpu` and `memory`. `quota` is the team's most specific quota as
+    `namespace/name`, or empty if it has none.
     """
 
     name: str
@@ -46,9 +47,10 @@ class Team:
 
 @dataclass(frozen=True, slots=True)
 class Outlook:
-    """Where the month is heading. `spent` and `forecasts` are by the names of the bill's rows, and in whole cents.
+    """The cost forecast for the current month.
 
-    `remaining_days` has the cost that is still to come on each day, beginning with today.
+    `spent` and `forecasts` are keyed by the names of the bill's rows, and are rounded to whole cents.
+    `remaining_days` contains the cost that is still expected on each day, starting with today.
     """
 
     forecast: int
@@ -60,7 +62,7 @@ class Outlook:
 
 
 def parse_teams(bill: RawBill) -> dict[str, Team]:
-    """Returns the teams of a Bill of the API by name."""
+    """Returns the teams in a Bill object from the API, keyed by name."""
     return {
         item["name"]: Team(
             name=item["name"],
@@ -78,7 +80,7 @@ def parse_teams(bill: RawBill) -> dict[str, Team]:
 
 
 def parse_outlook(bill: RawBill) -> Outlook | None:
-    """Returns the outlook of a Bill of the API, or None if it was not requested."""
+    """Returns the forecast in a Bill object from the API, or None if it was not requested."""
     if (outlook := bill.get("outlook")) is None:
         return None
     previous = outlook.get("previous", {})

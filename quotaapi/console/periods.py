@@ -1,4 +1,4 @@
-"""The days that a report covers: a calendar month, a calendar quarter, or any range. All are in UTC."""
+"""The period that a report covers: a calendar month, a calendar quarter, or any range of days. All dates are in UTC."""
 
 import re
 from collections.abc import Mapping
@@ -13,12 +13,12 @@ from quotaapi.console.calls import ConsoleError
 HOURS_PER_MONTH: Final = 730
 
 LAST: Final = "last"
-"""Stands for the month or the quarter before the present one."""
+"""The option value that selects the previous month or quarter."""
 
 
 @dataclass(frozen=True, slots=True)
 class DayRange:
-    """The days from `first` to `last` inclusive. `kind` is empty for a range that is not of the calendar."""
+    """The days from `first` to `last` inclusive. `kind` says whether they form a calendar month or quarter."""
 
     first: date
     last: date
@@ -36,24 +36,26 @@ class DayRange:
 
     @property
     def name(self) -> str:
-        """`2026-11`, `2026-Q4`, or `2026-11-09 to 2026-11-15`."""
+        """The period's name, such as `2026-11`, `2026-Q4` or `2026-11-09 to 2026-11-15`."""
         if self.kind == "quarter":
             return f"{self.first.year}-Q{self.last.month // 3}"
         return f"{self.first:%Y-%m}" if self.kind else f"{self.first} to {self.last}"
 
     @property
     def parameters(self) -> dict[str, str]:
-        """The parameters of a UsageReport for these days."""
+        """The query parameters that request a UsageReport for these days."""
         return {"from": self.first.isoformat(), "to": self.last.isoformat()}
 
     def neighbours(self) -> tuple["DayRange", "DayRange"]:
-        """Returns the quarters before and after a quarter, and otherwise the months."""
+        """Returns the previous and the next quarter if this is a quarter, and otherwise the previous and the
+        next month.
+        """
         around = self.quarter if self.kind == "quarter" else self.month
         return around(self.first - timedelta(1)), around(self.last + timedelta(1))
 
 
 def presets(today: date) -> dict[str, DayRange]:
-    """Returns the periods that reports and charts offer, by their titles."""
+    """Returns the predefined periods that reports and charts offer, keyed by title."""
     month = DayRange.month(today)
     quarter = DayRange.quarter(today)
     return {
@@ -65,9 +67,10 @@ def presets(today: date) -> dict[str, DayRange]:
 
 
 def period_of(given: Mapping[str, str | None], today: date) -> DayRange:
-    """Returns the period that `month`, `quarter`, or `from` and `to` name; by default, the present month.
+    """Returns the period selected by the options `month`, `quarter`, or `from` and `to`. The default is the
+    current month.
 
-    Raises ConsoleError.
+    Raises ConsoleError if the options are invalid.
     """
     month, quarter, first, last = map(given.get, ("month", "quarter", "from", "to"))
     if sum(map(bool, (month, quarter, first or last))) > 1:

@@ -1,8 +1,10 @@
-"""Reads quotas and their usage for page and plugin, by whichever way a person's rights allow.
+"""Reads quotas and their usage for the web UI and the plugin, in whichever way the user's permissions allow.
 
-Usage comes from two things only: AppliedQuotas, and UsageReports. Members and operators list what is in a project. A
-sponsor without rights there gets the same from the reports of their quotas.
-An empty `namespace` stands for all namespaces. All functions raise KubeError.
+Usage comes from only two sources: AppliedQuotas and UsageReports. Team members and cluster operators list the
+objects in a namespace directly. A quota owner who has no permissions in that namespace gets the same data
+from the usage reports of their quotas.
+
+An empty `namespace` means all namespaces. All functions may raise KubeError.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -30,9 +32,10 @@ QuotaKey = tuple[str, str]
 
 
 class Asker(Protocol):
-    """A person with access to the API: a Visit of the page, or a Session of the plugin.
+    """A user's access to the API, implemented by the web UI's `Visit` and the plugin's `Session`.
 
-    `everywhere` is set if they look at all namespaces. Otherwise `home` is their namespace, if that is known.
+    `everywhere` is true if the user is looking at all namespaces. Otherwise, `home` is their namespace, if
+    that is known.
     """
 
     @property
@@ -45,21 +48,23 @@ class Asker(Protocol):
     def everywhere(self) -> bool: ...
 
     async def fetch(self, read: Read) -> Listing:
-        """Sends a read. The caller must not change the result."""
+        """Performs a read. The caller must not modify the result."""
 
     async def items(self, plural: str, namespace: str = "", selector: str = "") -> list[Object]: ...
 
 
 @dataclass(frozen=True, slots=True)
 class NamespaceQuotas:
-    """AppliedQuotas of one namespace. Unless they are `complete`, other sponsors' quotas may apply too."""
+    """The AppliedQuotas of one namespace. If `complete` is false, quotas that the user can't see may apply too."""
 
     applied: Sequence[Object]
     complete: bool
 
     @property
     def caveat(self) -> str:
-        """A sentence about what a sponsor could not see before a decision, or ""."""
+        """A warning for an administrator who is about to decide a quota request but can't see all quotas, or
+        "" if they can.
+        """
         if self.complete:
             return ""
         if self.applied:
@@ -68,23 +73,29 @@ class NamespaceQuotas:
 
 
 async def has_profiles(asker: Asker) -> bool:
-    """Reports whether the installation has CloudProfiles. Without them, people are shown nothing about Shoots.
+    """Reports whether the installation has CloudProfiles. Without them, users aren't shown anything about
+    Shoots.
 
-    Everybody may list them, unless that role was removed. Then it counts whether the person sees a binding.
+    Everyone may list CloudProfiles, unless that role has been removed. In that case, the result is whether
+    the user can see any binding.
     """
     found = await if_allowed(asker.fetch(ListRead(asker.visitor, "cloudprofiles", limit=1)))
     return bool(found.items if found else await bindings(asker, asker.home))
 
 
 async def own_quotas(asker: Asker, namespace: str = "") -> list[Object]:
-    """Returns the Quotas of a namespace; by default, all that the person is known to see."""
+    """Returns the Quotas in a namespace or, by default, in all namespaces or the user's home namespace.
+    Returns [] if forbidden.
+    """
     if not (namespace or asker.everywhere or asker.home):
         return []
     return await if_allowed(asker.items("quotas", namespace or asker.home)) or []
 
 
 async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
-    """Returns the quotas that a department admin may divide. Those who may list all quotas have no need to ask."""
+    """Returns the quotas that a department admin may divide into child quotas. It isn't needed for users who
+    may list all quotas.
+    """
     if asker.everywhere or not asker.home:
         return []
     read = ListRead(asker.visitor, DIVISIBLE_QUOTA.plural, asker.home, watched=False)
@@ -94,7 +105,7 @@ async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
 
 
 async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -> list[Object]:
-    """Returns the quotas' UsageReports. Those that may not be read are left out."""
+    """Returns the UsageReports of the given quotas, leaving out any that the user may not read."""
     paths = tuple(usage_path(*key) for key in quotas)
     if not paths:
         return []
@@ -103,7 +114,9 @@ async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -
 
 
 async def quota_in_report(asker: Asker, quota: QuotaKey) -> Object | None:
-    """Returns a Quota as its UsageReport shows it, for a user who may read only that. Returns None if they may not."""
+    """Reads a Quota from its UsageReport, for a user who may only read the report. Returns None if they may
+    not read that either.
+    """
     found = await reports(asker, [quota], include=OWN_QUOTA)
     return next((report[OWN_QUOTA] for report in found), None)
 
@@ -113,23 +126,26 @@ def _applied_quotas(usage_reports: Iterable[Object]) -> list[Object]:
 
 
 async def _paths_by_quota(asker: Asker, namespace: str) -> dict[QuotaKey, str] | None:
-    """Returns the path of the report on a project for each of its quotas, or None if those may not be listed."""
+    """Maps each quota that applies to a namespace to the path of its report for that namespace.
+
+    Returns None if the user may not list the namespace's AppliedQuotas.
+    """
     applied = await if_allowed(asker.items("appliedquotas", namespace)) if namespace else None
     if applied is None:
         return None
-    return {quota_of(it): usage_path(*quota_of(it), member_of=namespace) for it in applied}
+    return {quota_of(quota): usage_path(*quota_of(quota), member_of=namespace) for quota in applied}
 
 
 async def report_paths(asker: Asker, namespace: str = "") -> tuple[str, ...]:
-    """Returns the path of one report for each quota that applies to a project.
+    """Returns the path of one usage report for each quota that applies to a namespace.
 
-    Without a project, that is the person's own, and their own quotas are added.
+    By default, it uses the user's home namespace, and also includes the reports of the user's own quotas.
     """
     paths = await _paths_by_quota(asker, namespace or asker.home)
     if paths is None or not namespace:
         own = {
-            namespace_and_name(it): usage_path(*namespace_and_name(it))
-            for it in await own_quotas(asker)
+            namespace_and_name(quota): usage_path(*namespace_and_name(quota))
+            for quota in await own_quotas(asker)
         }
         paths = (paths or {}) | own
     return tuple(paths.values())
@@ -138,19 +154,23 @@ async def report_paths(asker: Asker, namespace: str = "") -> tuple[str, ...]:
 async def currency(
     asker: Asker, namespace: str = "", quotas: Sequence[Object] | None = None
 ) -> str:
-    """Returns the installation's currency, or an empty string. Any report tells it: of `quotas`, or of the project."""
+    """Returns the installation's currency, or "" if it has none.
+
+    Every UsageReport contains the currency, so this reads one report, either for `quotas` or for a quota in
+    the namespace.
+    """
     paths = (
         (usage_path(*namespace_and_name(quotas[0])),)
         if quotas
         else await report_paths(asker, namespace)
     )
-    asked = (("include", "descendants"),)  # the shortest list
+    asked = (("include", "descendants"),)  # the cheapest list to request
     found = await asker.fetch(ReportsRead(asker.visitor, paths[:1], asked, past=True))
     return currency_of(*found.items)
 
 
 async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
-    """Returns a project's AppliedQuotas. Raises Forbidden if the person may see none."""
+    """Returns a namespace's AppliedQuotas. Raises Forbidden if the user may not see any."""
     try:
         return NamespaceQuotas(await asker.items("appliedquotas", namespace), complete=True)
     except Forbidden:
@@ -162,13 +182,19 @@ async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
 
 
 async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> NamespaceQuotas:
-    """Returns the AppliedQuotas of a request's project, or at least those that share a binding with its quota."""
+    """Returns the AppliedQuotas to consider when deciding a quota request.
+
+    These are all AppliedQuotas in the request's namespace or, if the user may not list them, the requested
+    quota and the quotas that share a binding with it.
+    """
     namespace = own_namespace(request)
     asked = quota_of(request)
     if (listed := await if_allowed(asker.items("appliedquotas", namespace))) is not None:
         return NamespaceQuotas(listed, complete=True)
     named = await reports(asker, [asked], include="bindings", project=namespace)
-    others = {key for report in named for it in report["bindings"] for key in quotas_of(it)}
+    others = {
+        key for report in named for binding in report["bindings"] for key in quotas_of(binding)
+    }
     found = await reports(
         asker, sorted({asked, *others}), include=APPLIED_QUOTAS, project=namespace
     )
@@ -176,7 +202,9 @@ async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> Namespa
 
 
 async def namespaces_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey, list[Object]]:
-    """Returns the AppliedQuotas of each Quota in all projects. A Quota whose usage may not be read is left out."""
+    """Returns each Quota's AppliedQuotas from all namespaces. A Quota is left out if the user may not read
+    its usage.
+    """
     found: dict[QuotaKey, list[Object]] = {namespace_and_name(quota): [] for quota in quotas}
     read = ListRead(
         asker.visitor, "appliedquotas", "", _referring_to(found), follows=QUOTA_USAGE.plural
@@ -186,8 +214,8 @@ async def namespaces_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey
     if (listed := await if_allowed(asker.fetch(read))) is None:
         reported = await reports(asker, found, include=APPLIED_QUOTAS)
         return {quota_of(report): report[APPLIED_QUOTAS] for report in reported}
-    for each in listed.items:
-        found.get(quota_of(each), []).append(each)
+    for applied in listed.items:
+        found.get(quota_of(applied), []).append(applied)
     return found
 
 
@@ -208,17 +236,17 @@ async def _reported_requests(
 
 
 async def requests_for(asker: Asker, quotas: Sequence[Object]) -> list[RawQuotaRequest] | None:
-    """Returns the QuotaRequests for more of the Quotas, or None if the person may see none."""
+    """Returns the QuotaRequests that ask to raise the given Quotas, or None if the user may not see any."""
     if not (keys := set(map(namespace_and_name, quotas))):
         return []
     listed = await listed_requests(asker, "", _referring_to(keys))
     if listed is None:
         return await _reported_requests(asker, quotas)
-    return [each for each in listed if quota_of(each) in keys]
+    return [request for request in listed if quota_of(request) in keys]
 
 
 async def requests(asker: Asker, namespace: str = "") -> list[RawQuotaRequest]:
-    """Returns the QuotaRequests that the person may see."""
+    """Returns the QuotaRequests that the user may see."""
     if (listed := await listed_requests(asker, namespace)) is not None:
         return listed
     found = await _reported_requests(asker, await own_quotas(asker), namespace) or []
@@ -237,36 +265,43 @@ async def listed_bindings(asker: Asker, namespace: str = "") -> list[Object]:
 
 
 async def bindings(asker: Asker, namespace: str = "") -> list[Object]:
-    """Returns the bindings that the person may see. Reports lack those that name none of their quotas."""
+    """Returns the bindings that the user may see. If they can't list bindings, these are the ones that refer
+    to their own quotas.
+    """
     if (listed := await if_allowed(listed_bindings(asker, namespace))) is not None:
         return listed
     return await _reported(asker, await own_quotas(asker), "bindings", namespace) or []
 
 
 async def bindings_for(asker: Asker, quota: Object) -> list[Object] | None:
-    """Returns the bindings that name a Quota, or None if the person may not see them."""
+    """Returns the bindings that refer to a Quota, or None if the user may not see them."""
     if (listed := await if_allowed(listed_bindings(asker))) is None:
         return await _reported(asker, [quota], "bindings")
     return sorted(
-        (it for it in listed if namespace_and_name(quota) in quotas_of(it)), key=own_namespace
+        (binding for binding in listed if namespace_and_name(quota) in quotas_of(binding)),
+        key=own_namespace,
     )
 
 
 async def _reported(
     asker: Asker, quotas: Sequence[Object], part: str, namespace: str = ""
 ) -> list[Object] | None:
-    """Returns the `requests` or `bindings` of the quotas' reports, each once, or None if none may be read."""
+    """Returns the `requests` or `bindings` from the quotas' usage reports, without duplicates, or None if no
+    report may be read.
+    """
     found = await reports(asker, map(namespace_and_name, quotas), include=part, project=namespace)
     return _unique([item for report in found for item in report[part]]) if found else None
 
 
 def _referring_to(quotas: Collection[QuotaKey]) -> str:
-    """Returns the narrowest field selector that all objects match which refer to one of the quotas."""
+    """Returns the narrowest field selector that matches every object whose `spec.quotaRef` is one of the quotas."""
     values = {"namespace": {key[0] for key in quotas}, "name": {key[1] for key in quotas}}
     return ",".join(
-        f"spec.quotaRef.{name}={min(it)}" for name, it in values.items() if len(it) == 1
+        f"spec.quotaRef.{name}={min(choices)}"
+        for name, choices in values.items()
+        if len(choices) == 1
     )
 
 
 def _unique(objects: Sequence[_ObjectT]) -> list[_ObjectT]:
-    return list({each["metadata"]["uid"]: each for each in objects}.values())
+    return list({obj["metadata"]["uid"]: obj for obj in objects}.values())

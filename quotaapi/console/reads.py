@@ -1,4 +1,7 @@
-"""The kinds of reads: lists, UsageReports, bills and refusals. Each is a value, so the web UI can use it as a key of its cache."""
+"""Describes the read requests that the clients send: for lists, UsageReports, bills and refusals.
+
+Each read is an immutable value, so the web UI can use it as a cache key.
+"""
 
 import asyncio
 from collections.abc import Mapping
@@ -12,19 +15,23 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.kube_api import TIMEOUT_SECONDS
 
 CORE: Final = ("namespaces", "secrets")
-"""The resources of Kubernetes itself that the page lists. It asks only for their metadata."""
+"""The core Kubernetes resources that the web UI lists. It only requests their metadata."""
 MAX_REPORTS: Final = 200
 
 _METADATA_LIST: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 _BILL_SECONDS: Final = 60.0
-"""The default timeout for a bill, which is the server's own. Adding up months of a large company takes it a while."""
+"""The default timeout for reading a bill, which matches the server's. Summing several months of a large
+company takes a while.
+"""
 _CONCURRENT_REPORTS: Final = 4
 _REPETITIONS: Final = 3
-"""How many quotas usually report one object: a share, a total, and one with a selector."""
+"""The number of quotas that usually report the same object: a namespace's share, an account total, and a
+quota with a selector.
+"""
 
 
 class Caller(Protocol):
-    """Whoever sends a read."""
+    """The sender of a read, which provides the API client to use."""
 
     @property
     def client(self) -> KubeClient: ...
@@ -32,9 +39,10 @@ class Caller(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """The result of a read. It is not `complete` if a limit has ended it. `version` is a list's resourceVersion.
+    """The result of a read.
 
-    `next_page` is the token with which a bill continues.
+    `complete` is false if a limit truncated the result. `version` is a list's resourceVersion, and
+    `next_page` is the continue token of a bill.
     """
 
     items: list[Object]
@@ -45,10 +53,11 @@ class Listing:
 
 @dataclass(frozen=True, slots=True)
 class ListRead:
-    """A list request. A `limit` of 0 reads all.
+    """A request to list objects. A `limit` of 0 reads all of them.
 
-    An open page reads it again periodically if it is not `watched`. `follows` names another resource to watch in its
-    place, whose events show the changes of a computed list.
+    If `watched` is false, the web UI's live updates refresh the list periodically instead of watching it. For
+    a computed resource, `follows` names another resource to watch instead, whose events indicate that this
+    list has changed.
     """
 
     visitor: Caller
@@ -65,7 +74,7 @@ class ListRead:
         return path.replace(GROUP_PATH, "/api/v1", 1) if self.plural in CORE else path
 
     async def send(self) -> Listing:
-        """Raises KubeError."""
+        """Lists the objects. Raises KubeError."""
         query = {"fieldSelector": self.field_selector}
         query |= {"limit": str(self.limit)} if self.limit else {}
         accept = _METADATA_LIST if self.plural in CORE else "application/json"
@@ -77,12 +86,14 @@ class ListRead:
 
 @dataclass(frozen=True, slots=True)
 class ReportsRead:
-    """Requests for the UsageReports at `paths`. Those that are gone or forbidden are left out.
+    """A request for the UsageReports at `paths`. Reports that don't exist or are forbidden are left out.
 
-    With the parameter `limit`, only the first page of each is read and, unless they are sorted, only until all have
-    enough objects together.
-    Reports about the `past` change little and cost much, so they are kept for as long as possible. With another
-    value of `after`, such as the version of a list, they are read anew. Only the first `most` are read, unless it is None.
+    With the parameter `limit`, only the first page of each report is read. Unless the results are sorted,
+    reading also stops as soon as the reports together contain enough objects.
+
+    Set `past` for reports about the past, which are expensive and rarely change, so that they are cached for
+    as long as possible. `after` is only part of the cache key: a new value, such as a list's resourceVersion,
+    causes the reports to be read again. At most `most` reports are read, unless it is None.
     """
 
     visitor: Caller
@@ -93,18 +104,21 @@ class ReportsRead:
     most: int | None = MAX_REPORTS
 
     async def send(self) -> Listing:
-        """Raises KubeError."""
+        """Reads the reports. Raises KubeError."""
         reports: list[Object] = []
         paths = self.paths[: self.most]
         limit = int(dict(self.parameters).get("limit", 0))
         may_stop = limit and "sortBy" not in dict(self.parameters)
         for start in range(0, len(paths), _CONCURRENT_REPORTS):
-            if may_stop and sum(len(each["objects"]) for each in reports) >= limit * _REPETITIONS:
+            if (
+                may_stop
+                and sum(len(report["objects"]) for report in reports) >= limit * _REPETITIONS
+            ):
                 return Listing(reports, complete=False)
             some = paths[start : start + _CONCURRENT_REPORTS]
             reports += filter(None, await asyncio.gather(*map(self._report, some)))
         return Listing(
-            reports, paths == self.paths and not any(it.get("continue") for it in reports)
+            reports, paths == self.paths and not any(report.get("continue") for report in reports)
         )
 
     async def _report(self, path: str) -> Object | None:
@@ -120,9 +134,10 @@ class ReportsRead:
 
 @dataclass(frozen=True, slots=True)
 class BillRead:
-    """A request for one page of a bill, from the resource `bills` or from a UsageReport. Its one item is the Bill.
+    """A request for one page of a bill, from either the `bills` resource or a UsageReport. The result's only
+    item is the Bill.
 
-    A bill about the `past` is kept for as long as possible.
+    If `past` is true, the web UI caches the bill for as long as possible.
     """
 
     visitor: Caller
@@ -131,7 +146,7 @@ class BillRead:
     past: bool = False
 
     async def send(self) -> Listing:
-        """Raises KubeError."""
+        """Reads the page of the bill. Raises KubeError."""
         client = self.visitor.client
         timeout = _BILL_SECONDS if client.timeout_seconds == TIMEOUT_SECONDS else None
         query = dict(self.parameters)
@@ -154,7 +169,7 @@ class RefusalsRead:
     past: bool = False
 
     async def send(self) -> Listing:
-        """Raises KubeError."""
+        """Reads the refusals. Raises KubeError."""
         query = dict(self.parameters)
         items: list[Object] = []
         while True:

@@ -1,8 +1,10 @@
-"""Reads the recorded refusals for the plugin and the web UI, using whichever right the user has.
+"""Reads the recorded refusals for the plugin and the web UI, through whichever endpoint the user is allowed
+to use.
 
-Like the bill (`bills.py`), they are served for the whole cluster, for one namespace and for one quota, and a query tries
-these from the widest to the narrowest. If someone may read only some quotas and their own namespace, the answers for those are
-joined. Such answers can overlap, so for each namespace only the answer with the most requests is used.
+Like the bill (see `bills.py`), refusals are served for the whole cluster, for one namespace and for one
+quota, and a query tries these from the widest to the narrowest. If a user may only read some quotas and their
+own namespace, the responses for those are merged. Because the responses can overlap, each namespace's
+refusals are taken from the single response that counts the most refused requests in it.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -25,14 +27,15 @@ from quotaapi.console.usage_reports import usage_path
 from quotaapi.kube.errors import Forbidden
 
 OTHER_WORKLOADS: Final = "(other workloads)"
-"""How clients label the remainder, which has no workload."""
+"""The label for the remainder row, which combines the refusals that aren't listed under their own workload."""
 
 
 @dataclass(frozen=True, slots=True)
 class RefusalQuery:
-    """A request for refusals. Without a `period`, it covers the server's last seven days.
+    """The parameters of a request for refusals. Without a `period`, it covers the last seven days by the
+    server's clock.
 
-    `quota` includes its descendants. `quota` and `namespace` filter the refusals, unless they are empty.
+    `quota` and `namespace` are optional filters. The `quota` filter includes the quota's descendants.
     """
 
     period: DayRange | None = None
@@ -42,7 +45,9 @@ class RefusalQuery:
 
 @dataclass(frozen=True, slots=True)
 class Exceeded:
-    """A limit or a budget that was exceeded. `quota` has the form `namespace/name`; `metric` is empty in the remainder."""
+    """A limit or a budget that was exceeded. `quota` has the form `namespace/name`, and `metric` is empty in
+    a remainder row.
+    """
 
     quota: str
     metric: str
@@ -51,9 +56,11 @@ class Exceeded:
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """The API requests of one workload on one day. `workload` is empty in the remainder.
+    """The API requests from one workload that were refused, or admitted with a warning, on one day.
 
-    `exceeded` is never empty. `action` is Warn if the requests were admitted with a warning. `body` is the server's item.
+    `workload` is empty in the remainder row, which combines other workloads. `exceeded` is never empty.
+    `action` is Warn if the requests were admitted with a warning. `body` is the item as the server returned
+    it.
     """
 
     namespace: str
@@ -78,7 +85,7 @@ class Refusal:
 
 @dataclass(frozen=True, slots=True)
 class RefusalCount:
-    """The number of API requests that were refused, and of those that were admitted with a warning."""
+    """The number of API requests that were refused, and the number that were admitted with a warning."""
 
     denied: int = 0
     warned: int = 0
@@ -89,21 +96,25 @@ class RefusalCount:
 
 
 async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) -> list[Refusal]:
-    """Returns the refusals that the person may see, newest first. A `limit` of 0 returns all.
+    """Returns the refusals that the user may see, newest first. A `limit` of 0 returns all of them.
 
-    Raises Forbidden if the person may see none, and KubeError for other failures.
+    Raises Forbidden if the user may not see any, and KubeError for other failures.
     """
     answers = await _answers(asker, query, {"limit": str(limit)} if limit else {})
     return _newest_first(answers)[: limit or None]
 
 
 async def read_refusals_of_own_quotas(asker: Asker, query: RefusalQuery) -> list[Refusal]:
-    """Returns the refusals by the person's own quotas, newest first. Quotas that they may not read are left out."""
+    """Returns the refusals caused by the user's own quotas, newest first. Quotas that they may not read are
+    left out.
+    """
     return _newest_first(await _answers_of_own_quotas(asker, query, {}))
 
 
 async def count_by_namespace(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
-    """Returns the server's sum for each namespace that has refusals. Raises like `read_refusals`."""
+    """Returns the number of refusals in each namespace that has any, as summed by the server. Raises the same
+    errors as `read_refusals`.
+    """
     counts: dict[str, RefusalCount] = {}
     for item in _joined(await _answers(asker, query, {"groupBy": BY_NAMESPACE})):
         namespace = _namespace_of(item)
@@ -140,7 +151,9 @@ def _newest_first(answers: Iterable[Sequence[RawRefusal]]) -> list[Refusal]:
 
 
 def _joined(answers: Iterable[Sequence[RawRefusal]]) -> list[RawRefusal]:
-    """Returns the items of each namespace from the answer that counts the most requests in that namespace."""
+    """Merges overlapping responses, taking each namespace's refusals from the response that counts the most
+    requests in it.
+    """
     best: dict[str, list[RawRefusal]] = {}
     for answer in answers:
         groups: dict[str, list[RawRefusal]] = {}
@@ -158,7 +171,9 @@ def _requests(items: Sequence[RawRefusal]) -> int:
 async def _answers(
     asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
 ) -> list[list[RawRefusal]]:
-    """Returns the one answer to the query or, if that is forbidden, the parts that the person may read."""
+    """Returns a single response for the query or, if that is forbidden, the partial responses that the user
+    may read.
+    """
     try:
         return [await _first_allowed(asker, query, extra)]
     except Forbidden:
@@ -185,7 +200,11 @@ async def _answers_of_own_quotas(
 async def _first_allowed(
     asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
 ) -> list[RawRefusal]:
-    """Sends the query to each place in turn. If all are forbidden, it raises the error for the quota or namespace."""
+    """Tries each endpoint that can answer the query, and returns the first list of refusals that the user is
+    allowed to read.
+
+    If all endpoints are forbidden, it raises the error that concerns the requested quota or namespace.
+    """
     errors = []
     days = query.period.parameters if query.period else {}
     for path, scope in _places(query, asker.home):
@@ -200,7 +219,7 @@ async def _first_allowed(
 
 
 def _places(query: RefusalQuery, home: str) -> Iterator[tuple[str, dict[str, str]]]:
-    """Yields each path that can answer the query, with its own parameters."""
+    """Yields the URL path of each endpoint that can answer the query, with the query parameters specific to it."""
     quota = "/".join(query.quota or ())
     yield path_of(REFUSAL.plural), {"quota": quota, "namespace": query.namespace}
     if query.quota:

@@ -35,9 +35,10 @@ _GIBIBYTE: Final = 2**30
 
 @dataclass(frozen=True, slots=True)
 class SuggestionQuery:
-    """What to suggest. `group_by` is `namespace` or `label:KEY`, and the quotas go into `namespace`.
+    """The options for suggesting quotas.
 
-    Without `metrics`, the quotas limit CPUs, memory and GPUs.
+    `group_by` is `namespace` or `label:KEY`, and `namespace` is where the quotas will be stored. If `metrics`
+    is empty, the quotas limit CPUs, memory and GPUs.
     """
 
     group_by: str
@@ -55,7 +56,7 @@ class SuggestionQuery:
 
 @dataclass(frozen=True, slots=True)
 class Suggestions:
-    """Quota manifests in the order of their names, and sentences about what they leave out."""
+    """The suggested Quota manifests, sorted by name, and notes about the teams or namespaces that were left out."""
 
     quotas: Sequence[Object]
     notes: Sequence[str]
@@ -80,7 +81,7 @@ def suggest(
     labels: Mapping[str, Mapping[str, str]],
     existing: Sequence[Object],
 ) -> Suggestions:
-    """Returns the suggestions, given the `usage` and the `labels` of each namespace, and the `existing` Quotas."""
+    """Suggests quotas, given each namespace's `usage` and `labels`, and the `existing` Quotas."""
     usage = [row for row in usage if row.name != _NEVER_METERED]
     metrics = query.metrics or _default_metrics(usage)
     groups = _groups(query, usage, labels)
@@ -124,9 +125,10 @@ def _divide_up(dividend: int, divisor: int) -> int:
 
 
 def _default_metrics(usage: Iterable[InUse]) -> list[str]:
-    """Returns the requests for CPUs and memory, and each built-in kind of GPU that the pods of any namespace use.
+    """Returns the metrics to limit by default: CPU and memory requests, and each built-in kind of GPU that
+    any pod uses.
 
-    Tenants can invent other names, and could then fill the quotas of all teams with them.
+    Other names are ignored, because a tenant could make up names and so add them to every team's quota.
     """
     # Plain `gpu` counts machines, and has no slash.
     used = {metric for row in usage for metric in row.charged if "/" in metric}
@@ -137,7 +139,9 @@ def _default_metrics(usage: Iterable[InUse]) -> list[str]:
 def _groups(
     query: SuggestionQuery, usage: Iterable[InUse], labels: Mapping[str, Mapping[str, str]]
 ) -> dict[str, _Group]:
-    """Returns the group of each value of the label. The empty value has the namespaces that lack it but use something."""
+    """Groups namespaces by the value of the query's label. Namespaces that lack the label but have usage are
+    grouped under "".
+    """
 
     def value_of(namespace: str) -> str:
         is_name = query.label == _NAME_LABEL
@@ -174,14 +178,16 @@ def _quota(query: SuggestionQuery, value: str, group: _Group, metrics: Iterable[
 def _limits(
     used: Counter[str], metrics: Iterable[str], headroom_percent: int
 ) -> Iterator[tuple[str, str]]:
-    """Yields a limit for each metric in use. Unused GPUs get 0, because a metric without a limit is unlimited."""
+    """Yields a limit for each metric in use. Unused GPUs get a limit of 0, because a metric without a limit
+    is unlimited.
+    """
     for metric in metrics:
         if used[metric] or counts_as(metric, "gpu"):
             yield metric, limit_for(metric, used[metric], headroom_percent)
 
 
 def _name_for(value: str) -> str:
-    """Returns a valid name for the value of a label. A checksum keeps values such as `ML` and `ml` apart."""
+    """Converts a label value to a valid quota name. A checksum keeps values such as `ML` and `ml` apart."""
     if not dns1123_label(value):
         return value
     return f"{re.sub('[^a-z0-9]', '-', value.lower())[:54]}-{crc32(value.encode()):08x}"

@@ -1,4 +1,4 @@
-"""Reads UsageReports, which say who uses a quota now."""
+"""Reads UsageReports, which describe the current usage of a quota and who is responsible for it."""
 
 from collections.abc import Awaitable, Callable, Mapping
 
@@ -8,18 +8,22 @@ from apis.meta.values import Object
 from quotaapi.console.calls import path_of
 
 Get = Callable[[str, Mapping[str, str]], Awaitable[Object]]
-"""Sends a GET with a path and query parameters, and returns the body. Raises KubeError."""
+"""A function that sends a GET request with a path and query parameters, and returns the body. It raises KubeError."""
 
 
 def usage_path(namespace: str, name: str, *, member_of: str = "") -> str:
-    """Returns the path of a quota's report on all projects, or of that for the members of one."""
+    """Returns the path of a quota's UsageReport.
+
+    The report covers all of the quota's namespaces. With `member_of`, it's the report that the users of that
+    namespace may read.
+    """
     if member_of:
         return f"{path_of('appliedquotas', member_of, usage_name(namespace, name))}/{SUBRESOURCE}"
     return f"{path_of('quotas', namespace, name)}/{SUBRESOURCE}"
 
 
 async def read_report(get: Get, path: str, parameters: Mapping[str, str]) -> Object:
-    """Reads all pages of a report, and joins their lists."""
+    """Reads all pages of a UsageReport, and concatenates their lists."""
     report = await get(path, parameters)
     while token := report.pop("continue", ""):
         page = await get(path, {**parameters, "continue": token})

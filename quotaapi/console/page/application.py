@@ -85,7 +85,7 @@ _HEADERS: Final = {
 def application(
     login: Login, reads: WatchedReads, notice: str = "", clock: Clock = utc_now
 ) -> web.Application:
-    """Returns the page. `notice` is shown above every view."""
+    """Creates the aiohttp application that serves the web UI. `notice` is shown at the top of every view."""
     streams = StreamLimit()
 
     async def handle(view: ViewFunction, request: web.Request, *, live: bool) -> web.StreamResponse:
@@ -125,11 +125,13 @@ def application(
 
 
 async def _export(view: ViewFunction, visit: Visit) -> Screen:
-    """Answers with one of the view's tables as CSV. The name of the file says if rows are missing."""
-    for each in (await view(visit)).variables.values():
-        if isinstance(each, Table) and each.part.key == visit.query["export"]:
-            name = f"{each.part.key}{'-incomplete' if each.cut_off else ''}.csv"
-            raise await download(name, each.exported())
+    """Runs a view and responds with one of its tables as a CSV download. The file name says so if the table
+    is incomplete.
+    """
+    for variable in (await view(visit)).variables.values():
+        if isinstance(variable, Table) and variable.part.key == visit.query["export"]:
+            name = f"{variable.part.key}{'-incomplete' if variable.cut_off else ''}.csv"
+            raise await download(name, variable.exported())
     raise ConsoleError("There is no such table to export.", 404)
 
 
@@ -148,7 +150,7 @@ async def _with_form(view: ViewFunction, visit: Visit) -> Screen:
 
 
 async def _form(request: web.Request) -> dict[str, str]:
-    """Returns the posted fields. Pasted YAML keeps its indentation."""
+    """Returns the fields of a posted form. Multi-line values aren't stripped, so pasted YAML keeps its indentation."""
     try:
         text = (await request.read()).decode()
         # Parsing a megabyte of percent escapes can take a second.

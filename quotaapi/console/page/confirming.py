@@ -1,4 +1,4 @@
-"""Writes that a form tries as a dry run first, so that the visitor can confirm their effects and warnings."""
+"""Helpers for forms that submit a change as a dry run first, so that the user can confirm its effects and warnings."""
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
@@ -13,13 +13,13 @@ DRY_RUN: Final = {"dryRun": "All"}
 
 
 def version(obj: Object) -> dict[str, str]:
-    """Returns the hidden field that says which spec a form has shown."""
+    """Returns a hidden form field with a fingerprint of the object's spec, which is used to detect concurrent edits."""
     return {"version": fingerprint(obj["spec"])}
 
 
 def require_unchanged(visit: Visit, obj: Object) -> None:
-    """Raises ConsoleError unless the posted form has shown the object's present spec."""
-    # The resourceVersion is no precondition, because it changes with every charge.
+    """Raises ConsoleError if the object's spec has changed since the submitted form was displayed."""
+    # The resourceVersion can't be used for this, because it changes whenever the usage does.
     if visit.form.get("version") != version(obj)["version"]:
         noun = "quota" if visit.namespace else "Meter"
         raise ConsoleError(
@@ -30,9 +30,9 @@ def require_unchanged(visit: Visit, obj: Object) -> None:
 def spec_writer(
     visit: Visit, plural: str, old: Object, new: Object, *more: Object
 ) -> Callable[..., Awaitable[KubeResponse]]:
-    """Returns the call that replaces the spec of the object in the URL, and fails unless that is still `old`.
+    """Returns a function that replaces the spec of the object named in the URL with `new`.
 
-    `more` are further operations of the JSON patch.
+    The update fails if the stored spec is no longer `old`. `more` are additional JSON patch operations.
     """
     patch = [
         {"op": "test", "path": "/spec", "value": old},
@@ -44,16 +44,20 @@ def spec_writer(
 
 
 def warnings(trial: KubeResponse) -> list[str]:
-    return [f"Warning: {each}" for each in trial.warnings]
+    return [f"Warning: {warning}" for warning in trial.warnings]
 
 
 def goes_ahead(visit: Visit, effects: Sequence[str]) -> bool:
-    """Reports whether to write: this is no preview, and there are no effects, or they were confirmed."""
+    """Reports whether a submitted change should be applied now.
+
+    That is the case if the user didn't ask for a preview, and has confirmed the change's `effects`, if there
+    are any.
+    """
     confirmed = visit.form.get("confirm") == confirmation(visit)
     return "preview" not in visit.form and (confirmed or not effects)
 
 
 def confirmation(visit: Visit) -> str:
-    """Returns the value of the button that confirms the form as it is filled in now. Empty fields do not count."""
+    """Returns the value for the confirm button: a fingerprint of the form's current contents, ignoring empty fields."""
     filled = ((name, text) for name, text in visit.form.items() if text)
     return fingerprint({name: text for name, text in filled if name.startswith(("spec.", "more."))})

@@ -1,7 +1,8 @@
-"""Finds the namespace of a visitor who has no rights in all of them, and lets the browser remember it.
+"""Finds the home namespace of a user who has no cluster-wide access, and remembers it in a cookie.
 
-Kubernetes cannot list the namespaces in which someone has rights. So candidates are tried, and the page asks if none
-fits. The cookie is only a hint: it grants nothing, and is ignored unless the visitor has rights there.
+Kubernetes can't list the namespaces in which a user has permissions. Instead, this module tries a few
+candidates, and the web UI asks the user if none of them works. The cookie is only a hint. It grants no
+access, and is ignored unless the user has permissions in that namespace.
 """
 
 from typing import Final
@@ -15,7 +16,9 @@ _KEEP_SECONDS: Final = 365 * 86400
 
 
 async def find_home(visit: Visit) -> None:
-    """Sets `visit.everywhere` and `visit.home`."""
+    """Sets `visit.everywhere` if the user may list quotas in all namespaces, and otherwise looks for their
+    `visit.home` namespace.
+    """
     visit.everywhere = await visit.may("list", "quotas")
     visit.home = ""
     if visit.everywhere:
@@ -30,7 +33,9 @@ async def find_home(visit: Visit) -> None:
 
 
 async def has_rights(visit: Visit, namespace: str) -> bool:
-    """Reports whether the visitor is a member or a sponsor in a namespace. Any text may be given."""
+    """Reports whether the user may list Quotas or AppliedQuotas in a namespace. `namespace` doesn't have to
+    be a valid name.
+    """
     return not dns1123_label(namespace) and (
         await visit.may("list", "appliedquotas", namespace)
         or await visit.may("list", "quotas", namespace)
@@ -45,6 +50,10 @@ def remember_home(visit: Visit, response: web.StreamResponse) -> None:
 
 
 def _cookie(visit: Visit) -> str:
-    """Returns the cookie's name. A context with another namespace starts there, not where the last one was."""
+    """Returns the name of the cookie that remembers the home namespace.
+
+    The name includes the namespace of the kubeconfig context, so that after switching contexts the user
+    starts in the new context's namespace.
+    """
     context = visit.visitor.namespace
     return "quotaapi-ui-home" + ("" if dns1123_label(context) else f"-{context}")

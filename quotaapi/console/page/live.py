@@ -1,11 +1,14 @@
-"""The server-sent events of an open page. Their data is a JSON string.
+"""Keeps an open browser tab up to date with server-sent events.
 
-page      the whole page, when it has changed
-current   nothing has changed, and the API server has just answered
-problem   why there are no updates; the stream ends, and the browser connects again
-expired   the token that was entered is no longer valid; the browser loads the page again, and gets the form
+The data of each event is a JSON string. These are the event types:
 
-A browser that hears nothing marks the page as out of date. That covers a slow API server, too.
+    page      the HTML has changed, and the data is the whole new document
+    current   nothing has changed, and the API server has just responded
+    problem   the data explains why there are no updates; the stream ends, and the browser reconnects
+    expired   the user's token is no longer valid; the browser reloads, and gets the sign-in form
+
+If the browser receives no events for a while, it marks its content as out of date. This also covers a slow
+API server.
 """
 
 import asyncio
@@ -40,7 +43,9 @@ class StreamLimit:
 
     @contextmanager
     def slot(self, visitor: Visitor) -> Iterator[None]:
-        """Holds a slot for the block. Raises 429 if none is free; the browser then tries again."""
+        """Occupies one stream slot during the `with` block. Raises HTTP 429 if none is free, and the browser
+        then retries.
+        """
         if len(self._open) >= MAX_STREAMS or self._open.count(visitor) >= MAX_STREAMS_PER_VISITOR:
             raise web.HTTPTooManyRequests(text="Too many tabs are open. Close some of them.")
         self._open.append(visitor)
@@ -51,9 +56,9 @@ class StreamLimit:
 
 
 async def stream(view: ViewFunction, visit: Visit) -> web.StreamResponse:
-    # nginx would otherwise hold events back.
+    # Without X-Accel-Buffering, nginx would buffer the events.
     response = web.StreamResponse(headers={"Content-Type": EVENT_STREAM, "X-Accel-Buffering": "no"})
-    with suppress(ConnectionError, TimeoutError):  # the browser has gone
+    with suppress(ConnectionError, TimeoutError):  # the browser has disconnected
         await response.prepare(visit.request)
         async with aclosing(_events(view, visit)) as events:
             async for event, text in events:
@@ -80,7 +85,8 @@ async def _events(view: ViewFunction, visit: Visit) -> AsyncGenerator[tuple[byte
             return
         yield (b"current", "") if page == shown else (b"page", page)
         shown = page
-        # With constant changes, a page of long lists must not keep the API server busy all the time.
+        # Pause for longer after a slow render, so that long lists that change constantly don't keep the API
+        # server busy.
         await asyncio.sleep(max(PAUSE_SECONDS, min(time.monotonic() - started, HEARTBEAT_SECONDS)))
         if visit.outdated:
             first = asyncio.FIRST_COMPLETED

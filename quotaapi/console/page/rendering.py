@@ -1,4 +1,4 @@
-"""Renders views as HTML. Templates escape every value, and spell out its invisible characters."""
+"""Renders views as HTML. The templates escape every value, and replace invisible characters with visible codes."""
 
 import logging
 import shlex
@@ -60,7 +60,7 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
-    """Runs the view and returns its page, or an error page if the view fails."""
+    """Runs a view and returns its HTML, or an error page if the view fails."""
     user = ""
     try:
         user = await visit.user()
@@ -69,10 +69,10 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         visit.sees_quotas = visit.everywhere or await visit.may("create", "quotas", visit.home)
         visit.has_profiles = await reader.has_profiles(visit)
         visit.currency = await _currency(visit)
-        # Templates compute, too: they draw the charts, and fill the cells of tables.
+        # Rendering can fail too, because templates draw the charts and compute the cells of tables.
         return screen_html(await view(visit), visit, user, live=live)
     except KubeError as error:
-        # A failed read must not hide that a write may have been stored.
+        # A failed read must not hide the warning that a change may have been stored.
         if not isinstance(visit.error, WriteUnconfirmed):
             visit.error = error
     except web.HTTPException:
@@ -86,7 +86,9 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
 
 
 async def _currency(visit: Visit) -> str:
-    """Returns the installation's currency, which any bill or UsageReport has. It reads a small one."""
+    """Returns the installation's currency. Every bill and UsageReport contains it, so this reads one that is
+    cheap to compute.
+    """
     one = ListRead(visit.visitor, "quotas", visit.home, limit=1, watched=False)
     found = await if_allowed(visit.fetch(one))
     if found and found.items:
@@ -99,7 +101,7 @@ async def _currency(visit: Visit) -> str:
 
 
 def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
-    """Returns the page of a screen. `user` is the name in its header."""
+    """Renders a view's result as a complete HTML document. `user` is the name to show in the header."""
     return _TEMPLATES.get_template(f"{screen.template}.html").render(
         screen.variables,
         visit=visit,
@@ -112,7 +114,9 @@ def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
 
 
 def urgency(text: str, now: datetime) -> str:
-    """Returns the level of an RFC 3339 time at which something ends: `over` within a day, `near` within a week."""
+    """Returns the warning level for an RFC 3339 deadline: `over` if it's within a day, `near` if within a
+    week, and otherwise "".
+    """
     try:
         left = parse_rfc3339(text) - now
     except ValueError:
@@ -121,7 +125,7 @@ def urgency(text: str, now: datetime) -> str:
 
 
 def approver_command(user: str) -> str:
-    """Returns the shell command that gives a sponsor the role that decides about requests."""
+    """Returns the kubectl command that gives an administrator the role for deciding quota requests."""
     binding = (
         "clusterrolebinding",
         f"approver:{user.replace('/', '-').replace('%', '-') or 'USER'}",
@@ -131,23 +135,28 @@ def approver_command(user: str) -> str:
 
 
 def usual_first(items: Iterable[T], attribute: str = "") -> list[T]:
-    """Puts the metrics that have a word before the others. The items are metrics, or have one as `attribute`."""
-    named = ((getattr(it, attribute) if attribute else str(it), it) for it in items)
-    return [it for _, it in sorted(named, key=lambda pair: metric_title(pair[0]) == pair[0])]
+    """Sorts well-known metrics, which have a display name, before all others.
+
+    The items are either metric names, or objects that have a metric name in `attribute`.
+    """
+    named = ((getattr(item, attribute) if attribute else str(item), item) for item in items)
+    return [item for _, item in sorted(named, key=lambda pair: metric_title(pair[0]) == pair[0])]
 
 
 def highest_usage(rows: Iterable[InUse], metric: str) -> InUse | None:
-    """Returns the row that has the most of a metric in use, or None if there are no rows."""
+    """Returns the row with the highest usage of a metric, or None if there are no rows."""
     return max(rows, key=lambda row: row.charged.get(canonical_name(metric), 0), default=None)
 
 
 def only_metrics(usage: Mapping[str, int], names: Iterable[str]) -> dict[str, str]:
-    """Returns the amounts of the named metrics as quantities. Those that are zero are left out."""
+    """Returns the usage of the named metrics as Kubernetes quantities, leaving out amounts that are zero."""
     return encode({metric: usage.get(metric, 0) for metric in map(canonical_name, names)})
 
 
 def _finalize(value: object) -> object:
-    """Spells out invisible characters, except in the HTML of macros, which is a subclass of str."""
+    """Makes invisible characters in a template value visible. HTML from macros (a subclass of str) is left
+    unchanged.
+    """
     return visible(value) if type(value) is str else value
 
 

@@ -1,7 +1,8 @@
-"""Lets people sign in with a token of the cluster, which their browser keeps in cookies.
+"""Lets users sign in with a Kubernetes bearer token, which their browser stores in cookies.
 
-The page stores nothing, so every replica serves every visitor. The cookies are not signed: they hold no more than the
-token, which the API server checks with each request. Forms are safe from other sites by the Origin check of `Login`.
+The web UI keeps no session state, so any replica can serve any user. The cookies aren't signed, because they
+only contain the token, which the API server checks on every request. The Origin check in `Login` protects
+forms against requests from other sites.
 """
 
 import re
@@ -17,9 +18,11 @@ from quotaapi.console.page.visitors import Login, Visitor
 from quotaapi.kube.errors import KubeError
 
 _COOKIE_LENGTH: Final = 4000
-"""Browsers drop a cookie of more than 4,096 bytes, and an ID token with many groups is longer."""
+"""The token is split across cookies, because browsers drop cookies over 4,096 bytes and an ID token with many
+groups is longer.
+"""
 _COOKIES: Final = tuple(f"__Host-quotaapi-token-{part}" for part in range(4))
-"""The prefix keeps other hosts of the domain from setting them."""
+"""The `__Host-` prefix prevents other hosts in the same domain from setting these cookies."""
 
 MAX_TOKEN_LENGTH: Final = _COOKIE_LENGTH * len(_COOKIES)
 _TOKEN: Final = re.compile(rf"[\w.~+/=:-]{{1,{MAX_TOKEN_LENGTH}}}", re.ASCII)
@@ -28,7 +31,7 @@ _OWN_PATH: Final = re.compile(r"/(?![/\\])[!-~]*")
 
 
 class TokenLogin(Login):
-    """Asks each visitor for a bearer token."""
+    """Identifies users by asking them to enter a bearer token."""
 
     def add_routes(self, router: web.UrlDispatcher) -> None:
         router.add_route("GET", "/sign-in", self._show_form)
@@ -88,16 +91,19 @@ def _posted_token(body: bytes) -> str:
 
 
 def _form_address(request: web.Request, **parameters: str) -> str:
-    """Returns the address of the form, which then leads back to the page of this request."""
+    """Returns the URL of the sign-in form. After signing in, the user is sent back to the URL of this request."""
     return f"/sign-in?{urlencode({'next': request.raw_path, **parameters})}"
 
 
 def _redirect(address: str, *, token: str) -> web.HTTPSeeOther:
-    """Returns a redirect that stores a token until the browser is closed. An empty one signs out."""
+    """Returns a redirect that stores a token in cookies until the browser is closed. An empty token signs the
+    user out.
+    """
     response = web.HTTPSeeOther(address)
     for index, name in enumerate(_COOKIES):
         part = token[index * _COOKIE_LENGTH :][:_COOKIE_LENGTH]
-        # With Strict, a link in a chat or an alert would lead to the form. No GET changes anything.
+        # With SameSite=Strict, a link from a chat or an alert would lead to the sign-in form. Lax is safe,
+        # because GET requests never change anything.
         response.set_cookie(
             name, part, max_age=None if part else 0, secure=True, httponly=True, samesite="Lax"
         )

@@ -1,4 +1,6 @@
-"""The input and output of a view: a request with access to the API as its sender, and the screen to show."""
+"""The input and output of a view: a `Visit`, which wraps an HTTP request and the user's API access, and a
+`Screen` to render.
+"""
 
 import asyncio
 import hashlib
@@ -38,15 +40,20 @@ class Screen:
 
 @dataclass(slots=True)
 class Visit:
-    """One request to a view. Methods that call the API raise KubeError.
+    """One HTTP request to a view, with access to the API as the requesting user.
 
-    `form` holds the posted fields, or a form's initial values. `error` says why the view or its form failed.
-    `reads` is set only during live updates; `outdated` then has a task for each list that was read, which
-    ends when that list changes. `everywhere` is set if the visitor may list quotas in all namespaces. Otherwise
-    `home` is the namespace in which they work, if that is known. Unless `has_profiles` is set, the installation has
-    no CloudProfiles, and the page says nothing about clusters, bindings, cloud accounts and lifetimes. `currency`
-    is that of the installation, if it has one.
-    `sees_quotas` and `sees_meters` say whether the navigation leads to those lists.
+    Methods that call the API raise KubeError.
+
+    * `form` contains the posted fields, or a form's initial values.
+    * `error` says why the view or its form failed.
+    * `reads` is only set during live updates. `outdated` then contains a task for each list that was read,
+      which finishes when that list changes.
+    * `everywhere` is true if the user may list quotas in all namespaces. Otherwise, `home` is the namespace
+      in which they work, if that is known.
+    * `has_profiles` is true if the installation has CloudProfiles. Without them, the web UI doesn't mention
+      clusters, bindings, cloud accounts or lifetimes.
+    * `currency` is the installation's currency, if it has one.
+    * `sees_quotas` and `sees_meters` say whether the navigation links to those lists.
     """
 
     request: web.Request
@@ -84,13 +91,13 @@ class Visit:
 
     @property
     def status(self) -> int:
-        """The page's HTTP status. Every outage of the API server is a 503."""
+        """The HTTP status code of the response. Any outage of the API server is reported as 503."""
         if isinstance(self.error, KubeUnavailable) and not isinstance(self.error, Unauthorized):
             return 503
         return 200 if self.error is None else self.error.status
 
     def exports(self, name: str) -> bool:
-        """Reports whether the visitor asks for the CSV of that name instead of the page."""
+        """Reports whether the user asked for the CSV export with this name instead of HTML."""
         return self.reads is None and self.query.get("export") == name
 
     def has_input(self, prefix: str) -> bool:
@@ -99,7 +106,9 @@ class Visit:
 
     @contextmanager
     def attempt(self) -> Iterator[None]:
-        """Catches a failed request, so that the view can show its form again with the error."""
+        """Stores a KubeError from the `with` block in `error`, so that the view can show its form again with
+        the message.
+        """
         try:
             yield
         except KubeError as error:
@@ -111,11 +120,13 @@ class Visit:
         return await call(self.visitor.client, method, path, body, **options)
 
     async def items(self, plural: str, namespace: str = "", selector: str = "") -> list[Object]:
-        """Lists objects. The caller must not change the result, because other pages may share it."""
+        """Lists objects. The caller must not modify the result, because it may be cached and shared with
+        other views.
+        """
         return (await self.fetch(ListRead(self.visitor, plural, namespace, selector))).items
 
     async def fetch(self, read: Read) -> Listing:
-        """Sends a read, or takes its result from the cache of live pages. The caller must not change it."""
+        """Performs a read, using the cache during live updates. The caller must not modify the result."""
         if self.reads is None:
             return await read.send()
         kept = await self.reads.get(read)
@@ -132,9 +143,9 @@ class Visit:
         return found[0]
 
     async def may(self, verb: str, resource: str, namespace: str = "", name: str = "") -> bool:
-        """Reports whether the visitor has a right, like `kubectl auth can-i`.
+        """Reports whether the user has a permission, like `kubectl auth can-i`.
 
-        This only decides what a page offers.
+        The result only determines which actions the web UI offers.
         """
         plural, _, subresource = resource.partition("/")
         what = {"group": GROUP, "resource": plural, "subresource": subresource}
@@ -143,13 +154,17 @@ class Visit:
         return at(review, "status", "allowed") is True
 
     async def require(self, verb: str, resource: str, namespace: str = "", name: str = "") -> None:
-        """Refuses to show a form that the visitor may not send. Posted forms are left to the API."""
+        """Raises ConsoleError if the user lacks the permission to submit a form, so that the form isn't
+        shown.
+
+        Posted forms aren't checked here, because the API authorizes them.
+        """
         if not self.posted and not await self.may(verb, resource, namespace, name):
             place = f"the namespace {namespace}" if namespace else "all namespaces"
             raise ConsoleError(f"You need permission to {verb} {resource} in {place}.", 403)
 
     async def user(self) -> str:
-        """Returns the visitor's name, like `kubectl auth whoami`. It is empty before Kubernetes 1.28."""
+        """Returns the user's name, like `kubectl auth whoami`. It is empty before Kubernetes 1.28."""
         review = await if_readable(self._review("authentication.k8s.io", "SelfSubjectReview"))
         return text_at(review, "status", "userInfo", "username")
 
@@ -167,7 +182,7 @@ ViewFunction = Callable[[Visit], Awaitable[Screen]]
 
 
 async def download(name: str, rows: Iterable[Iterable[object]]) -> web.HTTPOk:
-    """Returns the answer with a CSV file, for a view to raise."""
+    """Returns an HTTP response that downloads `rows` as a CSV file. The view raises it as an exception."""
     return web.HTTPOk(
         text=await asyncio.to_thread(csv_text, rows),
         content_type="text/csv",
@@ -176,5 +191,7 @@ async def download(name: str, rows: Iterable[Iterable[object]]) -> web.HTTPOk:
 
 
 def fingerprint(change: object) -> str:
-    """Returns the value of a button that confirms this change and no other, even if the form is edited."""
+    """Returns a hash of a change. As the value of a confirm button, it confirms only this change, even if the
+    form is edited.
+    """
     return hashlib.sha256(codec.encode_sorted(change)).hexdigest()

@@ -1,7 +1,8 @@
-"""Identifies visitors, and checks that a request comes from one of our own pages.
+"""Identifies the web UI's users, and checks that each request comes from the web UI itself.
 
-The Host check stops DNS rebinding. The Origin check stops forms and scripts of other sites, including those on other
-ports or subdomains, to which SameSite does not apply. Only POST writes, and browsers send Origin with every POST.
+The Host check prevents DNS rebinding. The Origin check blocks forms and scripts on other sites, including
+other ports and subdomains, against which SameSite cookies don't protect. Only POST requests change anything,
+and browsers send an Origin header with every POST.
 """
 
 import secrets
@@ -19,9 +20,10 @@ from quotaapi.kube.api_client import KubeClient
 
 @dataclass(frozen=True, slots=True)
 class Visitor:
-    """A person, identified by a token. The namespace is that of the kubeconfig's context, if it has one.
+    """A user of the web UI, identified by a token.
 
-    `has_signed_in` is set if they have entered the token in the page's form, and can sign out.
+    `namespace` is the namespace of the kubeconfig context, if it has one. `has_signed_in` is true if the user
+    entered the token in the sign-in form, and so can sign out.
     """
 
     token: str = field(repr=False)
@@ -31,22 +33,24 @@ class Visitor:
 
 
 class Login(ABC):
-    """A way to identify visitors. `address` is the URL to open in a browser."""
+    """The base class for the ways in which the web UI identifies users. `address` is the URL to open in a browser."""
 
     def __init__(self, client: KubeClient, origin: str) -> None:
         self.client = client
         self.address = self._origin = origin
 
     def admit(self, request: web.Request) -> Visitor:
-        """Returns the visitor, or raises the HTTP response that refuses or redirects the request."""
+        """Identifies the user who sent a request, or raises an HTTP response that rejects or redirects the request."""
         self._check_sender(request)
         return self._identify(request)
 
     def add_routes(self, router: web.UrlDispatcher) -> None:  # noqa: B027 -- optional
-        """Adds the pages that visitors reach before they are identified."""
+        """Adds any routes that users can reach before they are identified, such as a sign-in form."""
 
     def on_unauthorized(self, request: web.Request) -> None:  # noqa: B027 -- optional
-        """May raise the response for a visitor whose token the API server has refused."""
+        """Handles a token that the API server has rejected. Subclasses may raise an HTTP response, such as a
+        redirect.
+        """
 
     def _check_sender(self, request: web.Request) -> None:
         if request.headers.get("Host") != urlsplit(self._origin).netloc:
@@ -59,13 +63,13 @@ class Login(ABC):
 
 
 class LocalLogin(Login):
-    """Lets whoever has the printed token act with the kubeconfig's identity."""
+    """Lets anyone who has the token that was printed in the terminal act with the kubeconfig's identity."""
 
     def __init__(self, client: KubeClient, origin: str, namespace: str) -> None:
         super().__init__(client, origin)
         chosen = "" if namespace == "default" else namespace
         self._owner = Visitor(secrets.token_urlsafe(), client, chosen)
-        # All ports of a host share their cookies.
+        # The name includes the port, because browsers share cookies between all ports of a host.
         self._cookie = f"quotaapi-ui-{urlsplit(origin).port}"
         self.address = f"{origin}/?token={self._owner.token}"
 

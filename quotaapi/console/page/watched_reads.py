@@ -1,11 +1,13 @@
-"""Caches the lists that open pages have read, until they change.
+"""Caches the lists that open browser tabs have read, until those lists change.
 
-Each list has a task that ends when the list is out of date: at the first event of a watch from the list's
-resourceVersion, when that watch fails, or after a minute. The list is dropped then, and the pages that wait for the
-task read it again. So no event has to be interpreted, and searching or paging does not read a long list again.
+Each cached list has a task that finishes when the list is out of date. That happens at the first event of a
+watch from the list's resourceVersion, when that watch fails, or after a minute. The list is then dropped, and
+the views that were waiting for the task read it again. This way, watch events never have to be interpreted,
+and searching or paging doesn't read a long list again.
 
-Lists that cannot be watched (AppliedQuotas, or without the right) are polled. Bills, UsageReports and lists of pods cost too
-much for that, and are only read again periodically. Visitors never share a list.
+Lists that can't be watched are polled. These are AppliedQuotas, and lists that the user has no permission to
+watch. Bills, UsageReports and lists of pods are too expensive to poll, so they are only refreshed at longer
+intervals. Cached lists are never shared between users.
 """
 
 import asyncio
@@ -25,10 +27,12 @@ from quotaapi.kube.kube_api import METADATA_ONLY
 
 MAX_READS: Final = 500
 KEEP_SECONDS: Final = 60
-"""The lifetime of a cached list, and so the time for which an open page can outlast the right to see it."""
+"""The maximum lifetime of a cached list. This is also how long an open tab can keep showing data after access
+is revoked.
+"""
 POLL_SECONDS: Final = 0.7
 REFRESH_SECONDS: Final = 15
-"""The lifetime of a bill or UsageReport about the present, and of a list that is not watched."""
+"""How long to cache a bill or UsageReport about current usage, or a list that isn't watched."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +42,7 @@ class KeptList:
 
 
 class WatchedReads:
-    """A cache of at most `capacity` lists. If it is full, the oldest list counts as out of date."""
+    """A cache of at most `capacity` lists. When it's full, the oldest list is dropped as if it were out of date."""
 
     def __init__(self, tasks: asyncio.TaskGroup, capacity: int) -> None:
         self._tasks = tasks
@@ -49,7 +53,7 @@ class WatchedReads:
         """Returns the cached list, and reads it first if needed. Raises KubeError."""
         if read not in self._kept:
             listing = await read.send()
-            if read not in self._kept:  # another page may have been faster
+            if read not in self._kept:  # another tab may have cached it in the meantime
                 if len(self._kept) == self._capacity:
                     self._kept.pop(next(iter(self._kept))).outdated.cancel()
                 task = self._tasks.create_task(self._keep(read, listing))
@@ -57,8 +61,10 @@ class WatchedReads:
         return self._kept[read]
 
     def forget(self, visitor: Visitor) -> None:
-        """Drops a visitor's lists after a write, so that the next page shows it even if a watch is behind."""
-        for read in [each for each in self._kept if each.visitor == visitor]:
+        """Drops a user's cached lists after they have made a change, so that they see it immediately even if
+        a watch is lagging.
+        """
+        for read in [cached for cached in self._kept if cached.visitor == visitor]:
             self._kept.pop(read).outdated.cancel()
 
     def close(self) -> None:
@@ -66,7 +72,8 @@ class WatchedReads:
             kept.outdated.cancel()
 
     async def _keep(self, read: Read, listing: Listing) -> None:
-        # Whatever goes wrong here, the pages read again and report it. It must not end the process.
+        # An error here must not end the process. The views will read the list again, and report the error if
+        # it persists.
         with suppress(Exception):
             async with asyncio.timeout(KEEP_SECONDS):
                 if not isinstance(read, ListRead) and read.past:
@@ -105,7 +112,9 @@ async def _poll(read: ListRead, items: list[Object]) -> None:
 
 
 def _content(items: list[Object]) -> list[Object]:
-    """Strips what changes all the time in a computed object: its resourceVersion, and what is spent of a budget."""
+    """Returns objects without the fields that change constantly, such as the resourceVersion and a budget's
+    spending.
+    """
     return [item | {"metadata": None, "status": _steady(dict_at(item, "status"))} for item in items]
 
 
@@ -113,5 +122,7 @@ def _steady(status: Mapping[str, Any]) -> Object:
     budgets = budget_metrics(status).items()
     return {
         **status,
-        "budget": {name: (it["state"], it["hard"], it["rate"]) for name, it in budgets},
+        "budget": {
+            name: (budget["state"], budget["hard"], budget["rate"]) for name, budget in budgets
+        },
     }

@@ -1,1 +1,1 @@
-"""The kubectl plugin `kubectl quota`, for project members and sponsors."""
+"""The kubectl plugin `kubectl quota`, for team members and administrators."""

@@ -17,7 +17,7 @@ from quotaapi.console.plugin.session import Session
 
 
 async def names(session: Session, metavar: str) -> list[str]:
-    """Returns the values for an option with this metavar. Raises KubeError."""
+    """Returns the completions for a command-line argument, which is identified by its metavar. Raises KubeError."""
     if metavar == "NAMESPACE":
         found = await session.read_if_possible("/api/v1/namespaces") or {"items": ()}
         return [namespace["metadata"]["name"] for namespace in found["items"]]

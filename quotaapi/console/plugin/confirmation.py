@@ -45,7 +45,8 @@ async def confirm(
 
 
 def _agrees() -> bool:
-    # asyncio's handler would only cancel the task, which cannot end while it reads.
+    # asyncio's SIGINT handler would only cancel the task, which has no effect while the task is blocked
+    # reading stdin.
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         sys.stderr.write("Grant this? [y/N] ")

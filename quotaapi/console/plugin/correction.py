@@ -15,7 +15,7 @@ from quotaapi.kube.errors import AlreadyExists, KubeError
 
 
 async def create(session: Session, request: CorrectionRequest, *, dry_run: bool) -> Object:
-    """Returns the Correction as the server has stored it, or would store it.
+    """Creates a Correction, and returns it as the server stored it or, in a dry run, would store it.
 
     Raises ConsoleError if a correction with the requested name exists, and KubeError for other failures.
     """
@@ -51,7 +51,7 @@ async def create_and_show(
     try:
         after = None if dry_run else await read_bill(session, query)
     except KubeError as error:
-        # A failure would make a script try again, and so credit the namespace twice.
+        # Only warn, because a failure would make a script retry and credit the namespace twice.
         note(f"Warning: the corrected bill could not be read: {error.message}")
         return
     changes = amounts_of(stored).items()
@@ -59,7 +59,9 @@ async def create_and_show(
 
 
 def _row(metric: str, change: int, before: Bill, after: Bill | None) -> Row:
-    """Returns the effect on one metric. After a dry run there is no corrected bill, so the result is predicted."""
+    """Returns the table row for a correction's effect on one metric. After a dry run, `after` is None and the
+    result is predicted.
+    """
     unit = before.units.get(metric) or PlainUnit.of(metric, currency=before.currency)
     old = _total(before, metric)
     new = old + change if after is None else _total(after, metric)

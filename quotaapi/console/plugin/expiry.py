@@ -54,7 +54,11 @@ class Ending:
 
 
 async def read_endings(session: Session, only: Choice, before: datetime) -> list[Ending]:
-    """Reads the expirations in the session's namespace and under the quotas that are stored in it, or under `only` the chosen quotas."""
+    """Reads the clusters, claims and grants that expire before a given time.
+
+    It covers the session's namespace and the quotas that are stored in it or, if `only` is set, just the
+    selected quotas.
+    """
     quotas = await chosen_quotas(session, only)
     here = None if only else await charged_here(session)
     if quotas is None and here is None:
@@ -110,9 +114,11 @@ def print_endings(view: View, found: Sequence[Ending], now: datetime) -> None:
 def extended(
     name: str, expires: datetime | None, bound: Bound | None, wish: int | datetime | None
 ) -> datetime:
-    """Returns a later expiration. The wish is a number of days, a time, or None for the latest that is allowed.
+    """Computes an object's new expiration time.
 
-    Raises ConsoleError if that time is not later. The server decides whether it may exceed the bound.
+    `wish` is a number of days to add, a specific time, or None for the latest time allowed. Raises
+    ConsoleError if the result wouldn't be later than `expires`. The server decides whether it may exceed
+    `bound`.
     """
     if expires is None:
         raise ConsoleError(f"{name} does not expire.")
@@ -134,9 +140,10 @@ def extended(
 async def extend(
     session: Session, name: str, wish: int | datetime | None, *, claim: bool
 ) -> tuple[Object, datetime]:
-    """Postpones the expiration of a cluster or, if there is none or `claim` is set, of a claim.
+    """Postpones the expiration of the named cluster or, if there is no such cluster or `claim` is true, of
+    the named claim.
 
-    Returns the stored object and its new expiration. Raises KubeError.
+    Returns the stored object and its new expiration time. Raises KubeError.
     """
     shoot = None if claim else await if_allowed(session.find(SHOOT.plural, name))
     if shoot is not None:

@@ -1,4 +1,4 @@
-"""Shows limits and budgets: as bars on a terminal, and as rows in a pipe."""
+"""Prints limits and budgets as bars on a terminal, and as plain tables when the output is piped."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -19,13 +19,15 @@ from quotaapi.console.plugin.view import Row, View
 
 _SHORTEST: Final = 5
 _LONGEST: Final = 20
-"""The width of a full bar, in terminal cells."""
+"""The maximum width of a bar, in terminal cells."""
 _COLORS: Final = {"ok": "green", "near": "yellow"}
 
 
 @dataclass(frozen=True, slots=True)
 class Gauge:
-    """A line with a bar. `level` chooses its color, and `rest` is the text at its end, such as `3 left`."""
+    """A line of output with a usage bar. `level` determines its color, and `rest` is the text at its end,
+    such as `3 left`.
+    """
 
     name: str
     percent: int
@@ -35,7 +37,7 @@ class Gauge:
 
 
 def limit_gauge(limit: AppliedLimit, remark: str = "") -> Gauge:
-    """Returns the line of a limit. The `remark` is appended to it."""
+    """Returns the gauge for a limit, with `remark` appended to its text."""
     hard, used, left, over = _texts(limit)
     rest = f"{over} over" if limit.level == "over" else f"{left} left"
     amounts = f"{used} of {hard}{_currency_suffix(limit)}"
@@ -43,7 +45,7 @@ def limit_gauge(limit: AppliedLimit, remark: str = "") -> Gauge:
 
 
 def limit_row(limit: AppliedLimit) -> Row:
-    """Returns the row of a limit in a plain table."""
+    """Returns a limit as a row for a plain table."""
     hard, used, left, over = (text + _currency_suffix(limit) for text in _texts(limit))
     return {
         "Quota": limit.quota_name,
@@ -57,13 +59,13 @@ def limit_row(limit: AppliedLimit) -> Row:
 
 
 def budget_heading(quota: Object) -> str:
-    """Returns the line above the budgets of a quota."""
+    """Returns the heading to print above a quota's budgets, which says when they renew."""
     renews = text_at(quota, "status", "budget", "renewsAt").partition("T")[0]
     return f"  Budget ({f'renews on {renews}' if renews else 'never renews'})"
 
 
 def budget_gauge(budget: AppliedBudget, remark: str = "") -> Gauge:
-    """Returns the line of a budget. The `remark` is appended to it."""
+    """Returns the gauge for a budget, with `remark` appended to its text."""
     use = budget.use
     level = budget.level
     if use.is_exhausted:
@@ -80,7 +82,7 @@ def budget_gauge(budget: AppliedBudget, remark: str = "") -> Gauge:
 
 
 def budget_row(budget: AppliedBudget) -> Row:
-    """Returns the row of a budget in a plain table."""
+    """Returns a budget as a row for a plain table."""
     use = budget.use
     runs_out = format_rfc3339(use.runs_out) if use.runs_out else "<none>"
     return {
@@ -103,7 +105,9 @@ def print_title(view: View, name: str, about: str) -> None:
 
 
 def print_gauges(view: View, gauges: Sequence[Gauge], among: Sequence[Gauge] = ()) -> None:
-    """Prints gauges, aligned with those in `among`. A name that is too long gets a line of its own."""
+    """Prints gauges, aligning their columns with the other gauges in `among`. A name that is too long gets
+    its own line.
+    """
     everything = [*gauges, *among]
     if not gauges:
         return
@@ -131,7 +135,7 @@ def print_gauges(view: View, gauges: Sequence[Gauge], among: Sequence[Gauge] = (
 
 
 def print_rows(view: View, tables: Sequence[Sequence[Mapping[str, str]]]) -> None:
-    """Prints those tables that have rows, with an empty line between them."""
+    """Prints the tables that aren't empty, separated by blank lines."""
     for number, rows in enumerate(filter(None, tables)):
         if number:
             view.line("")

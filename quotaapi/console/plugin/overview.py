@@ -1,4 +1,4 @@
-"""Implements `kubectl quota` without a command: the remaining quota of a namespace, or a list of quotas."""
+"""Implements `kubectl quota` without a subcommand, which shows a namespace's remaining quota or a list of quotas."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -25,13 +25,15 @@ from quotaapi.console.plugin.tree import print_tree
 from quotaapi.console.plugin.view import View, note
 
 _NAMED_QUOTAS: Final = 3
-"""The number of quotas that a warning names. It counts the others."""
+"""The maximum number of quotas to name in a warning. Any others are only counted."""
 
 
 async def show(session: Session, view: View, only: Choice) -> None:
-    """Prints the remaining quota of the session's namespace, and then the quotas that are stored in it, with their trees.
+    """Prints the remaining quota of the session's namespace, followed by the quotas that are stored in it and
+    their trees.
 
-    For all namespaces, or for `only` the chosen quotas, it prints just the list of quotas. Raises KubeError.
+    If the session covers all namespaces, or `only` selects specific quotas, it prints just the list of
+    quotas. Raises KubeError.
     """
     quotas = await chosen_quotas(session, only)
     applied = None if only else await if_allowed(session.list("appliedquotas"))
@@ -79,7 +81,7 @@ def _explain_empty_output(session: Session, only: Choice, quotas: Sequence[Objec
 
 
 def place(session: Session) -> str:
-    """Returns the words for the session's namespace, for use in a sentence."""
+    """Describes the session's namespace for use in a sentence, as in "the namespace blue" or "all namespaces"."""
     return f"the namespace {session.namespace}" if session.namespace else "all namespaces"
 
 
@@ -108,7 +110,9 @@ def warn_of_unenforced(quotas: Iterable[Object]) -> None:
 
 
 async def read_summaries(session: Session, quotas: Sequence[Object]) -> list[QuotaSummary]:
-    """Reads the usage and the requests of some Quotas, and warns if the user may not. Raises KubeError."""
+    """Reads the usage and the quota requests of the given Quotas, and warns about any that the user may not
+    read. Raises KubeError.
+    """
     applied = await reader.namespaces_of(session, quotas)
     requests = await reader.requests_for(session, quotas) or ()
     warn_of_unread(quotas, applied)

@@ -35,9 +35,10 @@ _MAX_NAMESPACES = 30
 
 
 async def find(session: Session, namespace: str, name: str) -> Object:
-    """Returns a Quota, or its AppliedQuota if the user may only read that. Raises KubeError.
+    """Looks up a Quota by name, or returns its AppliedQuota if the user may only read that. Raises KubeError.
 
-    Without a `namespace`, the quota must be stored in the session's namespace, or be the only one of its name that applies there.
+    If `namespace` is empty, the quota must either be stored in the session's namespace, or be the only quota
+    with that name that applies there.
     """
     listed = await if_allowed(session.list("appliedquotas")) or ()
     applied = {quota_of(quota): quota for quota in listed}

@@ -1,4 +1,4 @@
-"""Shows administrators how full their quotas are: a table for a list of quotas, and bars for a single one."""
+"""Prints the usage of an administrator's quotas: a table for a list of quotas, and bars for a single one."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -47,7 +47,9 @@ class QuotaSummary:
 
 
 def print_quota_list(view: View, quotas: Sequence[QuotaSummary]) -> None:
-    """Prints one row for each quota, with the fullest first. A wide view has a row for each limit and budget instead."""
+    """Prints one row for each quota, highest usage first. With `-o wide`, it prints a row for each limit and
+    budget instead.
+    """
     if not quotas:
         return
     ordered = sorted(quotas, key=_fullest_first)
@@ -166,7 +168,7 @@ def _subtitle(summary: QuotaSummary) -> str:
 
 
 def _attention(quotas: Sequence[QuotaSummary]) -> list[str]:
-    """Returns a line for the namespaces that exceed a limit of their own, and one for the pending requests."""
+    """Returns up to two lines that list the namespaces that exceed their own limits, and the pending quota requests."""
     limits = applied_limits(applied for summary in quotas for applied in summary.applied or ())
     over = {limit.namespace for limit in limits if limit.namespace and limit.level == "over"}
     requests = (request for summary in quotas for request in summary.requests)

@@ -1,8 +1,9 @@
 """Sorts and prints the tables of `kubectl quota top` and `quotaapi observe`.
 
-A column of amounts only ever shows what is running. Pending pods are counted in a column of their own, and their
-amounts are summed up below the table. Pods and machines share the columns for GPUs, CPUs and memory. That counts nothing
-twice, because the server doesn't report both a Shoot's machines and the pods that run on them in one list.
+The amount columns only show running amounts. Pending pods are counted in a separate column, and their amounts
+are summarised below the table. Pods and machines share the columns for GPUs, CPUs and memory. Nothing is
+counted twice, because the server never reports both a Shoot's machines and the pods that run on them in the
+same list.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -27,7 +28,7 @@ from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import nearest, suggestion
 
 NAME: Final = "name"
-"""The value of `--sort-by` that is not a metric."""
+"""The value of `--sort-by` that sorts by name rather than by a metric."""
 
 TOTAL: Final = "(total)"
 
@@ -39,9 +40,9 @@ _LEADING: Final = (COST, *_HARDWARE, "pods")
 
 @dataclass(frozen=True, slots=True)
 class Consumer:
-    """A row: a namespace, a group of objects, or one object. Amounts are in nanos.
+    """One row of a ranking: a namespace, a group of objects, or a single object. Amounts are in nanos.
 
-    `value` is the row's item in `-o json`. `cells` are further columns of text, such as the state of a pod.
+    `value` represents the row in `-o json`. `cells` are additional text columns, such as the state of a pod.
     """
 
     name: str
@@ -53,9 +54,11 @@ class Consumer:
 
 @dataclass(frozen=True, slots=True)
 class Ranking:
-    """A table. `noun` is the heading of the names, and `units` has the units that the server has reported.
+    """A table that ranks consumers by their usage.
 
-    If there is a `total`, the consumers and the `remainder` add up to it. `pending` has the amounts that are waiting to run.
+    `noun` is the heading of the name column, and `units` contains the units that the server reported. If
+    there is a `total`, the consumers and the `remainder` add up to it. `pending` contains the amounts that
+    are waiting to run.
     """
 
     noun: str
@@ -76,9 +79,10 @@ class Ranking:
 
 
 def sort_metric(word: str, in_use: Iterable[str]) -> str:
-    """Returns the metric that `--sort-by` names, or NAME. Without a word, it chooses the main metric that is `in_use`.
+    """Resolves the value of `--sort-by` to a metric, or to NAME. If it's empty, the most important metric
+    `in_use` is chosen.
 
-    Raises ConsoleError if the word seems to be misspelled.
+    Raises ConsoleError if the value seems to be misspelled.
     """
     known = set(in_use)
     if not word:
@@ -102,7 +106,9 @@ def largest_first(consumers: Iterable[Consumer], metric: str) -> list[Consumer]:
 
 
 def column_order(metrics: Iterable[str], first: str = "") -> list[str]:
-    """Returns the columns for some metrics, from the most important to the least. The metric `first` comes first."""
+    """Returns the table columns for a set of metrics, most important first. If `first` is given, its column
+    comes first.
+    """
     columns = set(map(_column_of, metrics))
     # Object counts mostly repeat another column, such as `pods`.
     columns -= {f"count/{name}" for name in columns} - {first}
@@ -120,7 +126,7 @@ def _column_of(metric: str) -> str:
 
 
 def print_rankings(view: View, rankings: Sequence[Ranking], first: str = "") -> None:
-    """Prints the tables. The column of the metric `first` is the first of the amounts."""
+    """Prints the rankings as tables, with the metric `first` as the first amount column."""
     for number, ranking in enumerate(rankings):
         if number and view.headers:
             view.line("")
@@ -163,7 +169,9 @@ def _title(metric: str, among: Sequence[str], currency: str) -> str:
 def amount_column(
     parts: Sequence[Consumer], total: Consumer | None, metric: str, unit: PlainUnit
 ) -> list[str]:
-    """Formats a metric for each of the `parts`, and then for the total. The parts are rounded so that they add up to it."""
+    """Formats a metric's column: one cell for each row in `parts`, and then the total. The rows are rounded
+    to add up to it.
+    """
     amounts = [measured(row.amounts, metric) for row in parts]
     if total:
         amounts = [*rounded_parts(amounts, unit.nanos // 100), measured(total.amounts, metric)]

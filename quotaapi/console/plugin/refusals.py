@@ -29,9 +29,11 @@ _MIN_WORKLOAD_WIDTH: Final = 20
 
 
 async def read(session: Session, only: Choice, days: int | None) -> list[Refusal]:
-    """Returns the refusals of the chosen quota, or else those in the session's namespace or in all. Raises KubeError.
+    """Returns the refusals by the quota in `only` or, by default, the refusals in the session's namespace or
+    in all namespaces.
 
-    `days` includes today. If it is None, the server chooses.
+    `days` is the number of days to cover, including today, or None for the server's default. Raises
+    KubeError.
     """
     if only is not None and not isinstance(only, tuple):
         raise ConsoleError("refusals has no -l. Choose one quota with --quota NAMESPACE/NAME.")
@@ -39,7 +41,8 @@ async def read(session: Session, only: Choice, days: int | None) -> list[Refusal
     query = RefusalQuery(period, only)
     if session.namespace and not only:
         own = await read_refusals(session, replace(query, namespace=session.namespace))
-        # A namespace that only holds quotas has no refusals of its own.
+        # A namespace that only stores quotas has no refusals itself, so show the refusals by its quotas
+        # instead.
         return own or await read_refusals_of_own_quotas(session, query)
     return await read_refusals(session, query)
 
@@ -49,7 +52,7 @@ def _last_days(today: date, days: int) -> DayRange:
 
 
 def print_refusals(view: View, refusals: Sequence[Refusal], now: datetime, namespace: str) -> None:
-    """Prints one row for each workload and day. The column of namespaces is left out if all are in `namespace`."""
+    """Prints one row for each workload and day. The namespace column is omitted if all refusals are in `namespace`."""
     names_namespaces = any(refusal.namespace != namespace for refusal in refusals)
     rows = [
         ({"namespace": refusal.namespace} if names_namespaces else {})
@@ -64,7 +67,9 @@ def print_refusals(view: View, refusals: Sequence[Refusal], now: datetime, names
 
 
 def _shorten_workloads(rows: Sequence[dict[str, str]], terminal_width: int) -> None:
-    """Cuts long workloads to the remaining width. Tenants choose these names, and one must not push other columns out."""
+    """Truncates long workload names to fit the terminal, so that a name chosen by one tenant can't push out
+    other columns.
+    """
     others = (name for name in rows[0] if name != "workload")
     taken = sum(max(len(name), *(len(row[name]) for row in rows)) + GAP for name in others)
     width = max(terminal_width - taken, _MIN_WORKLOAD_WIDTH)
@@ -93,7 +98,7 @@ def _row(view: View, refusal: Refusal, now: datetime) -> Row:
 
 
 def _listed(view: View, names: Sequence[str]) -> str:
-    """Joins the names with commas. A terminal gets only the first, and the number of the others."""
+    """Joins names with commas. On a terminal, it shows only the first name and the number of others."""
     first, *others = dict.fromkeys(name or "-" for name in names)
     if view.is_terminal and others:
         return f"{first}+{len(others)}"

@@ -86,7 +86,9 @@ def _hidden_quotas(answers: Sequence[Headroom], applied: Sequence[Object]) -> li
 
 
 def print_each_limit(view: View, limits: Sequence[AppliedLimit], quotas: Sequence[Object]) -> None:
-    """Prints the given limits of some AppliedQuotas and all their budgets, even if another quota is stricter."""
+    """Prints the given limits and all budgets of some AppliedQuotas, including limits for which another quota
+    is stricter.
+    """
     everything = Headroom((), quotas, limits)
     if view.is_terminal:
         _print_quotas(view, everything, set())
@@ -122,7 +124,9 @@ def _heading(answer: Headroom) -> str:
 
 
 def _print_quotas(view: View, answer: Headroom, budgeted: set[tuple[str, str]]) -> None:
-    """Prints the limits under their quotas. `budgeted` collects the quotas whose budgets have been printed."""
+    """Prints limits and budgets, grouped by quota. `budgeted` tracks the quotas whose budgets have already
+    been printed.
+    """
     everything = [_gauge(answer, limit) for limit in answer.limits]
     for quota in answer.quotas:
         limits = [_gauge(answer, limit) for limit in answer.limits if limit.quota is quota]
@@ -144,7 +148,9 @@ def _gauge(answer: Headroom, limit: AppliedLimit) -> Gauge:
 
 
 def _is_spent(answer: Headroom, limit: AppliedLimit) -> bool:
-    """Reports whether a spent budget refuses new usage of the metric, even if its limit has headroom."""
+    """Reports whether new usage of a limit's metric is refused because its budget is spent, even if the limit
+    has headroom.
+    """
     return any(budget.metric == limit.metric for budget in answer.spent)
 
 

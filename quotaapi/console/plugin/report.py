@@ -26,9 +26,10 @@ _MAIN_METRICS: Final = (COST, "gpu", "cpu", "memory")
 async def read_report(
     session: Session, query: BillQuery, period: DayRange, only: Choice
 ) -> list[Bill]:
-    """Returns at least one bill, and prints the notes and warnings that apply. Raises KubeError.
+    """Reads one or more bills for a report, and prints any notes and warnings about them. Raises KubeError.
 
-    If `only` chooses quotas, it reads their bills. Otherwise it reads the bill of the session's namespace, or of all namespaces.
+    If `only` selects quotas, their bills are read. Otherwise it reads the bill of the session's namespace, or
+    of all namespaces.
     """
     query = replace(query, period=period)
     if session.namespace and not only:
@@ -50,7 +51,9 @@ async def read_report(
 
 
 async def _bills_of_namespace(session: Session, query: BillQuery) -> list[Bill]:
-    """Returns the namespace's own bill or, if it has spent nothing itself, the bills of the quotas that it holds."""
+    """Returns the namespace's own bill or, if it has spent nothing itself, the bills of the quotas that are
+    stored in it.
+    """
     own = await if_allowed(read_bill(session, replace(query, namespace=session.namespace)))
     if own is not None and own.rows:
         return [own]
@@ -73,9 +76,10 @@ def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
 
 
 def _empty_bill_hint(bill: Bill) -> str:
-    """Returns the next step after an empty bill.
+    """Returns a hint about what to try next when a bill is empty.
 
-    The bill outlives namespaces and quotas, so a misspelled name gives an empty bill instead of an error.
+    The bill keeps the history of deleted namespaces and quotas, so a misspelled name results in an empty bill
+    rather than an error.
     """
     if bill.quota:
         return (
@@ -88,7 +92,9 @@ def _empty_bill_hint(bill: Bill) -> str:
 
 
 def only_bill(bills: Sequence[Bill]) -> Bill:
-    """Returns the one bill for a file. Raises ConsoleError if there are several, whose rows must not be summed."""
+    """Returns the single bill to export to a file. Raises ConsoleError if there are several, because their
+    rows must not be summed.
+    """
     if len(bills) > 1:
         names = ", ".join(bill.quota for bill in bills[:5]) + (" and others" if bills[5:] else "")
         raise ConsoleError(
@@ -96,7 +102,8 @@ def only_bill(bills: Sequence[Bill]) -> Bill:
             "Choose one with --quota NAMESPACE/NAME. If you may read the whole bill, you can also use -A."
         )
     if bills[0].quota:
-        # Unlike a table, a file has no heading, and -A falls back to a quota for those who may not read the whole bill.
+        # A file has no heading to show its scope, and -A falls back to one quota for users who may not read
+        # the whole bill.
         note(f"This bill covers only {_subject(bills[0])}.")
     return bills[0]
 
@@ -109,7 +116,7 @@ def print_csv(rows: Iterable[Iterable[object]]) -> None:
 async def print_focus(
     session: Session, query: BillQuery, period: DayRange, only: Choice, currency: str
 ) -> None:
-    """Prints the bill as FOCUS, one page at a time. `currency` is used if the server has none. Raises KubeError."""
+    """Prints the bill as FOCUS CSV, one page at a time. `currency` is used if the server has none. Raises KubeError."""
     query = replace(query, period=period, by_day=True, metrics=(COST,))
     first = only_bill(await read_report(session, query, period, only))
     currency = _focus_currency(first.currency, currency)
@@ -149,7 +156,9 @@ def print_tables(bills: Sequence[Bill], period: DayRange, view: View) -> None:
 
 
 def _table(bill: Bill, *, every_metric: bool) -> list[Row]:
-    """Returns the rows of a bill and its total. Columns that would show only zeros are left out, unless all would."""
+    """Returns the table rows for a bill, including its total. Columns of zeros are left out, unless there are
+    no others.
+    """
     rows = list(bill.rows)
     names = [row.name or "<none>" for row in rows]
     if bill.total and len(rows) > 1:
@@ -169,7 +178,9 @@ def _table(bill: Bill, *, every_metric: bool) -> list[Row]:
 
 
 def _metrics(bill: Bill, every_metric: bool) -> list[str]:
-    """Returns the metrics to show, the most important first: cost, GPUs, CPUs, memory, and those that a quota restricts."""
+    """Returns the bill's metrics to show, most important first: cost, GPUs, CPUs, memory, and then metrics
+    with a limit or budget.
+    """
 
     def rank(metric: str) -> int:
         places = (place for place, main in enumerate(_MAIN_METRICS) if counts_as(metric, main))
@@ -184,7 +195,9 @@ def _metrics(bill: Bill, every_metric: bool) -> list[str]:
 
 
 def _rounded(bill: Bill, metric: str) -> list[int]:
-    """Returns a metric's amount in each row and then in the total, rounded to two decimals so that they add up."""
+    """Returns a metric's amount for each row and for the total, rounded to two decimals in such a way that
+    they still add up.
+    """
     unit = bill.units[metric]
     amounts = [row.shown(metric) for row in bill.rows]
     if bill.total is None:
@@ -208,10 +221,13 @@ def _correction_text(row: BillRow) -> str:
 
 
 def metric_heading(metric: str, unit: PlainUnit, among: Sequence[str] = ()) -> str:
-    """Returns the heading of a column of spending, such as `cost EUR` or `GPU hours`. It differs from those of the metrics `among`."""
+    """Returns the heading for a column of spending, such as `cost EUR` or `GPU hours`.
+
+    The heading is chosen to be distinct from the headings of the other metrics in `among`.
+    """
     if unit.is_money:
         return f"{metric} {unit.currency}".strip()
-    # The machines of Shoots and the requests of pods have the same nouns.
+    # Shoot machines and pod requests would otherwise get the same heading.
     if metric in _MAIN_METRICS and any(
         other != metric and counts_as(other, metric) for other in among
     ):

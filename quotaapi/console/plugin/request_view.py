@@ -14,7 +14,7 @@ from quotaapi.console.plugin.view import Row, View
 
 
 def request_row(request: RawQuotaRequest, currency: str) -> Row:
-    """Returns the fields of a request by their headings."""
+    """Returns a QuotaRequest as a table row, keyed by column heading."""
     return {
         "Request": full_name(request),
         "Quota": quota_name_of(request),

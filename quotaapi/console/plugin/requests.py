@@ -1,4 +1,4 @@
-"""Creates, lists and decides requests, for `kubectl quota request`, `requests`, `approve` and `deny`."""
+"""Creates, lists and decides QuotaRequests, for `kubectl quota request`, `requests`, `approve` and `deny`."""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
@@ -33,7 +33,7 @@ from quotaapi.kube.errors import Forbidden, NotFound
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The terms that a user has given as flags. Metrics have their canonical names."""
+    """The terms of a quota request or a grant, as given in command-line flags. Metrics use their canonical names."""
 
     metrics: Mapping[str, str] = field(default_factory=dict)
     budget: Mapping[str, str] = field(default_factory=dict)
@@ -41,7 +41,7 @@ class Terms:
     until: datetime | None = None
 
     def asked(self) -> Object:
-        """Returns the fields of a request's spec."""
+        """Returns these terms as the fields of a QuotaRequest's spec."""
         fields: Object = {
             "metrics": dict(self.metrics),
             "budget": self.budget and {"metrics": dict(self.budget)},
@@ -59,9 +59,11 @@ class Terms:
         )
 
     def granted(self, spec: ReadOnlyObject) -> Object:
-        """Returns the fields of a decision that grants these terms, and everything else as it was requested.
+        """Returns the fields of a decision that grants these terms. Anything that they don't mention is
+        granted as requested.
 
-        An amount of 0 grants nothing of its metric. Raises KubeError for a metric that is not requested.
+        An amount of 0 leaves its metric out of the grant. Raises KubeError for a metric that wasn't
+        requested.
         """
         fields: Object = {}
         if self.metrics:
@@ -79,10 +81,11 @@ class Terms:
 
 
 def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[Object] | None) -> None:
-    """Raises ConsoleError, with a suggestion, if a request names a quota or a metric that doesn't apply to the namespace.
+    """Checks that a quota request names a quota and metrics that apply to the namespace.
 
-    `applied` is None if the user may not read the namespace's AppliedQuotas. Only unknown metrics are found then.
-    Warns if the request raises the limit of a metric and not its budget, since the two are easily confused.
+    Raises ConsoleError, with a suggestion, if it doesn't. `applied` is None if the user may not read the
+    namespace's AppliedQuotas, in which case only unknown metrics are detected. Prints a warning if the
+    request raises a metric's limit but not its budget, because the two are easily confused.
     """
     if applied is None:
         for metric in (*terms.metrics, *terms.budget):
@@ -115,10 +118,11 @@ def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[Object] | None)
 
 
 def default_quota(terms: Terms, applied: Sequence[Object] | None) -> QuotaKey:
-    """Returns the quota that a request is for if the user names none, given the namespace's AppliedQuotas.
+    """Chooses the quota for a quota request when the user hasn't named one, given the namespace's
+    AppliedQuotas.
 
-    Of several quotas that could grant the terms, it is the one with the least headroom, because raising any other
-    would not help. Raises ConsoleError if that is not the same quota for all the terms.
+    If several quotas could grant the terms, it picks the one with the least headroom, because raising any
+    other would not help. Raises ConsoleError if that isn't the same quota for all of the terms.
     """
     if applied is None:
         raise ConsoleError(
@@ -162,7 +166,8 @@ async def ask(
     session: Session, name: str, quota: QuotaKey | None, terms: Terms, reason: str
 ) -> Object:
     """Creates a QuotaRequest. Without a `quota`, it chooses one with `default_quota`. Raises KubeError."""
-    # Other commands suggest this one with these placeholders.
+    # Other commands print an example of this one with the placeholders NAME and TEXT, which users may paste
+    # unchanged.
     if name == "NAME":
         raise ConsoleError("Replace NAME with a name such as more-cpu, and TEXT with your reason.")
     if dns1123_subdomain(name):
@@ -180,9 +185,10 @@ async def ask(
 async def read_requests(
     session: Session, quotas: Sequence[Object] | None, *, here: bool
 ) -> list[RawQuotaRequest] | None:
-    """Reads the requests for more of the quotas and, if `here` is set, those in the session's namespace.
+    """Reads the QuotaRequests that ask to raise `quotas` and, if `here` is true, the ones in the session's
+    namespace.
 
-    Pending ones come first. Returns None if the user may read neither.
+    Pending requests come first. Returns None if the user may read neither kind.
     """
     own = await reader.listed_requests(session, session.namespace) if here else None
     if own is None and quotas is None:
@@ -211,10 +217,11 @@ async def approve(
     yes: bool,
     quota: QuotaKey | None = None,
 ) -> RawQuotaRequest:
-    """Shows a request and grants it. Raises KubeError, also if `uid` is given and is not the request's.
+    """Shows a QuotaRequest, asks for confirmation, and grants it.
 
-    A team can replace its request with a larger one of the same name at any time. A request's spec is
-    immutable, so the decision carries the uid of the one that was shown.
+    A team can replace its request with a larger one of the same name at any time. Because a request's spec is
+    immutable, the decision guards against this by including the UID of the request that was shown. Raises
+    KubeError on failure, or if `uid` is given and doesn't match.
     """
     request = cast("RawQuotaRequest | None", await _find(session, name, quota))
     if request is None:
@@ -239,7 +246,9 @@ async def deny(session: Session, name: str, *, uid: str, message: str) -> RawQuo
 
 
 async def _find(session: Session, name: str, quota: QuotaKey | None) -> Object | None:
-    """Reads a request: from the usage report of `quota`, if that is given. Raises KubeError."""
+    """Looks up a QuotaRequest by name, either directly or, if `quota` is given, in that quota's usage report.
+    Raises KubeError.
+    """
     if quota is not None:
         asked = {"include": "requests", "project": session.namespace}
         report = await read_report(session.read, usage_path(*quota), asked)

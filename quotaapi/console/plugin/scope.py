@@ -36,10 +36,10 @@ def choice_words(only: QuotaKey | LabelSelector) -> str:
 
 
 async def chosen_quotas(session: Session, only: Choice = None) -> list[Object] | None:
-    """Returns the Quotas in the session's namespace, or `only` the chosen ones.
+    """Returns the Quotas that `only` selects or, by default, all Quotas in the session's namespace.
 
-    Returns None if there is no choice and the user may not list them. Raises KubeError if the chosen ones cannot be
-    read. For a single quota, the right to read its usage is enough.
+    Returns None if `only` isn't given and the user may not list quotas. Raises KubeError if the selected
+    quotas can't be read. For a single quota, permission to read its usage is enough.
     """
     if only is None:
         return await if_allowed(session.list("quotas"))
@@ -63,10 +63,11 @@ async def chosen_quotas(session: Session, only: Choice = None) -> list[Object] |
 
 
 async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list[Bill]:
-    """Returns the bills of the quotas that `only` chooses, or else of the quotas in the session's namespace, or of all namespaces.
+    """Returns the bills for the quotas that `only` selects.
 
-    A child quota is covered by its parent's bill. The result is empty if the user may read none.
-    A quota that is chosen by name may have been deleted. Raises KubeError.
+    By default, it returns the bills for the quotas in the session's namespace, or the bill for all
+    namespaces. A child quota is covered by its parent's bill, and a quota that is selected by name doesn't
+    have to exist any more. The result is empty if the user may not read any bill. Raises KubeError.
     """
     if isinstance(only, tuple):
         return [await read_bill(session, replace(query, quota=only))]

@@ -22,7 +22,9 @@ Items = list[Object]
 
 
 class Session:
-    """A connection to the API for one namespace, or for all if the namespace is empty. It is a `reader.Asker`."""
+    """The plugin's API connection, scoped to one namespace or, if that is empty, to all. It implements
+    `reader.Asker`.
+    """
 
     def __init__(self, client: KubeClient, namespace: str, clock: Clock = utc_now) -> None:
         self.client = client
@@ -42,7 +44,7 @@ class Session:
         return not self.namespace
 
     async def fetch(self, read: Read) -> Listing:
-        """Sends a read. Unlike the web UI, the plugin reads any number of reports."""
+        """Performs a read. Unlike in the web UI, there is no limit on the number of usage reports."""
         return await (replace(read, most=None) if isinstance(read, ReportsRead) else read).send()
 
     async def items(self, plural: str, namespace: str = "", selector: str = "") -> Items:
@@ -79,7 +81,9 @@ class Session:
     async def decide(
         self, name: str, decision: Object, shown: Sequence[str] = ()
     ) -> RawQuotaRequest:
-        """Stores a decision, and prints the server's warnings unless they were `shown` already."""
+        """Stores a decision on a QuotaRequest, and prints the server's warnings, except for the ones already
+        `shown`.
+        """
         response = await self.call("PUT", self._approval(name), decision)
         for warning in response.warnings:
             if warning not in shown:
@@ -105,7 +109,7 @@ class Session:
         return self.client.server
 
     async def call(self, method: str, path: str, body: object, **options: Any) -> KubeResponse:
-        """Sends a request to any path of the server, and leaves its warnings to the caller."""
+        """Sends a request to any API path, and returns the response without printing its warnings."""
         return await call(self.client, method, path, body, **options)
 
     async def read_if_possible(self, path: str) -> Object | None:
@@ -131,7 +135,9 @@ async def connect(
     namespace: str | None,
     clock: Clock = utc_now,
 ) -> AsyncIterator[Session]:
-    """Opens a session. If the namespace is None, that of the context is used. Raises ClusterAccessError."""
+    """Opens a session. If `namespace` is None, the kubeconfig context's namespace is used. Raises
+    ClusterAccessError.
+    """
     client = await KubeClient.connect(kubeconfig, time.monotonic, overrides=overrides)
     try:
         yield Session(client, client.namespace if namespace is None else namespace, clock)

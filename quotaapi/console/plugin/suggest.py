@@ -1,4 +1,4 @@
-"""Reads the usage, labels and quotas from which `kubectl quota suggest` and `quotaapi observe` suggest quotas."""
+"""Reads the usage, labels and quotas on which `kubectl quota suggest` and `quotaapi observe` base their suggestions."""
 
 from collections.abc import Mapping
 
@@ -14,9 +14,10 @@ from quotaapi.console.suggestions import SuggestionQuery, Suggestions, suggest
 async def read_suggestions(
     server: Session, cluster: Session, query: SuggestionQuery
 ) -> Suggestions:
-    """Returns suggestions for all namespaces. `cluster` has the Namespaces, and is usually the same as `server`.
+    """Returns suggested quotas for all namespaces.
 
-    Raises KubeError, for example without the right to list bills and quotas in all namespaces.
+    The Namespaces are read from `cluster`, which is usually the same session as `server`. Raises KubeError,
+    for example if the user may not list bills and quotas in all namespaces.
     """
     bill = await read_bill(server.within(""), BillQuery(PRESENT))
     existing = await server.items("quotas")

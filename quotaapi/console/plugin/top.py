@@ -1,7 +1,9 @@
-"""Reads the rankings of `kubectl quota top`: namespaces, groups of objects such as workloads, or single objects.
+"""Reads the rankings for `kubectl quota top`, which ranks namespaces, groups of objects such as workloads, or
+single objects.
 
-The sums of namespaces and groups come from the server, as part of the bill. Quotas can cover the same objects, so
-someone who may not read the whole bill gets a separate ranking for each of their top-level quotas.
+The server computes the totals for namespaces and groups as part of the bill. Because quotas can cover the
+same objects, a user who may not read the whole bill gets a separate ranking for each of their top-level
+quotas.
 """
 
 from collections import Counter
@@ -46,7 +48,7 @@ class TopQuery:
 async def read_rankings(
     session: Session, only: Choice, query: TopQuery
 ) -> tuple[list[Ranking], str]:
-    """Returns the tables that have rows, and the metric by which they are sorted. Raises KubeError."""
+    """Returns the rankings that aren't empty, and the metric by which they are sorted. Raises KubeError."""
     bills = await _present_bills(session, only)
     await _warn_of_unenforced(session, only)
     in_use = {metric for bill in bills for row in bill.in_use for metric in row.charged}
@@ -69,7 +71,9 @@ async def read_rankings(
 
 
 async def _present_bills(session: Session, only: Choice) -> list[Bill]:
-    """Returns the present usage of the chosen quotas, or else of the namespace and of the quotas that are stored in it."""
+    """Returns bills with the current usage of the selected quotas or, by default, of the namespace and the
+    quotas stored in it.
+    """
     query = BillQuery(PRESENT)
     own = None
     if session.namespace and not only:
@@ -90,7 +94,9 @@ async def _warn_of_unenforced(session: Session, only: Choice) -> None:
 
 
 def of_namespaces(bill: Bill, metric: str, limit: int) -> Ranking:
-    """Ranks the namespaces of a bill by the running amount of a metric. Those beyond the `limit` share one row."""
+    """Ranks the namespaces in a bill by their running amount of a metric. Namespaces beyond `limit` are
+    merged into one row.
+    """
     rows = largest_first((_namespace(row) for row in bill.in_use if row.charged), metric)
     total = bill.in_use_total or InUse("", {}, {}, {})
     remainder = None

@@ -17,7 +17,7 @@ from quotaapi.console.usage_reports import usage_path
 
 
 async def read_objects(session: Session, bill: Bill, metric: str, limit: int) -> list[Ranking]:
-    """Returns the tables of the `limit` largest objects that a bill covers. Raises KubeError."""
+    """Returns rankings of the `limit` largest objects that a bill covers. Raises KubeError."""
     if path := await _report_path(session, bill):
         parameters = {"include": "objects", "limit": str(limit)}
         report = await session.read(
@@ -35,7 +35,7 @@ async def read_objects(session: Session, bill: Bill, metric: str, limit: int) ->
 
 
 async def _report_path(session: Session, bill: Bill) -> str:
-    """Returns the path of a usage report with exactly the bill's objects, or an empty string if there is none."""
+    """Returns the path of a usage report that covers exactly the same objects as the bill, or "" if there is none."""
     if quota := scope_of(bill).quota:
         return usage_path(*quota, member_of=bill.namespace)
     if bill.namespace:
@@ -54,7 +54,10 @@ def _running(obj: ChargedObject) -> Amounts:
 
 
 def of_objects(objects: Sequence[ChargedObject], here: str) -> list[Ranking]:
-    """Splits sorted objects into tables, because kinds have different metrics. Names in the namespace `here` are short."""
+    """Splits sorted objects into one table per kind, because kinds have different metrics.
+
+    Objects in the namespace `here` are shown without their namespace.
+    """
     show_cluster = len({obj.in_cluster for obj in objects if obj.in_cluster}) > 1
     running = [obj for obj in objects if not obj.not_running]
     rankings = []

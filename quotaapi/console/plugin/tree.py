@@ -1,4 +1,4 @@
-"""Prints the tree of a divided quota."""
+"""Prints a quota and its child quotas as a tree."""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,4 +1,4 @@
-"""Prints the plugin's output: wrapped and colored on a terminal, plain columns in a pipe."""
+"""Prints the plugin's output, which is wrapped and colored on a terminal, and uses plain columns when it's piped."""
 
 import textwrap
 from collections.abc import Mapping, Sequence
@@ -11,7 +11,7 @@ from rich.text import Text
 from quotaapi.console.display import visible
 
 Row = Mapping[str, str]
-"""The cells of a row by the names of their columns."""
+"""A table row, which maps column names to the text of their cells."""
 
 GAP: Final = 3
 """The space between columns, in terminal cells."""
@@ -23,7 +23,7 @@ def note(text: str) -> None:
 
 
 class View:
-    """Prints lines and tables. Names are never cut or split, so that they can be copied.
+    """Prints lines and tables. Names are never truncated or split, so that they can be copied.
 
     A `wide` view prints plain tables with all their columns, even on a terminal.
     """
@@ -38,7 +38,9 @@ class View:
         self.width = self._console.width
 
     def line(self, text: str, *, hanging: int = 0, style: str = "") -> None:
-        """Prints text. A terminal gets it wrapped between words, with further lines indented by `hanging`."""
+        """Prints text. On a terminal, it's wrapped between words, and continuation lines are indented by
+        `hanging` spaces.
+        """
         for line in visible(text).split("\n"):
             parts = [line]
             if self.is_terminal and len(line) > self.width:
@@ -55,21 +57,25 @@ class View:
         self._console.print(text, soft_wrap=True)
 
     def fields(self, fields: Sequence[tuple[str, str]]) -> None:
-        """Prints a line for each name and text, unless the text is empty."""
+        """Prints name and value pairs as aligned lines, skipping empty values."""
         width = max(len(name) for name, _ in fields) + GAP
         for name, text in fields:
             if text:
                 self.line(f"{name:{width}}{_cell(text)}", hanging=width)
 
     def remark(self, text: str) -> None:
-        """Prints a sentence about the table above. With `--no-headers` it goes to standard error, away from scripts."""
+        """Prints a sentence below a table. With `--no-headers`, it goes to standard error so that it doesn't
+        confuse scripts.
+        """
         if self.headers:
             self.line(text, hanging=2)
         else:
             note(text)
 
     def columns(self, rows: Sequence[Row], *, below: Sequence[str] = ()) -> None:
-        """Prints a table as kubectl does, however wide it is. `below` may have a line to print under each row."""
+        """Prints a table in kubectl's style, regardless of its width. `below` can contain a line to print
+        under each row.
+        """
         lines = _lines(rows) if rows else []
         skipped = 0 if self.headers else 1
         widths = _widths(lines[skipped:])
@@ -81,10 +87,11 @@ class View:
     def narrowed(
         self, rows: Sequence[Row], *, keep: int, ranked: Sequence[str] = (), remark: str = ""
     ) -> None:
-        """Prints the first `keep` columns, and as many more as fit on a terminal. A note counts the hidden ones.
+        """Prints a table with its first `keep` columns, and as many more as fit on the terminal.
 
-        `ranked` lists the columns from the most important to the least, if that is not their order.
-        `remark` names a last column of free text. On a terminal, that text is printed below its row instead.
+        A note says how many columns were hidden. `ranked` lists the columns from most to least important, if
+        that differs from their order. `remark` names a final column of free text, which on a terminal is
+        printed below its row instead.
         """
         widths = dict(zip(rows[0], _widths(_lines(rows)), strict=True))
         widths.pop(remark, None)
@@ -114,5 +121,5 @@ def _widths(lines: Sequence[Sequence[str]]) -> list[int]:
 
 
 def _cell(text: str) -> str:
-    """Puts the text on one line, so that a reason cannot imitate another row."""
+    """Collapses text onto one line, so that user input such as a request's reason can't imitate another table row."""
     return " ".join(visible(text).split())

@@ -34,14 +34,22 @@ def suggestion(word: str, names: Iterable[str]) -> str:
 
 
 def parse_time(text: str) -> datetime:
-    """Parses RFC 3339, or a time as it is printed. A date is the end of that day in UTC. Raises ValueError."""
+    """Parses a time in RFC 3339 or in the format that the plugin prints. A date means the end of that day in
+    UTC.
+
+    Raises ValueError if the text is invalid.
+    """
     if found := _AS_PRINTED.fullmatch(text):
         text = f"{found[1]}T{f'{found[2]}:00' if found[2] else END_OF_DAY}Z"
     return parse_rfc3339(text)
 
 
 def at_most(wanted: datetime, latest: datetime | None) -> datetime:
-    """Returns `wanted`, or `latest` if `wanted` is the end of the same day. That lets a user name the last allowed day."""
+    """Caps `wanted` at `latest` if it's the end of the day on which `latest` falls, and otherwise returns it
+    unchanged.
+
+    This lets a user enter the last allowed day as a plain date.
+    """
     if latest and is_end_of_day(wanted) and timedelta() < wanted - latest < timedelta(days=1):
         return latest
     return wanted

@@ -1,1 +1,1 @@
-"""Computes what the pages show, and converts the fields of forms. Nothing here calls the API."""
+"""Computes the data that the web UI displays, and converts form fields. Nothing in this package calls the API."""

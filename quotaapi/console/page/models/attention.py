@@ -1,6 +1,7 @@
-"""Finds what needs attention, and ranks it: budgets, limits, enforcement, quota requests and things that expire.
+"""Finds and ranks the issues that need a user's attention.
 
-The functions yield items of one topic each. `shortlist` picks the few that a start page shows.
+Issues concern budgets, limits, enforcement, quota requests or objects that expire soon. Each function yields
+the items from one of these sources, and `shortlist` picks the few that are shown on a start page.
 """
 
 from collections import Counter, defaultdict
@@ -39,11 +40,11 @@ SHORTLIST_SIZE: Final = 6
 MAX_LISTED: Final = 100
 
 _MAX_WITH_ONE_CAUSE: Final = 2
-"""If more quotas are not enforced for the same reason, they become one item."""
+"""If more than this many quotas aren't enforced for the same reason, they are merged into one item."""
 
 
 class Topic(StrEnum):
-    """What an item is about. The values are the titles of the filters."""
+    """The category of an item that needs attention. The values are used as the titles of the filters."""
 
     BUDGETS = "Budgets"
     LIMITS = "Limits"
@@ -53,7 +54,7 @@ class Topic(StrEnum):
 
 
 class Rank(IntEnum):
-    """How urgent an item is, the most urgent first."""
+    """The urgency of an item that needs attention, from most to least urgent."""
 
     BUDGET_SPENT = auto()
     OVER_LIMIT = auto()
@@ -68,7 +69,7 @@ class Rank(IntEnum):
 
     @property
     def level(self) -> str:
-        """The class of the item's badge."""
+        """The CSS class of the item's badge."""
         if self in (Rank.REQUEST, Rank.ONLY_WARNS):
             return "info"
         return "over" if self <= Rank.NOT_ENFORCED or self is Rank.LIMIT_REACHED else "near"
@@ -76,10 +77,11 @@ class Rank(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """One thing that needs attention. `time` is in RFC 3339 or empty, and is shown after the `text`.
+    """An issue that needs the user's attention.
 
-    `link` leads to the subject's page, which only administrators can open if it is a quota or a Meter.
-    `remedy` has the text and the address of a link that solves the problem.
+    `time` is an RFC 3339 timestamp to show after the `text`, and may be empty. `link` leads to the subject's
+    detail page, which only administrators can open if the subject is a quota or a Meter. `remedy` is the text
+    and the address of a link that solves the problem.
     """
 
     topic: Topic
@@ -94,12 +96,14 @@ class Item:
 
 
 def ranked(items: Iterable[Item]) -> list[Item]:
-    """Sorts items by their rank, and then the earliest or the fullest first."""
+    """Sorts items by urgency. Items of the same rank are sorted by earliest time, and then by highest usage."""
     return sorted(items, key=lambda item: (item.rank, item.time, -item.percent, item.subject))
 
 
 def shortlist(items: Sequence[Item]) -> list[Item]:
-    """Returns the most urgent of the ranked items. Each topic's first is among them, unless it is only a warning."""
+    """Picks the most urgent items from a sorted list. The first item of each topic is included unless it's
+    only a warning.
+    """
     firsts: dict[Topic, int] = {}
     for index, item in enumerate(items):
         if item.rank <= Rank.EXPIRES:
@@ -109,9 +113,10 @@ def shortlist(items: Sequence[Item]) -> list[Item]:
 
 
 def shortages(applied: Iterable[Object], now: datetime, *, of_one: bool = False) -> Iterator[Item]:
-    """Yields the fullest limit of each Quota or AppliedQuota if it is nearly reached, and each budget that is running out.
+    """Yields items for limits that are nearly reached and for budgets that are running out.
 
-    If all quotas are those `of_one` namespace, the subjects are the quotas rather than the namespaces.
+    For each Quota or AppliedQuota, only the limit with the highest usage is reported. Set `of_one` if all
+    quotas belong to one namespace, so that the items are named after the quotas rather than the namespace.
     """
     for quota in applied:
         if limits := [limit for limit in applied_limits([quota]) if limit.level != "ok"]:
@@ -155,7 +160,11 @@ def expiring_items(objects: Iterable[ChargedObject], now: datetime) -> Iterator[
 def missing_totals(
     bindings: Iterable[Object], quotas: Sequence[Object], *, may_bind: bool
 ) -> Iterator[Item]:
-    """Yields the bindings through which a namespace can use an account beyond its total, if that is one of `quotas`."""
+    """Yields an item for each binding that lets a namespace use a cloud account without counting against the
+    account's total.
+
+    The total is a quota with `scope: secret`, and is only found if it's one of `quotas`.
+    """
     known = set(map(full_name, quotas))
     totals = {full_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SECRET}
     usual: defaultdict[tuple[str, str], Counter[str]] = defaultdict(Counter)
@@ -163,7 +172,7 @@ def missing_totals(
     for binding in bindings:
         named = set(map("/".join, quotas_of(binding)))
         usual[secret_of(binding)].update(named & totals)
-        # A quota that the visitor cannot see may be a total.
+        # A quota that the user can't see might be the account's total.
         if named <= known - totals and "deletionTimestamp" not in binding["metadata"]:
             lacking.append(binding)
     for binding in lacking:

@@ -1,9 +1,10 @@
-"""The filters of the views Usage and Bill, and the links that lead from a row to its details.
+"""The filters of the Usage and Bill views, and the links that drill down from a row to its details.
 
-Both views break a total down into rows. A click on a row keeps the present filters, adds one for that row, and groups
-by something finer. So the total of the new table is the amount of the row that was clicked. All of it is in the query:
+Both views break a total down into rows. Clicking a row keeps the current filters, adds a filter for that row,
+and switches to a finer grouping. The total of the new table therefore equals the amount in the row that was
+clicked. All of this state is kept in the URL's query:
 
-    by=namespace              what each row stands for
+    by=namespace              the field that the rows are grouped by
     quota=platform/research   only this quota
     namespace=vision          only this namespace
     label=team=vision         only the namespaces with this billing label
@@ -28,7 +29,9 @@ PERIOD_PARAMETERS: Final = ("month", "quarter", "from", "to")
 _FILTERS: Final = ("quota", "label", "namespace", "within", "workload")
 """The filters from the widest to the narrowest."""
 _KEPT: Final = (*PERIOD_PARAMETERS, "under", *_FILTERS)
-"""The parameters that stay when the grouping changes. The sort order, search and page of a table do not."""
+"""The query parameters that are kept when the grouping changes. A table's sort order, search and page number
+are reset.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,14 +46,14 @@ class Choice:
 
 @dataclass(frozen=True, slots=True)
 class Filters:
-    """The filters and the period in the address of the view at `path`."""
+    """The filters and the period that were given in the URL of the view at `path`."""
 
     path: str
     given: Mapping[str, str]
 
     @classmethod
     def parse(cls, path: str, query: Mapping[str, str]) -> "Filters":
-        """Returns the filters of a query. Raises ConsoleError if one is malformed."""
+        """Extracts the filters from a URL's query. Raises ConsoleError if one is malformed."""
         # The objects without a workload are a group too, so that filter can be empty.
         names = [
             name for name in _KEPT if query.get(name) or (name == "workload" and name in query)
@@ -89,13 +92,13 @@ class Filters:
 
     @property
     def bill_query(self) -> BillQuery:
-        """A query for the bill with those filters that select namespaces."""
+        """A query for the bill that applies the quota, namespace and label filters."""
         owner, _, name = self.quota.partition("/")
         quota = (owner, name) if name else None
         return BillQuery(quota=quota, namespace=self.namespace, label=self.label)
 
     def link(self, **changes: str | None) -> str:
-        """Returns the address with other parameters. None removes a parameter."""
+        """Returns the view's URL with some query parameters changed. A value of None removes the parameter."""
         changed = {**self.given, **changes}
         query = {name: value for name, value in changed.items() if value is not None}
         return f"{self.path}?{urlencode(query, safe='/:=')}".removesuffix("?")
@@ -106,17 +109,22 @@ class Filters:
         return Choice(text, link, label or f"By {text.lower()}", grouping == current)
 
     def bill_groupings(self, bill: Bill, current: str) -> Iterator[Choice]:
-        """Yields the groupings that the server's bill offers. Within one namespace, only its quotas are of interest."""
+        """Yields links to the ways in which the bill can be grouped. A single namespace's bill can only be
+        grouped by quota.
+        """
         if not bill.namespace:
             yield self.choice("Namespace", BY_NAMESPACE, current)
             for key in bill.billing_labels:
-                # There is one filter for labels, so a row of a second label could not lead to its details.
+                # Only one label filter can be active, so a row for a second label couldn't link to its
+                # details.
                 if not self.label:
                     yield self.choice(label_title(key), LABEL_PREFIX + key, current)
         yield self.choice("Quota", BY_QUOTA, current)
 
     def trail(self) -> list[Choice]:
-        """Returns a link for each filter, which removes all narrower ones. The last is the present table."""
+        """Returns the breadcrumbs: one link for each filter, which removes all narrower filters. The last is
+        the current table.
+        """
         names = [name for name in _FILTERS if name in self.given]
         links = [self.link(**dict.fromkeys(names[count:])) for count in range(len(names) + 1)]
         texts = ["All", *(_filter_text(name, self.given[name]) for name in names)]

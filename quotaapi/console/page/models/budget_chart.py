@@ -1,11 +1,12 @@
-"""Lays out the chart of a budget: the spending so far, which climbs towards the budget, and the forecast.
+"""Lays out the chart of a budget, which shows the spending so far and the forecast.
 
-Two answers of the server meet here. The budget's status has the exact amount that is spent now, and the rate. The bill
-has the amount of each day. They can differ, for example after a namespace has joined the quota, and it is the status
-that decides when requests are refused. So the line ends at the status, and the days are subtracted from there.
+The chart combines two sources. The budget's status contains the exact amount spent so far and the current
+rate, while the bill contains the spending on each day. The two can differ, for example after a namespace has
+joined the quota. Because the status decides when API requests are refused, the line ends at the amount in the
+status, and earlier points are found by subtracting each day's spending from it.
 
-A team member may read the bill of their own namespace only. If other namespaces share the budget, the line shows the
-own namespace's spending, and only today's point and the forecast are those of the whole budget.
+A team member may only read their own namespace's bill. If other namespaces share the budget, the line shows
+only the spending of the user's namespace, while today's point and the forecast show the whole budget.
 """
 
 from collections.abc import Mapping, Sequence
@@ -21,18 +22,19 @@ _DAY: Final = timedelta(days=1)
 _HOUR: Final = timedelta(hours=1)
 _X_LABELS: Final = 4
 _MAX_FORECAST_FACTOR: Final = 2
-"""A higher forecast leaves the chart at the top, so that the budget and the spending stay readable."""
+"""Limits how far a forecast can stretch the y axis. A higher forecast is cut off, so that the rest stays readable."""
 
 Point = tuple[datetime, int]
-"""A time, and the nanos that were spent until then."""
+"""A point in the chart: a time, and the amount spent up to that time, in nanos."""
 
 
 @dataclass(frozen=True, slots=True)
 class BudgetChart:
-    """A budget from `start` to `end`. `spending` ends at the present, and is empty if the bill may not be read.
+    """The chart of a budget from `start` to `end`.
 
-    If `namespace` is set, `spending` is only that namespace's share of the budget. `ticks` are the values of the y axis,
-    in nanos. Positions are per cent of the width and the height, measured from the top left corner.
+    `spending` ends at the current time, and is empty if the user may not read the bill. If `namespace` is
+    set, `spending` is only that namespace's share. `ticks` are the values on the y axis, in nanos. Positions
+    are percentages of the width and the height, measured from the top left corner.
     """
 
     budget: AppliedBudget
@@ -48,7 +50,9 @@ class BudgetChart:
 
     @property
     def forecast(self) -> Sequence[Point]:
-        """The ends of the line that continues at the present rate, as far as it stays inside the chart."""
+        """The two end points of the forecast line, which continues at the current rate until it reaches the
+        edge of the chart.
+        """
         now, spent = self.present
         top = self.ticks[-1]
         if (last := self.budget.spent_by(self.end)) <= top:
@@ -70,11 +74,11 @@ class BudgetChart:
         return round(100 - 100 * nanos / self.ticks[-1], 2)
 
     def path(self, points: Sequence[Point]) -> str:
-        """Returns the attribute `points` of an SVG polyline."""
+        """Formats points for the `points` attribute of an SVG polyline."""
         return " ".join(f"{self.x(moment)},{self.y(nanos)}" for moment, nanos in points)
 
     def x_labels(self) -> dict[float, str]:
-        """Returns labels by their position. There are so few that they fit on a phone."""
+        """Returns the labels of the x axis, keyed by position. There are few enough to fit on a phone's screen."""
         days = (self.end - self.start).days
         if days <= 1:
             hours = (self.start + _HOUR * hour for hour in range(4, 24, 4))
@@ -93,16 +97,16 @@ class BudgetChart:
 def budget_chart(
     budget: AppliedBudget, days: Mapping[date, int] | None, namespace: str = ""
 ) -> BudgetChart:
-    """Returns the chart for the budget's present period.
+    """Returns the chart for the budget's current period.
 
-    `days` has the nanos that were spent on each day, or is None if they are not known. If they are only the share of
-    one of several namespaces, `namespace` names it.
+    `days` contains the nanos spent on each day, or is None if they are unknown. If `days` covers only one of
+    several namespaces that share the budget, pass its name as `namespace`.
     """
     start, end = budget.period.bounds(budget.now) or _span_without_period(budget, days or {})
     spent = budget.use.spent
     share = sum((days or {}).values())
     if share * 100 >= spent * 99:
-        namespace = ""  # The others have spent next to nothing.
+        namespace = ""  # The other namespaces have spent almost nothing.
     spending = (
         [] if days is None else _line(days, start, (budget.now, share if namespace else spent))
     )
@@ -129,7 +133,11 @@ def _line(days: Mapping[date, int], start: datetime, last: Point) -> list[Point]
 def _span_without_period(
     budget: AppliedBudget, days: Mapping[date, int]
 ) -> tuple[datetime, datetime]:
-    """Returns the time from the first spending until shortly after the budget runs out, unless that is far ahead."""
+    """Returns the time range to chart for a budget that never renews.
+
+    It starts with the first spending and ends shortly after the budget runs out, unless that is far in the
+    future.
+    """
     today = _midnight(budget.now.date())
     start = min([today, *(_midnight(day) for day, nanos in days.items() if nanos)])
     elapsed = today + _DAY - start

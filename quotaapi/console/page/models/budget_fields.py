@@ -16,18 +16,20 @@ OTHER_BUDGET: Final = ("spec.budget.other.metric", "spec.budget.other.amount")
 
 
 def budget_form(spec: Object) -> dict[str, str]:
-    """Returns the fields for the budget of a quota's spec."""
+    """Returns the form field values that represent the budget in a quota's spec."""
     amounts = {f"{_AMOUNTS}{name}]": amount for name, amount in budget_metrics(spec).items()}
     return amounts | {f"spec.budget.{name}": text_at(spec, "budget", name) for name in _SETTINGS}
 
 
 def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
-    """Returns the spec with the form's budget. Raises ConsoleError.
+    """Returns the quota's spec with the budget that was entered in the form. Raises ConsoleError for invalid
+    input.
 
-    An empty field removes its amount or setting. Those for which the form has no field are kept.
+    An empty field removes its amount or setting. Amounts and settings that have no field in the form are
+    kept.
     """
     amounts = dict(budget_metrics(spec))
-    amounts |= {it[len(_AMOUNTS) : -1]: form[it] for it in form if it.startswith(_AMOUNTS)}
+    amounts |= {key[len(_AMOUNTS) : -1]: form[key] for key in form if key.startswith(_AMOUNTS)}
     name, amount = (form.get(field, "") for field in OTHER_BUDGET)
     if bool(name) != bool(amount):
         empty = OTHER_BUDGET[bool(name)]
@@ -45,7 +47,10 @@ def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
 
 
 def budget_hints(spec: Object, *, selects: bool) -> dict[str, str]:
-    """Returns the metrics that have a field, each with its unit: the usual ones, and all of the stored budget."""
+    """Returns the metrics that get a budget field in the form, each with a hint about its unit.
+
+    These are the commonly used metrics, and any others that the budget already contains.
+    """
     usual = ("requests.nvidia.com/gpu",) if selects else ("gpu", "cpu")
     names = {canonical_name(name): name for name in (COST, *usual, *budget_metrics(spec))}
     return {name: _hint(metric) for metric, name in names.items()}

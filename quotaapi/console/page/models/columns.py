@@ -1,4 +1,4 @@
-"""The columns of the tables of charged objects, and the columns of amounts that other tables share."""
+"""Defines the columns for tables of charged objects, and the columns of amounts that other tables use too."""
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -24,7 +24,9 @@ _COUNTS: Final = ("shoots", "quotaclaims", "pods", "services", "persistentvolume
 
 @dataclass(frozen=True, slots=True)
 class _Measure:
-    """A thing that clusters and pods are charged under different metrics. `key` is the metric of clusters."""
+    """A resource, such as CPUs, for which Shoots and pods use different metric names. `key` is the name that
+    Shoots use.
+    """
 
     key: str
     title: str
@@ -52,7 +54,9 @@ _BINDING: Final = TableColumn[ChargedObject](
 def charged_columns(
     rows: Sequence[ChargedObject], currency: str = "", *, show_namespace: bool = True
 ) -> list[TableColumn[ChargedObject]]:
-    """Returns the columns for these objects. A metered object's cluster is named only if there are several."""
+    """Returns the columns for a table of charged objects. A metered object's cluster is only named if there
+    are several.
+    """
     running = amount_columns(rows, lambda row: row.running, currency)
     pending = pending_columns(rows, lambda row: row.pending)
     amounts = [*running, *pending]
@@ -66,8 +70,10 @@ def charged_columns(
         about = [f"{kind} in {place.lstrip('/')}" if place else kind] if typed else []
         about += [row.not_running.lower()] if row.not_running else []
         about += ["being deleted"] if row.terminating else []
-        if row.type != CLUSTER and not any(_is_shown(it, shown) for it in row.amounts):
-            about += [_amount_text(it, row.amounts[it]) for it in _own_metrics(row.amounts)]
+        if row.type != CLUSTER and not any(_is_shown(metric, shown) for metric in row.amounts):
+            about += [
+                _amount_text(metric, row.amounts[metric]) for metric in _own_metrics(row.amounts)
+            ]
         return Cell(row.name, link=row.link, note=" · ".join(about))
 
     return [
@@ -85,23 +91,31 @@ def charged_columns(
 
 
 def first_order(found: ChargedObjects) -> str:
-    """Returns the order in which a table of objects begins: clusters by their expiry, and others by their size."""
+    """Returns the default sort order for a table of objects: by expiration for clusters, and by size for
+    anything else.
+    """
     if all(row.type == CLUSTER or row.expires for row in found.objects):
         return "expires"
-    # Of objects that were cut off, only the largest by `largest_by` are sure to be there.
+    # If the list was truncated, only the largest objects by the metric from `largest_by` are certain to be in
+    # it.
     return f"-{_GPUS.key if found.cut else main_measure(row.running for row in found.objects)}"
 
 
 def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
-    """Returns the metric that best tells which is the largest: `cost` or `gpu` if any has that, and otherwise `cpu`."""
-    metrics = {metric for each in amounts for metric, nanos in each.items() if nanos}
-    return next((it for it in (COST, _GPUS.key) if any(counts_as(m, it) for m in metrics)), "cpu")
+    """Chooses the metric by which to rank objects: `cost` if any of them has a cost, then `gpu`, and
+    otherwise `cpu`.
+    """
+    metrics = {metric for by_metric in amounts for metric, nanos in by_metric.items() if nanos}
+    return next(
+        (key for key in (COST, _GPUS.key) if any(counts_as(m, key) for m in metrics)), "cpu"
+    )
 
 
 def largest_by(query: Mapping[str, str], key: str) -> str:
-    """Returns the metric whose largest objects the table `key` needs: the one that it is sorted by.
+    """Returns the metric by which to pick the largest objects if the table `key` has too many to read.
 
-    Otherwise it is `gpu`, since few objects have GPUs, and the table would lack their column.
+    That is the metric by which the table is sorted. The default is `gpu`, because few objects have GPUs, and
+    without them the table would have no GPU column.
     """
     column = query.get(f"{key}-sort", "").removeprefix("-")
     return canonical_metric(column.removeprefix(_PENDING)) or _GPUS.key
@@ -113,9 +127,11 @@ def amount_columns(
     currency: str,
     total: Mapping[str, int] | None = None,
 ) -> list[TableColumn[T]]:
-    """Returns columns for the usual measures, and then for the most common other metrics. Only the first are shown.
+    """Returns table columns for the standard resources, such as CPUs and memory, and then for the most common
+    other metrics.
 
-    With the server's `total`, the columns have a total to which their rows add up.
+    Only the first few are displayed, and the rest are only exported. If the server's `total` is given, each
+    column gets a total that its rows add up to.
     """
     by_row = {id(row): amounts(row) for row in rows}
     metrics = Counter(metric for nanos in by_row.values() for metric in _own_metrics(nanos))
@@ -145,7 +161,9 @@ def pending_columns(
     amounts: Callable[[T], Mapping[str, int]],
     total: Mapping[str, int] | None = None,
 ) -> list[TableColumn[T]]:
-    """Returns the columns for amounts that are reserved but not running. There is none for the cost, since those cost nothing."""
+    """Returns the columns for pending amounts, which are reserved but not running. These cost nothing, so
+    there is no cost column.
+    """
     usual = {measure.key for measure in _MEASURES}
     columns = [column for column in amount_columns(rows, amounts, "", total) if column.key != COST]
     return [
@@ -161,9 +179,10 @@ def pending_columns(
 
 
 def main_metrics(metrics: Collection[str], restricted: Collection[str]) -> list[str]:
-    """Returns the metrics that deserve a column, in the order of `amount_columns`.
+    """Chooses the metrics that get a column in a table, in the same order as `amount_columns`.
 
-    The usual measures always have one. If there are only a few of those, metrics with a limit or a budget follow.
+    The standard resources, such as CPUs and memory, always get one. If there are only a few of them, metrics
+    with a limit or a budget are added.
     """
     usual = [metric for measure in _MEASURES for metric in metrics if measure.covers(metric)]
     others = [metric for metric in metrics if metric in restricted and metric not in usual]
@@ -172,12 +191,16 @@ def main_metrics(metrics: Collection[str], restricted: Collection[str]) -> list[
 
 
 def _own_metrics(amounts: Iterable[str]) -> list[str]:
-    """Leaves out the metrics that only count the object itself."""
-    return [it for it in amounts if it not in _COUNTS and not it.startswith("count/")]
+    """Returns the metric names, excluding metrics such as `pods` that only count the object itself."""
+    return [
+        metric for metric in amounts if metric not in _COUNTS and not metric.startswith("count/")
+    ]
 
 
 def _is_shown(metric: str, keys: set[str]) -> bool:
-    return metric in keys or any(it.key in keys and it.covers(metric) for it in _MEASURES)
+    return metric in keys or any(
+        measure.key in keys and measure.covers(metric) for measure in _MEASURES
+    )
 
 
 def _amount_text(metric: str, nanos: int) -> str:
@@ -190,6 +213,8 @@ def namespace_cell(name: str) -> Cell:
 
 
 def _unit_of(metric: str, amounts: Iterable[int]) -> PlainUnit:
-    """Returns a metric's unit. A metric that the server does not know is a size if it comes in whole MiB."""
+    """Returns the display unit of a metric. An unknown metric is treated as a size if all of its amounts are
+    whole MiB.
+    """
     in_bytes = "/" in metric and all(nanos % (2**20 * NANOS) == 0 for nanos in amounts)
     return PlainUnit.of(metric, in_bytes=in_bytes)

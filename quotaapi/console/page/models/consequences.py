@@ -15,9 +15,10 @@ from quotaapi.console.page.models.form_fields import selector_text
 
 
 def consequences(old: Object, new: Object, usages: Sequence[Object] | None) -> Iterator[str]:
-    """Yields a sentence for each way in which the valid Quota `new` is stricter than `old`.
+    """Yields a sentence for each way in which the Quota `new`, which must be valid, is stricter than `old`.
 
-    `usages` are the AppliedQuotas in use, or None if they may not be read.
+    `usages` are the AppliedQuotas of the namespaces that use the quota, or None if the user may not read
+    them.
     """
     before = selector_text(old["spec"])
     after = selector_text(new["spec"])

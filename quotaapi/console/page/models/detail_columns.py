@@ -1,4 +1,4 @@
-"""The columns of the tables on the views of one quota and one namespace: namespaces, refusals and evictions."""
+"""Defines the columns for the tables of namespaces, refusals and evictions in the quota and namespace detail views."""
 
 from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
@@ -21,7 +21,7 @@ _BUDGET_STATES = {"near": "Budget low", "full": "Budget spent", "over": "Over bu
 
 
 def state_badge(fullness: Fullness) -> Cell:
-    """Returns the badge for a quota or namespace that is close to a limit or budget. Otherwise it is empty."""
+    """Returns a status badge if a quota or namespace is near or over a limit or budget, and an empty cell otherwise."""
     states = _BUDGET_STATES if fullness.is_about_budget else _STATES
     return (
         Cell(states[fullness.level], level=fullness.level) if fullness.level in states else Cell()
@@ -31,9 +31,10 @@ def state_badge(fullness: Fullness) -> Cell:
 def namespace_columns(
     quota: Fullness, in_use: Mapping[str, InUse], *, shared: bool
 ) -> list[TableColumn[Fullness]]:
-    """Returns the columns for the namespaces of a quota. `in_use` has their running and pending amounts, by name.
+    """Returns the columns for the table of a quota's namespaces.
 
-    If the quota is not `shared`, each namespace has its own limits and budgets, so the cells include them.
+    `in_use` maps each namespace to its running and pending amounts. If the quota isn't `shared`, each
+    namespace has its own limits and budgets, so the cells show them too.
     """
     names = [limit.name for limit in quota.limits]
     columns = [TableColumn[Fullness]("name", "Namespace", lambda row: namespace_cell(row.name))]
@@ -78,7 +79,9 @@ def _budget_cell(metric: str, row: Fullness) -> Cell:
 
 
 def refusal_columns(today: date, *, namespace: bool) -> Sequence[TableColumn[Refusal]]:
-    """Returns the columns for refusals. The column with the `namespace` is optional, but is always exported."""
+    """Returns the columns for a table of refusals. The namespace column is displayed if `namespace` is true,
+    and always exported.
+    """
     return (
         TableColumn("workload", "Workload", lambda row: Cell(row.workload or OTHER_WORKLOADS)),
         TableColumn(
@@ -119,7 +122,9 @@ def _outcome_cell(row: Refusal) -> Cell:
 
 
 def eviction_columns(*, namespace: bool) -> Sequence[TableColumn[Eviction]]:
-    """Returns the columns for pods with an eviction notice. The column with the `namespace` is optional."""
+    """Returns the columns for a table of upcoming evictions. The namespace column is only displayed if
+    `namespace` is true.
+    """
     return (
         TableColumn("pod", "Pod", lambda row: Cell(row.pod, note=row.workload)),
         TableColumn(

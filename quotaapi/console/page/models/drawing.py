@@ -1,7 +1,8 @@
-"""Draws the shapes of charts and sparklines as SVG, with leather.
+"""Draws the shapes of charts and sparklines as SVG, using the leather library.
 
-The result has only numbers, and no text, style or script. Templates add the labels, so that these are escaped and
-keep their size while the shapes stretch. The style sheet sets the colours through the class of each series.
+The SVG contains only coordinates, and no text, styles or scripts. The templates add the labels, so that they
+are escaped and keep their size when the shapes are stretched. The style sheet sets the colours through each
+series' CSS class.
 """
 
 from collections.abc import Sequence
@@ -22,7 +23,9 @@ _UNIT_SCALE: Final = Linear(0, 1)
 
 @dataclass(frozen=True, slots=True)
 class Drawing:
-    """The SVG of each series and of each horizontal line, and the evenly spaced ticks of the y axis from 0 up."""
+    """A drawn chart: the SVG for each series and each horizontal line, and the y axis ticks, evenly spaced
+    from 0 upwards.
+    """
 
     series: Sequence[str]
     levels: Sequence[str]
@@ -30,9 +33,10 @@ class Drawing:
 
 
 def draw(series: Sequence[Sequence[float]], levels: Sequence[float], *, stacked: bool) -> Drawing:
-    """Draws series of equal length as lines, or as stacked columns.
+    """Draws series of equal length as lines or as stacked columns, and a horizontal line at each of the
+    `levels`.
 
-    Each column starts at 0 and includes the series before it, so the last series must be painted first.
+    A stacked column starts at 0 and includes the series before it, so the last series must be painted first.
     """
     if stacked:
         series = list(zip(*map(accumulate, zip(*series, strict=True)), strict=True))
@@ -69,7 +73,9 @@ def _columns(values: Sequence[float], scale: Any) -> str:
 
 
 def _centred_line(values: Sequence[float], scale: Any) -> str:
-    return _line([((index + 0.5) / len(values), it) for index, it in enumerate(values)], scale)
+    return _line(
+        [((index + 0.5) / len(values), value) for index, value in enumerate(values)], scale
+    )
 
 
 def _line(points: Sequence[tuple[float, float]], scale: Any) -> str:

@@ -1,4 +1,6 @@
-"""Computes the answer to "Would it fit?": what is missing in which quota, and which machine types might fit."""
+"""Computes the answer for the "Would it fit?" form: how much is missing in which quota, and which machine
+types might fit.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,7 +18,7 @@ from quotaapi.console.headroom import Headroom
 from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
 
 _MACHINE_FIELDS: Final = {"gpu": "gpu", "cpu": "cpu", "memory": "memory", COST: MACHINE_PRICE}
-"""The metrics that depend on the machine type, and its fields for them."""
+"""Maps each metric that depends on the machine type to the corresponding field of a CloudProfile's machine type."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,52 +30,58 @@ class Need:
 
     @property
     def missing(self) -> int:
-        """The nanos by which the limit would have to be raised."""
+        """The amount, in nanos, by which the limit would have to be raised for the object to fit."""
         limit = self.of
         return max(0, limit.used_nanos + self.nanos - limit.limit.nanos) if self.nanos > 0 else 0
 
     def texts(self) -> dict[str, str]:
-        """Returns `hard`, `left`, `needs` and `missing` in one unit."""
+        """Returns the amounts `hard`, `left`, `needs` and `missing`, all formatted in the same unit."""
         hard, _, left, needs, missing = self.of.texts(self.nanos, self.missing)
         return {"hard": hard, "left": left, "needs": needs, "missing": missing}
 
     def to_ask(self) -> str:
-        """Returns the missing amount as an exact quantity, for a request."""
+        """Returns the missing amount as an exact quantity, for use in a quota request."""
         text = self.texts()["missing"]
         return exact_text(Quantity(self.missing, self.of.limit.format)) if "~" in text else text
 
 
 def lacking(quota: Object, now: datetime) -> Object:
-    """Returns the terms of a request for what an AppliedQuota is known to lack.
+    """Returns suggested terms for a quota request that covers an AppliedQuota's known shortfall.
 
-    That is what a limit is exceeded by, and what a budget needs to last until it renews at the present rate.
+    The terms include the amount by which each limit is exceeded, and the amount that each budget needs in
+    order to last until it renews at the current rate.
     """
-    over = (it for it in applied_limits([quota]) if it.level == "over")
+    over = (limit for limit in applied_limits([quota]) if limit.level == "over")
     metrics = {
-        it.name: exact_text(Quantity(it.used_nanos - it.limit.nanos, it.limit.format))
-        for it in over
+        limit.name: exact_text(Quantity(limit.used_nanos - limit.limit.nanos, limit.limit.format))
+        for limit in over
     }
     budgets = {}
     end = {}
-    for it in applied_budgets([quota], now):
-        use = it.use
-        seconds = int(((it.renews or it.now) - it.now).total_seconds())
+    for budget in applied_budgets([quota], now):
+        use = budget.use
+        seconds = int(((budget.renews or budget.now) - budget.now).total_seconds())
         if (missing := use.spent + use.rate * seconds // 3600 - use.hard) > 0:
-            # One unit more, because a budget that is spent exactly still refuses.
-            budgets[it.name] = f"{missing // use.unit.nanos + 1}{'Gi' * use.is_size}"
-            end = {"until": f"{it.renews - timedelta(days=1):%Y-%m-%d}"} if it.renews else {}
+            # Ask for one more unit, because a budget that is exactly spent still causes refusals.
+            budgets[budget.name] = f"{missing // use.unit.nanos + 1}{'Gi' * use.is_size}"
+            end = (
+                {"until": f"{budget.renews - timedelta(days=1):%Y-%m-%d}"} if budget.renews else {}
+            )
     return {"metrics": metrics, "budget": {"metrics": budgets}, **end}
 
 
 def needs_of_review(review: Object, applied: Sequence[Object]) -> list[Need]:
-    """Returns the needs in a QuotaReview's status. The AppliedQuotas only add whom to ask."""
-    specs = {quota_of(each): each["spec"] for each in applied}
+    """Returns the amount that the reviewed object needs of each limit, according to a QuotaReview's status.
+
+    The AppliedQuotas are only used to add each quota's contact.
+    """
+    specs = {quota_of(quota): quota["spec"] for quota in applied}
     found = []
-    for each in review.get("quotas", ()):
-        reference = {"namespace": each["namespace"], "name": each["name"]}
-        spec = specs.get((each["namespace"], each["name"]), {})
-        quota = {"spec": spec | {"quotaRef": reference, "scope": each["scope"]}}
-        metrics = each["metrics"]
+    for reviewed in review.get("quotas", ()):
+        reference = {"namespace": reviewed["namespace"], "name": reviewed["name"]}
+        spec = specs.get((reviewed["namespace"], reviewed["name"]), {})
+        quota = {"spec": spec | {"quotaRef": reference, "scope": reviewed["scope"]}}
+        metrics = reviewed["metrics"]
         status = {key: {name: metrics[name][key] for name in metrics} for key in ("hard", "used")}
         found += [
             Need(limit, nanos_of(metrics[limit.name]["requested"]))
@@ -83,45 +91,56 @@ def needs_of_review(review: Object, applied: Sequence[Object]) -> list[Need]:
 
 
 def headroom_of_review(review: Object, applied: Sequence[Object]) -> Headroom:
-    """Returns those of the AppliedQuotas that the reviewed cluster is charged on."""
-    charged = {(each["namespace"], each["name"]) for each in review.get("quotas", ())}
-    return Headroom((), [each for each in applied if quota_of(each) in charged], ())
+    """Returns a Headroom that contains only the AppliedQuotas that the reviewed cluster would count against."""
+    charged = {(quota["namespace"], quota["name"]) for quota in review.get("quotas", ())}
+    return Headroom((), [quota for quota in applied if quota_of(quota) in charged], ())
 
 
 def refusing_budgets(review: Object, headroom: Headroom) -> list[AppliedBudget]:
-    """Returns the spent budgets among the causes of a QuotaReview."""
-    named = {(it.quota, it.metric) for it in shortages_of(review.get("causes", ()))}
-    return [it for it in headroom.spent if (quota_of(it.quota), it.metric) in named]
+    """Returns the spent budgets that a QuotaReview names as reasons for its refusal."""
+    named = {
+        (shortage.quota, shortage.metric) for shortage in shortages_of(review.get("causes", ()))
+    }
+    return [budget for budget in headroom.spent if (quota_of(budget.quota), budget.metric) in named]
 
 
 def too_fast(review: Object) -> list[str]:
-    """Returns a sentence for each budget that the object of a QuotaReview would spend within a minute."""
+    """Returns a message for each budget that the object in a QuotaReview would use up within a minute."""
     shortages = shortages_of(review.get("causes", ()))
-    return [refusal_message([it]) for it in shortages if isinstance(it, TooFastForBudget)]
+    return [
+        refusal_message([shortage])
+        for shortage in shortages
+        if isinstance(shortage, TooFastForBudget)
+    ]
 
 
 def allowed_types(types: Iterable[Object], headroom: Headroom) -> list[Object]:
-    """Returns the machine types that the quotas allow, and that need nothing of a spent budget."""
+    """Returns the machine types that the quotas allow, excluding any that use a metric whose budget is spent."""
     names = headroom.machine_types
-    spent = [each.metric for each in headroom.spent]
+    spent = [budget.metric for budget in headroom.spent]
     return [
-        each
-        for each in types
-        if (names is None or each["name"] in names) and not any(map(resources_of(each).get, spent))
+        machine
+        for machine in types
+        if (names is None or machine["name"] in names)
+        and not any(map(resources_of(machine).get, spent))
     ]
 
 
 def deciding(needs: Iterable[Need]) -> list[Need]:
-    """Returns one need for each metric that changes: that in the quota with the least room. Shortages come first."""
+    """Picks the deciding need for each metric that would change, which is the one in the quota with the least
+    headroom.
+
+    Needs that don't fit come first.
+    """
     found: dict[str, Need] = {}
-    for need in sorted(needs, key=lambda it: (-it.missing, it.of.left_nanos)):
+    for need in sorted(needs, key=lambda candidate: (-candidate.missing, candidate.of.left_nanos)):
         if need.nanos:
             found.setdefault(need.of.metric, need)
-    return sorted(found.values(), key=lambda it: (not it.missing, it.of.metric))
+    return sorted(found.values(), key=lambda need: (not need.missing, need.of.metric))
 
 
 def shortages(needs: Iterable[Need]) -> dict[str, list[Need]]:
-    """Returns the needs that do not fit, by the name of their quota."""
+    """Returns the needs that don't fit, grouped by the name of their quota."""
     found: dict[str, list[Need]] = {}
     for need in needs:
         if need.missing:
@@ -132,25 +151,29 @@ def shortages(needs: Iterable[Need]) -> dict[str, list[Need]]:
 def candidates(
     needs: Sequence[Need], types: Sequence[Object], chosen: Object, machines: int
 ) -> list[Object]:
-    """Returns the machine types for which the limits have room in place of `chosen`, the most similar first.
+    """Returns the machine types that would fit within the limits in place of `chosen`, the most similar
+    first.
 
-    This only narrows the search: the API decides, since it also knows limit ranges and policies.
+    This only narrows down the search. The API has the final say, because it also checks limit ranges and
+    policies.
     """
     old = resources_of(chosen)
 
     def fits(new: Mapping[str, int]) -> bool:
         change = {metric: (new[metric] - old[metric]) * machines for metric in old}
-        return not any(Need(it.of, it.nanos + change.get(it.of.metric, 0)).missing for it in needs)
+        return not any(
+            Need(need.of, need.nanos + change.get(need.of.metric, 0)).missing for need in needs
+        )
 
     def distance(machine: Object) -> list[int]:
         return [abs(nanos - old[metric]) for metric, nanos in resources_of(machine).items()]
 
-    others = (each for each in types if each["name"] != chosen["name"])
-    return sorted((each for each in others if fits(resources_of(each))), key=distance)
+    others = (machine for machine in types if machine["name"] != chosen["name"])
+    return sorted((machine for machine in others if fits(resources_of(machine))), key=distance)
 
 
 def resources_of(machine: Object) -> dict[str, int]:
-    """Returns the nanos that one machine of a CloudProfile's type is charged, by metric."""
+    """Returns the amounts, in nanos by metric, that one machine of a CloudProfile's machine type is charged."""
     return {
         metric: nanos_of(coerce(machine.get(field, 0)) or "0")
         for metric, field in _MACHINE_FIELDS.items()
@@ -164,6 +187,9 @@ def machine_facts(machine: Object) -> str:
         metric: in_one_unit(metric, Quantity(amount, format_of(metric)))[0]
         for metric, amount in nanos.items()
     }
-    cpus, gpus = (f"{text[it]} {it.upper()}{'s' * (nanos[it] != NANOS)}" for it in ("cpu", "gpu"))
+    cpus, gpus = (
+        f"{text[metric]} {metric.upper()}{'s' * (nanos[metric] != NANOS)}"
+        for metric in ("cpu", "gpu")
+    )
     price = f"{text[COST]} per hour" if MACHINE_PRICE in machine else ""
     return ", ".join(filter(None, (cpus, text["memory"], gpus if nanos["gpu"] else "", price)))

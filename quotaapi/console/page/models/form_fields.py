@@ -1,8 +1,8 @@
-"""Converts between the fields of forms and API objects.
+"""Converts between form fields and API objects.
 
-A field is named by its path in the object, such as `spec.metrics[cpu]`, so the causes of a refusal point at
-fields. Names, amounts, numbers and dates are checked here, because the API explains these with regular expressions
-and the names of types. The API explains any other error.
+Each form field is named after its path in the object, such as `spec.metrics[cpu]`, so that the causes in an
+API error point directly at form fields. Names, amounts, numbers and dates are validated here, because the
+API's messages about them quote regular expressions and type names. All other validation is left to the API.
 """
 
 import secrets
@@ -29,10 +29,10 @@ _SELECTOR: Final = "spec.namespaceSelector"
 PARENT: Final = "spec.parentRef"
 _MACHINE_TYPES: Final = "spec.machineTypes"
 _ALL_NAMESPACES: Final = "*"
-"""Stands for the empty selector, because an empty field means that there is none."""
+"""Represents the empty selector, which matches all namespaces. An empty form field means that there is no selector."""
 _MAX_DIGITS: Final = 18
 MORE_METRICS: Final = tuple((f"more.{row}.metric", f"more.{row}.limit") for row in (1, 2, 3))
-"""The pairs of fields for limits that have no field of their own."""
+"""Pairs of form fields (metric and limit) for entering limits that don't have a dedicated field."""
 TEAM_METRICS: Final = {
     "requests.cpu": "The CPU requests of all pods.",
     "requests.memory": "The memory requests of all pods, such as 200Gi.",
@@ -42,7 +42,7 @@ TEAM_METRICS: Final = {
     "services.loadbalancers": "Services of type LoadBalancer.",
     COST: "The hourly cost of all workloads.",
 }
-"""The metrics that the form of a quota with a selector offers, each with its meaning."""
+"""The metrics that the form offers for a quota with a namespace selector, each with its help text."""
 
 
 def integer(text: str) -> int | str:
@@ -51,9 +51,10 @@ def integer(text: str) -> int | str:
 
 
 def quota_spec(form: Form, stored: Object) -> Object:
-    """Returns the spec that a form describes. Raises ConsoleError.
+    """Builds a quota's spec from a submitted form. Raises ConsoleError for invalid input.
 
-    Fields of the `stored` spec that the form lacks are kept, and so is its selector if the text is unchanged.
+    Fields of the `stored` spec that aren't part of the form are kept. The stored selector is also kept if its
+    text is unchanged.
     """
     spec = {name: value for name, value in stored.items() if name not in _QUOTA_FIELDS}
     spec |= {"scope": form.get("spec.scope", ""), "metrics": _quota_metrics(form)}
@@ -85,13 +86,13 @@ def quota_spec(form: Form, stored: Object) -> Object:
 
 
 def parent_in(form: Form) -> tuple[str, str] | None:
-    """Returns the namespace and the name of the parent, or None unless its field has both."""
+    """Returns the namespace and name of the parent quota in the form, or None unless the field contains both."""
     namespace, _, name = form.get(PARENT, "").partition("/")
     return None if dns1123_subdomain(namespace) or dns1123_subdomain(name) else (namespace, name)
 
 
 def selector_text(spec: Object) -> str:
-    """Returns a quota's selector as `kubectl -l` takes it, or "" if there is none."""
+    """Formats a quota's namespace selector in the syntax of `kubectl -l`. Returns "" if it has none."""
     if "namespaceSelector" not in spec:
         return ""
     return str(LabelSelector.of_object(spec["namespaceSelector"])) or _ALL_NAMESPACES
@@ -108,7 +109,7 @@ def _selector(text: str) -> Object:
 
 
 def _quota_metrics(form: Form) -> dict[str, str]:
-    """Returns the limits in the metrics' own fields, and those in the rows for other metrics."""
+    """Returns all limits in the form, from both the dedicated fields and the rows for other metrics."""
     metrics = _indexed(form, "spec.metrics")
     for name_field, limit_field in MORE_METRICS:
         name = form.get(name_field, "")
@@ -124,20 +125,24 @@ def _quota_metrics(form: Form) -> dict[str, str]:
 
 
 def quota_form(spec: Object, offered: Container[str] = ()) -> dict[str, str]:
-    """Returns the fields for a quota's spec. Machine types that are `offered` have a checkbox."""
+    """Returns the form field values for a quota's spec. Machine types in `offered` are represented by checkboxes."""
     names = ("scope", "action", "contact", *_QUOTA_NUMBERS)
     form = {f"spec.{name}": str(spec.get(name, "")) for name in names}
     if (types := spec.get("machineTypes")) is not None:
         form |= {f"{_MACHINE_TYPES}[{name}]": "on" for name in types if name in offered}
         # An empty list allows no type, but an empty field allows all.
-        form[_MACHINE_TYPES] = ", ".join(it for it in types if it not in offered) if types else ","
+        form[_MACHINE_TYPES] = (
+            ", ".join(name for name in types if name not in offered) if types else ","
+        )
     if "namespaceSelector" in spec:
         form[_SELECTOR] = selector_text(spec)
     return form | _metric_fields(spec.get("metrics", {}), "spec.") | budget_form(spec)
 
 
 def name_in(form: Form, field: str) -> str:
-    """Returns the name of a namespace or object in a field. Raises ConsoleError if it is none."""
+    """Returns the namespace or object name that was entered in a field. Raises ConsoleError if it's missing
+    or invalid.
+    """
     name = form.get(field, "")
     if dns1123_subdomain(name):
         raise ConsoleError.at(
@@ -161,7 +166,9 @@ def _whole_number(field: str, text: str) -> int:
 
 
 def _check_amounts(given: Mapping[str, str], path: str) -> None:
-    """Raises ConsoleError with a cause for each amount that is no quantity, or is negative."""
+    """Raises ConsoleError if any amount is negative or isn't a valid quantity. The error has a cause for each
+    such amount.
+    """
     if causes := [
         {"field": f"{path}[{name}]", "message": "Enter an amount such as 20, 0.5 or 200Gi"}
         for name, text in given.items()
@@ -171,15 +178,18 @@ def _check_amounts(given: Mapping[str, str], path: str) -> None:
 
 
 def name_suffix() -> str:
-    """Returns the random end of a generated name.
+    """Returns a random suffix for the name of a new object.
 
-    A form carries it, so that sending the form twice creates one object. With `generateName` there would be two.
+    The suffix is stored in the form, so that submitting the form twice creates only one object.
+    `generateName` would create two.
     """
     return secrets.token_hex(3)
 
 
 def amounts(form: Form) -> dict[str, int]:
-    """Returns the nanos in the fields `metrics[NAME]`. Raises ConsoleError."""
+    """Returns the amounts in the form's `metrics[NAME]` fields, in nanos. Raises ConsoleError if there are
+    none or one is invalid.
+    """
     if not (given := _indexed(form, "metrics")):
         raise ConsoleError("Enter at least one amount.", 422)
     _check_amounts(given, "metrics")
@@ -187,9 +197,10 @@ def amounts(form: Form) -> dict[str, int]:
 
 
 def terms(form: Form, prefix: str = "") -> Object:
-    """Returns the terms that a request asks for (with the prefix "spec.") or that a decision grants.
+    """Reads the terms of a quota request (amounts, budget, lifetime and end date) from a form.
 
-    Raises ConsoleError.
+    `prefix` is "spec." in the form that creates a request, and empty in the form that grants one. Raises
+    ConsoleError for invalid input.
     """
     found: Object = {"metrics": _indexed(form, f"{prefix}metrics")}
     if budget := _indexed(form, f"{prefix}budget.metrics"):
@@ -212,9 +223,10 @@ def terms_form(given: Object) -> dict[str, str]:
 
 
 def metric_hints(named: Iterable[str], volume_classes: Iterable[str]) -> dict[str, str]:
-    """Returns the metrics that a quota's form offers, each with its meaning and unit.
+    """Returns the metrics that a quota's form offers, each with help text about its meaning and unit.
 
-    These are the metrics of Shoots, and all that the quota has `named`, under the name that it uses.
+    These are the Shoot metrics and the metrics that the quota already uses (`named`), which keep the quota's
+    spelling.
     """
     names = {canonical_name(name): name for name in named}
     stems = tuple(metric.name.removesuffix("<class>") for metric in METRICS if metric.classed)
@@ -232,7 +244,7 @@ def metric_hints(named: Iterable[str], volume_classes: Iterable[str]) -> dict[st
 
 
 def _indexed(form: Form, path: str) -> dict[str, str]:
-    """Returns the fields `path[KEY]` that are filled in, by key."""
+    """Returns the values of the non-empty form fields named `path[KEY]`, by key."""
     start = f"{path}["
     return {
         name[len(start) : -1]: text

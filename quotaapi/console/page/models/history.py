@@ -1,7 +1,8 @@
-"""Turns a bill by day into the numbers of charts and sparklines.
+"""Converts a daily bill into the data for charts and sparklines.
 
-The API has what was spent on each day, which is usage times hours. Divided by the day's hours, that is the
-average usage, and can be compared with a limit. These numbers are only looked at, so they are floats.
+The API reports each day's spending, which is usage multiplied by hours. Dividing it by the hours in that day
+gives the average usage, which can be compared with a limit. The results are only used for display, so they
+are floats.
 """
 
 from collections import defaultdict
@@ -20,20 +21,22 @@ from quotaapi.console.page.models.drawing import Drawing, draw, sparkline
 from quotaapi.console.periods import DayRange
 
 RANGES: Final = {"week": 7, "month": 30, "year": 364}
-"""The days of the ranges that end today."""
+"""The number of days in each of the predefined ranges, all of which end today."""
 MAX_SERIES: Final = 6
-"""More colours are hard to tell apart. Further projects become one series."""
+"""The maximum number of series, because more colours are hard to tell apart. Further namespaces are merged
+into one series.
+"""
 
 _MOST_COLUMNS: Final = 100
-"""More days are shown by week."""
+"""A chart with more days than this shows one column per week."""
 _X_LABELS: Final = 5
 
 
 class History:
-    """The spending of each group on each day, after corrections. If it is `ongoing`, its last day is incomplete.
+    """The daily spending of each namespace or quota (the "groups"), after corrections.
 
-    `pages` are bills by day that cover the `period`, which must end today at the latest. The groups are their
-    namespaces or quotas.
+    `pages` are the pages of a daily bill that covers `period`, which must not end after today. If `ongoing`
+    is true, the last day is today, and so is incomplete.
     """
 
     def __init__(self, period: DayRange, pages: Sequence[Bill]) -> None:
@@ -52,13 +55,13 @@ class History:
                 self.groups[row.name][(row.day - self.first).days] = row.net
 
     def totals(self, metric: str) -> dict[str, float]:
-        """Returns each group's spending on all days, the highest first. Groups that spent nothing are left out."""
+        """Returns each group's total spending, highest first. Groups that spent nothing are left out."""
         spent = {name: sum(self.spent(metric, name)) for name in self.groups}
         ranked = sorted(filter(spent.get, spent), key=lambda name: -spent[name])
         return {name: spent[name] for name in ranked}
 
     def metrics(self) -> set[str]:
-        """Returns the metrics that were spent on any day."""
+        """Returns the metrics for which there is any spending."""
         days = (amounts for group in self.groups.values() for amounts in group.values())
         return {metric for amounts in days for metric in amounts}
 
@@ -75,14 +78,18 @@ class History:
         return days
 
     def combined(self, metric: str, namespaces: Iterable[str], *, shared: bool) -> list[float]:
-        """Returns for each day the sum of the projects if they share a limit, and otherwise the highest."""
+        """Combines the daily spending of several namespaces: the sum if they share a limit, and otherwise the
+        maximum.
+        """
         days = zip(
-            [0.0] * len(self.hours), *(self.spent(metric, it) for it in namespaces), strict=True
+            [0.0] * len(self.hours),
+            *(self.spent(metric, namespace) for namespace in namespaces),
+            strict=True,
         )
         return [sum(day) if shared else max(day) for day in days]
 
     def sparkline(self, metric: str, group: str = "", *, shared: bool = True) -> str:
-        """Draws the average usage per day, of one group or of all."""
+        """Draws a sparkline of the average usage on each day, for one group or, by default, for all of them."""
         spent = self.combined(metric, [group] if group else self.groups, shared=shared)
         return sparkline([amount / hours for amount, hours in zip(spent, self.hours, strict=True)])
 
@@ -97,11 +104,12 @@ class ChartLine:
 
 @dataclass(frozen=True, slots=True)
 class Chart:
-    """One metric over time. Each period has `step` days, and each series has a value for each period.
+    """A chart of one metric over time. Each period is `step` days long, and each series has one value per
+    period.
 
-    The values are the average usage or, for `cost`, the money that was spent in the period. `total` is
-    what all projects have spent in all periods. `currency` follows an amount of money, with its space.
-    `remark` is about the last period if that is incomplete: "so far", or "in part".
+    The values are the average usage or, for `cost`, the money spent in the period. `total` is the spending of
+    all namespaces over all periods. `currency` is the suffix for amounts of money, including its leading
+    space. If the last period is incomplete, `remark` is "so far" or "in part".
     """
 
     metric: str
@@ -131,9 +139,11 @@ class Chart:
 
     @property
     def columns(self) -> Mapping[str, Sequence[float]]:
-        """The series, and their sum if they are stacked.
+        """The chart's values as table columns: one for each series, and one for their sum if they are
+        stacked.
 
-        They are rounded so that a period's series add up to its sum, and the periods add up to the total.
+        The values are rounded so that the series add up to each period's sum, and the periods add up to the
+        total.
         """
         if not self.stacked:
             return self.series
@@ -163,7 +173,9 @@ class Chart:
         return f"{text}, {self.remark}" if self.remark and day == self.periods[-1] else text
 
     def x_labels(self) -> dict[int, str]:
-        """Returns labels by the index of their period: so few that they fit on a phone."""
+        """Returns the labels of the x axis, keyed by the index of their period. There are few enough to fit
+        on a phone's screen.
+        """
         count = len(self.periods)
         if count <= RANGES["week"]:
             return {index: f"{day:%a}" for index, day in enumerate(self.periods)}
@@ -173,13 +185,15 @@ class Chart:
 
     def text(self, value: float) -> str:
         unit = PlainUnit.of(self.metric, in_bytes=self.is_size)
-        if 0.001 <= value < 1 and not unit.is_money:  # the ticks of an axis can be that fine
+        if 0.001 <= value < 1 and not unit.is_money:  # axis ticks can need three decimals
             return f"{round(value, 3):g}"
         return unit.text(round(value * unit.nanos))
 
 
 def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared: bool) -> Chart:
-    """Returns a series for each of the projects that have spent most. If they share their limit, they are stacked."""
+    """Builds a chart with one series for each of the namespaces that spent the most. They are stacked if they
+    share a limit.
+    """
     totals = history.totals(metric)
     unit = history.unit(metric)
     names = list(totals)
@@ -196,7 +210,7 @@ def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared:
         for name, days in daily.items()
     }
     scale = 24 * step if metric == COST else 1
-    lines = {each.name: each.nanos * scale / NANOS / unit for each in levels}
+    lines = {level.name: level.nanos * scale / NANOS / unit for level in levels}
     periods = [history.first + timedelta(at) for at in starts]
     total = sum(totals.values())
     stacked = shared or len(series) == 1

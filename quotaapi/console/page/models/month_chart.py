@@ -1,6 +1,8 @@
-"""The overview's chart: the cost of each day of this month, the forecast for the rest, and the previous month.
+"""Lays out the overview's chart, which shows this month's daily cost, a forecast for the remaining days, and
+the previous month.
 
-Positions are percentages of the plot, measured from its left and top edges. Amounts are nanos of money.
+Positions are percentages of the plot, measured from its left and top edges. Amounts are in nanos of the
+currency.
 """
 
 from collections.abc import Sequence
@@ -17,7 +19,9 @@ from quotaapi.console.periods import HOURS_PER_MONTH, DayRange
 
 @dataclass(frozen=True, slots=True)
 class ChartDay:
-    """One day. `previous` is the cost of the same day of the previous month, or None if that month is shorter."""
+    """One day in the chart. `previous` is the cost on the same day of the previous month, or None if that
+    month was shorter.
+    """
 
     date: date
     spent: int
@@ -27,7 +31,11 @@ class ChartDay:
 
 @dataclass(frozen=True, slots=True)
 class MonthChart:
-    """The numbers of a month. `hourly` is the cost of what is running now. `ticks` go evenly from 0 up."""
+    """The data for the chart of a month's cost.
+
+    `hourly` is the hourly cost of everything that is running now. `ticks` are the y axis values, evenly
+    spaced from 0 upwards.
+    """
 
     spent: int
     hourly: int
@@ -51,7 +59,9 @@ class MonthChart:
 
     @property
     def change(self) -> int | None:
-        """By how many percent the forecast exceeds the previous month, or None if that had no cost."""
+        """The percentage by which the forecast exceeds the previous month's cost, or None if that month cost
+        nothing.
+        """
         previous = self.outlook.previous_total
         return round(100 * (self.outlook.forecast - previous) / previous) if previous > 0 else None
 
@@ -78,7 +88,9 @@ class MonthChart:
 
 
 def month_chart(bill: Bill) -> MonthChart | None:
-    """Returns the chart of a bill with an outlook, or None if nothing has cost any money."""
+    """Builds the month's chart from a bill. Returns None if the bill has no `outlook`, or if nothing has cost
+    any money.
+    """
     outlook = bill.outlook
     if outlook is None or not (outlook.forecast or outlook.previous_total):
         return None

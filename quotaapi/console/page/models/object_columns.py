@@ -1,4 +1,4 @@
-"""The columns of the tables whose rows are API objects: requests and bindings."""
+"""Defines the columns for tables of quota requests and bindings."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -43,8 +43,10 @@ def _binding_name(binding: Object) -> Cell:
 
 
 def _exported(title: str, *path: str) -> TableColumn[Any]:
-    """Returns a column for the CSV with a text that the page shows only as the note of another cell."""
-    return TableColumn(path[-1], title, lambda it: Cell(text_at(it, *path)), shown=False)
+    """Returns a column that only appears in the CSV export, for a field that the web UI shows as a note in
+    another cell.
+    """
+    return TableColumn(path[-1], title, lambda row: Cell(text_at(row, *path)), shown=False)
 
 
 def enforcement(quota: Object) -> Cell:
@@ -64,26 +66,32 @@ def request_columns(currency: str) -> Sequence[TableColumn[RawQuotaRequest]]:
         TableColumn("name", "Request", _request_name),
         _exported("Requested by", "status", "requestedBy"),
         TableColumn(
-            "created", "Created", lambda it: Cell(it["metadata"]["creationTimestamp"]), "time"
+            "created",
+            "Created",
+            lambda request: Cell(request["metadata"]["creationTimestamp"]),
+            "time",
         ),
-        TableColumn("quota", "Quota", lambda it: Cell(quota_name_of(it)), shown=False),
+        TableColumn("quota", "Quota", lambda request: Cell(quota_name_of(request)), shown=False),
         TableColumn(
             "terms",
             "Requested",
-            lambda it: Cell(_terms(it["spec"], currency), note=quota_name_of(it)),
+            lambda request: Cell(_terms(request["spec"], currency), note=quota_name_of(request)),
         ),
-        TableColumn("reason", "Reason", lambda it: Cell(it["spec"]["reason"]), "prose"),
-        TableColumn("phase", "Decision", lambda it: _decision(it, currency)),
+        TableColumn("reason", "Reason", lambda request: Cell(request["spec"]["reason"]), "prose"),
+        TableColumn("phase", "Decision", lambda request: _decision(request, currency)),
         TableColumn(
-            "granted", "Granted", lambda it: Cell(_decision(it, currency).note), shown=False
+            "granted",
+            "Granted",
+            lambda request: Cell(_decision(request, currency).note),
+            shown=False,
         ),
         _exported("Decided by", "status", "decidedBy"),
     )
 
 
 BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
-    TableColumn("project", "Namespace", lambda it: namespace_cell(own_namespace(it))),
+    TableColumn("project", "Namespace", lambda binding: namespace_cell(own_namespace(binding))),
     TableColumn("name", "Binding", _binding_name),
-    TableColumn("account", "Account", lambda it: Cell("/".join(secret_of(it)))),
+    TableColumn("account", "Account", lambda binding: Cell("/".join(secret_of(binding)))),
     _exported("Access ended", "metadata", "deletionTimestamp"),
 )

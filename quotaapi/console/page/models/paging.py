@@ -1,4 +1,4 @@
-"""Searches a list, and cuts it into pages."""
+"""Filters a list by a search, and splits it into pages."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -10,16 +10,18 @@ T = TypeVar("T")
 
 PAGE_SIZE: Final = 24
 LONG_PAGE: Final = 50
-"""The page size of a table that has a view to itself. The days of a month fit on one page."""
+"""The page size for a table that is the only one in its view. It's large enough for all days of a month."""
 _MAX_WORDS: Final = 8
-"""Further words of a search are ignored, because each costs a pass over all rows."""
+"""The maximum number of words in a search. Further words are ignored, because each one costs a pass over all rows."""
 
 
 @dataclass(frozen=True, slots=True)
 class Excerpt(Generic[T]):
-    """One page of a list. The query parameter `key` holds the search, and `key`-page the page number.
+    """One page of a list. The query parameter named `key` contains the search, and `key`-page contains the
+    page number.
 
-    `total` counts the rows that match the search. `empty` is set if there is nothing to search.
+    `total` is the number of rows that match the search. `empty` is true if the list had no rows even before
+    the search.
     """
 
     key: str
@@ -48,7 +50,7 @@ def excerpt(
 
 
 def matching(rows: Sequence[T], search: str, text: Callable[[T], str]) -> Sequence[T]:
-    """Returns the rows whose `text` contains all the words of the search, in any case."""
+    """Returns the rows whose `text` contains all the words of the search, ignoring case."""
     if not (words := search.casefold().split()[:_MAX_WORDS]):
         return rows
     return [row for row in rows if all(map(text(row).casefold().__contains__, words))]

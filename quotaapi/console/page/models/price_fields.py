@@ -1,6 +1,6 @@
-"""Converts between the prices of a Meter and the rows of their form.
+"""Converts between a Meter's prices and the rows of the form that edits them.
 
-A row has the texts of its fields, which are named as in `spec.prices`.
+A row maps field names, which are the same as in `spec.prices`, to the text that was entered.
 """
 
 import re
@@ -33,7 +33,9 @@ _USUAL: Final[Mapping[str, Sequence[PriceRow]]] = {
 
 
 def stored_rows(meter: Object) -> Sequence[PriceRow]:
-    """Returns the rows of a Meter's prices. If it has none, these are its usual metrics without a price."""
+    """Returns the form rows for a Meter's prices. If it has no prices yet, the rows list its usual metrics
+    with empty prices.
+    """
     return [
         {name: str(value) for name, value in price.items()} | {"nodeLabels": labels_text(price)}
         for price in meter["spec"].get("prices", ())
@@ -45,9 +47,10 @@ def labels_text(price: Object) -> str:
 
 
 def posted_rows(form: Mapping[str, str]) -> list[PriceRow]:
-    """Returns the rows that are kept, in the order in which they are stored. Those without a price come last.
+    """Returns the submitted price rows, except for removed ones, in the order in which they will be stored.
 
-    The first price that matches applies, so a row with labels moves before its metric's row for all other nodes.
+    Rows without a price come last. Because the first matching price applies, a row with node labels is moved
+    before the row for the same metric that has none.
     """
     found: dict[int, dict[str, str]] = {}
     for name, text in form.items():
@@ -72,12 +75,16 @@ def price_form(rows: Sequence[PriceRow]) -> dict[str, str]:
 
 
 def prices_of(rows: Sequence[PriceRow]) -> list[Object]:
-    """Returns `spec.prices` for the `posted_rows`, with the same indexes. Raises ConsoleError."""
+    """Builds `spec.prices` from the result of `posted_rows`, keeping the same indexes. Raises ConsoleError
+    for invalid input.
+    """
     return [_price(row, f"spec.prices[{at}]") for at, row in enumerate(rows) if "perHour" in row]
 
 
 def unconfirmed_prices(prices: Sequence[Object], causes: Sequence[Object]) -> list[Object]:
-    """Returns the prices for which the server asks for a confirmation, or nothing if its refusal has other causes too."""
+    """Returns the prices that the server wants confirmed, given the causes of its error. The list is empty if
+    there are other causes too.
+    """
     by_path = {f"spec.prices[{index}].perHour": price for index, price in enumerate(prices)}
     paths = [text_at(cause, "field") for cause in causes]
     is_forbidden = all(text_at(cause, "reason") == ErrorType.FORBIDDEN for cause in causes)
@@ -87,12 +94,12 @@ def unconfirmed_prices(prices: Sequence[Object], causes: Sequence[Object]) -> li
 
 
 def confirmation_of(price: Object) -> str:
-    """Returns the entry of the annotation that confirms a price."""
+    """Returns the entry that confirms a price in the Meter's confirmation annotation."""
     return confirmation_entry(canonical_name(price["metric"]), price_text(price))
 
 
 def cost_change_text(before: int, after: int, currency: str) -> str:
-    """Returns the sentence that asks the visitor to confirm a new hourly cost. Both costs are in nanos."""
+    """Returns the sentence that asks the user to confirm a new hourly cost. Both costs are in nanos."""
     unit = PlainUnit.of(COST, currency=currency)
     return (
         f"The cost of the running objects would {'rise' if after > before else 'fall'} "
@@ -101,7 +108,7 @@ def cost_change_text(before: int, after: int, currency: str) -> str:
 
 
 def increase_text(price: Object, currency: str) -> str:
-    """Returns the sentence that asks the visitor to confirm a price."""
+    """Returns the sentence that asks the user to confirm a price that would rise more than tenfold."""
     amount = f"{price['perHour']} {currency}".strip()
     unit = f" for {price['per']}" if "per" in price else ""
     nodes = f" on nodes with {labels_text(price)}" if "nodeLabels" in price else ""
@@ -117,7 +124,7 @@ def _price(row: PriceRow, path: str) -> Object:
             raise ConsoleError.at(f"{path}.{name}", advice)
     if "nodeLabels" not in row:
         return dict(row)
-    pairs = [each.partition("=") for each in row["nodeLabels"].split(",")]
+    pairs = [label.partition("=") for label in row["nodeLabels"].split(",")]
     labels = {key.strip(): value.strip() for key, equals, value in pairs if equals}
     if len(labels) < len(pairs):
         advice = "Write labels as key=value, separated by commas, and use each key only once"

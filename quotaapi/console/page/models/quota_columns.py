@@ -1,4 +1,6 @@
-"""The columns of the list of quotas. Amounts are what counts against the limits, so they include pending pods."""
+"""Defines the columns for the list of quotas. The amounts include pending pods, because those count against
+the limits too.
+"""
 
 from collections.abc import Sequence
 from decimal import Decimal
@@ -45,7 +47,10 @@ def _measure_cell(measure: str, row: Fullness) -> Cell:
 
 
 def _other_cell(row: Fullness) -> Cell:
-    """Returns the most used of the limits that have no column. It sorts by percent, because their units differ."""
+    """Returns a cell for the limit with the highest usage, among the limits that have no column of their own.
+
+    The cell is sorted by percentage, because these limits have different units.
+    """
     others = [
         limit
         for limit in row.limits
@@ -93,12 +98,12 @@ def quota_columns(currency: str) -> list[TableColumn[Fullness]]:
 
 
 def in_tree_order(quotas: Sequence[Object]) -> list[Object]:
-    """Sorts Quotas by name, but each divided quota is followed by its descendants."""
+    """Sorts Quotas by name, with each parent quota followed by its descendants."""
     parents = {namespace_and_name(quota): parent_of(quota) for quota in quotas}
 
     def path(quota: Object) -> list[QuotaKey]:
         keys = [namespace_and_name(quota)]
-        # References are not checked, so they can form a cycle.
+        # Parent references aren't validated, so they can form a cycle.
         while len(keys) < MAX_DEPTH and (parent := parents.get(keys[0])):
             keys.insert(0, parent)
         return keys

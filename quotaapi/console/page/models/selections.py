@@ -1,4 +1,4 @@
-"""Says which namespaces a selector selects, and points out labels that seem to be misspelt."""
+"""Previews which namespaces a label selector matches, and points out labels that seem to be misspelt."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -10,12 +10,12 @@ from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
 
 Namespaces = Mapping[str, Mapping[str, str]]
-"""The labels of each namespace, by its name."""
+"""Maps the name of each namespace to its labels."""
 
 NAME_LABEL: Final = "kubernetes.io/metadata.name"
 MAX_NAMED: Final = 30
 _MAX_CHECKED: Final = 10
-"""Further misspelt labels are not pointed out, because each is compared with all that exist."""
+"""The maximum number of unknown labels to report, because each one is compared with all existing labels."""
 
 
 def selected(selector: Object, namespaces: Namespaces) -> list[str]:
@@ -25,7 +25,11 @@ def selected(selector: Object, namespaces: Namespaces) -> list[str]:
 
 
 def preview(selector: Object, before: Object | None, namespaces: Namespaces | None) -> list[str]:
-    """Returns sentences about a new selector. `namespaces` is None if the visitor cannot list them."""
+    """Returns sentences that tell the user which namespaces a new selector matches, and what changes from
+    `before`.
+
+    `namespaces` is None if the user can't list them.
+    """
     if namespaces is None:
         labels = str(LabelSelector.of_object(selector))
         which = f"the namespaces with the labels {labels}" if labels else "all namespaces"
@@ -49,7 +53,9 @@ def preview(selector: Object, before: Object | None, namespaces: Namespaces | No
 
 
 def unknown_labels(selector: Object, namespaces: Namespaces) -> Iterator[str]:
-    """Yields a sentence for each key or value in the selector that no namespace has, with the nearest that exists."""
+    """Yields a warning for each label key or value in the selector that no namespace has, and suggests the
+    closest match.
+    """
     values: dict[str, set[str]] = {}
     for labels in namespaces.values():
         for key, value in labels.items():
@@ -60,7 +66,7 @@ def unknown_labels(selector: Object, namespaces: Namespaces) -> Iterator[str]:
             unknown["", key] = values
         else:
             unknown |= {
-                (f"{key}=", each): values[key] for each in wanted if each not in values[key]
+                (f"{key}=", value): values[key] for value in wanted if value not in values[key]
             }
     for (prefix, word), known in list(unknown.items())[:_MAX_CHECKED]:
         near = get_close_matches(word, known, n=1, cutoff=0.5)
@@ -69,7 +75,11 @@ def unknown_labels(selector: Object, namespaces: Namespaces) -> Iterator[str]:
 
 
 def common_labels(namespaces: Namespaces) -> dict[str, str]:
-    """Returns the labels that exist, as `key=value`, each with the number of its namespaces. Names come last."""
+    """Returns the existing namespace labels as `key=value`, each with a text that says how many namespaces
+    have it.
+
+    The `kubernetes.io/metadata.name` labels come last.
+    """
     counts = Counter(label for labels in namespaces.values() for label in labels.items())
     return {
         f"{key}={value}": f"{counts[key, value]} namespace{'s' * (counts[key, value] != 1)}"
@@ -80,5 +90,5 @@ def common_labels(namespaces: Namespaces) -> dict[str, str]:
 def _terms(selector: Object) -> Iterator[tuple[str, Sequence[str]]]:
     for key, value in selector.get("matchLabels", {}).items():
         yield key, [value]
-    for each in selector.get("matchExpressions", ()):
-        yield each["key"], each.get("values", ())
+    for expression in selector.get("matchExpressions", ()):
+        yield expression["key"], expression.get("values", ())

@@ -1,15 +1,18 @@
-"""Tables that sort, filter, page and export. The macro `show` in `templates/tables.html` renders one.
+"""Tables that can be sorted, filtered, paginated and exported. The macro `show` in `templates/tables.html`
+renders them.
 
-The state of a table is in the query, so everything works without scripts. For the key `projects`:
+A table's state is kept in the URL's query, so everything works without JavaScript. For a table with the key
+`quotas`:
 
-    projects=blue        only the rows that contain these words
-    projects-sort=-gpu   the key of the column to sort by; "-" for descending
-    projects-page=2
-    export=projects      all rows that match, as CSV, if the table is a variable of the view's Screen
+    quotas=blue        only the rows that contain these words
+    quotas-sort=-gpu   the key of the column to sort by; "-" for descending
+    quotas-page=2      the page to show
+    export=quotas      all matching rows as CSV, if the table is a variable of the view's Screen
 
-A table with a total adds up as it is displayed. The total is the server's, and covers rows that are on other pages, that
-the filter hides, or that were never read. So one more row, above the total, stands for all of those. The rows of a
-`summed_column` are rounded together, because rounding each by itself would lose or gain hundredths.
+If a table has a total, the displayed rows always add up to it. The total comes from the server, so it also
+covers rows that are on other pages, are hidden by the filter, or were never read. An extra row above the
+total represents all of those. The rows of a `summed_column` are rounded together, because rounding each one
+separately could make the sum differ by a few hundredths.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -28,7 +31,11 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Gauge:
-    """A bar below an amount. `limit` is shown next to the amount, and `pending` is the fraction of the bar that is lighter."""
+    """A usage bar that is drawn below an amount in a table cell.
+
+    `limit` is shown next to the amount. `pending` is the fraction of the bar that is drawn in a lighter
+    colour.
+    """
 
     percent: int
     level: str
@@ -38,10 +45,11 @@ class Gauge:
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """A value in a table. If there is a `number`, it is sorted and exported instead of the text.
+    """A cell in a table. If it has a `number`, that is used for sorting and exporting instead of the text.
 
-    `note` is shown below the text, and `level` (`ok`, `near`, `full` or `over`) makes the text a badge.
-    `bar` is the length of a bar before the text, in percent. A badge shows its `label` instead of the text, if it has one.
+    `note` is shown below the text. `level` (`ok`, `near`, `full` or `over`) turns the text into a badge,
+    which shows `label` instead of the text if that is set. `bar` is the length, in percent, of a bar that is
+    drawn before the text.
     """
 
     text: str = ""
@@ -56,7 +64,11 @@ class Cell:
 
 @dataclass(frozen=True)
 class ColumnSum(Generic[T]):
-    """The `total` of a column, and the `amount` that each row shows. Both are rounded nanos, which `text` formats."""
+    """The sum of a table column.
+
+    `total` is the column's total, and `amount` returns the value that a row displays. Both are rounded
+    amounts in nanos, which `text` formats.
+    """
 
     total: int
     amount: Callable[[T], int]
@@ -69,11 +81,11 @@ class ColumnSum(Generic[T]):
 
 @dataclass(frozen=True)
 class TableColumn(Generic[T]):
-    """A column. The filter looks at those of kind `text` and `prose`; long prose is cut on the page.
+    """A column of a table.
 
-    The cells of a `time` and of an `expiry` have RFC 3339 times in UTC.
-    `unit` is shown below the title. A column that is not `shown` is only exported.
-    `style` is a CSS class for the column's cells.
+    The filter searches the columns of kind `text` and `prose`, and long prose is truncated for display. Cells
+    of kind `time` and `expiry` contain RFC 3339 times in UTC. `unit` is shown below the title. If `shown` is
+    false, the column only appears in the CSV export. `style` is a CSS class for the column's cells.
     """
 
     key: str
@@ -88,7 +100,11 @@ class TableColumn(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class Table(Generic[T]):
-    """The `rows` that match the filter, sorted by `order`. `part` has those of the requested page."""
+    """A table that is ready to be rendered.
+
+    `rows` are all rows that match the filter, sorted by `order`, and `part` contains the rows on the
+    requested page.
+    """
 
     columns: Sequence[TableColumn[T]]
     rows: Sequence[T]
@@ -108,7 +124,9 @@ class Table(Generic[T]):
         return {column.key: "ascending", f"-{column.key}": "descending"}.get(self.order, "")
 
     def next_order(self, column: TableColumn[T]) -> str:
-        """Returns the order after a click on the column's heading. Numbers begin with the largest, times with the latest."""
+        """Returns the sort order that a click on the column's heading selects. Numbers and times start in
+        descending order.
+        """
         first = column.key
         second = f"-{column.key}"
         if column.kind in ("number", "time"):
@@ -117,10 +135,15 @@ class Table(Generic[T]):
 
     def exported(self) -> Iterator[list[str]]:
         """Yields the headings and all rows for a spreadsheet."""
-        yield [f"{it.title} ({it.unit})" if it.unit else it.title for it in self.columns]
+        yield [
+            f"{column.title} ({column.unit})" if column.unit else column.title
+            for column in self.columns
+        ]
         for row in self.rows:
             cells = (column.cell(row) for column in self.columns)
-            yield [visible(it.text) if it.number is None else f"{it.number:f}" for it in cells]
+            yield [
+                visible(cell.text) if cell.number is None else f"{cell.number:f}" for cell in cells
+            ]
 
 
 def table(
@@ -133,13 +156,15 @@ def table(
     cut_off: str = "",
     page_size: int = PAGE_SIZE,
 ) -> Table[T]:
-    """Returns the table that the query asks for. The first column names the row.
+    """Builds a table that is filtered, sorted and paginated according to the URL's `query`.
 
-    `order` applies unless the query has a valid one. Equal rows keep their order, and empty cells come last.
-    A column that is empty in all rows is only exported.
+    The first column must contain the row's name. `order` is the default sort order, which is used unless the
+    query has a valid one. Sorting is stable, and puts empty cells last. A column that is empty in all rows
+    only appears in the CSV export.
     """
     columns = [
-        replace(it, shown=it.shown and any(it.cell(row).text for row in rows)) for it in columns
+        replace(column, shown=column.shown and any(column.cell(row).text for row in rows))
+        for column in columns
     ]
     by_order = {sign + column.key: column for column in columns for sign in ("", "-")}
     if (asked := query.get(f"{key}-sort", "")) in by_order:
@@ -165,12 +190,14 @@ def matching_rows(columns: Sequence[TableColumn[T]], rows: Sequence[T], words: s
 def _sorted(rows: Sequence[T], column: TableColumn[T], *, descending: bool) -> list[T]:
     cells = [(column.cell(row), row) for row in rows]
     filled = [pair for pair in cells if pair[0].text]
-    filled.sort(key=lambda it: (it[0].number or 0, it[0].text.casefold()), reverse=descending)
+    filled.sort(key=lambda pair: (pair[0].number or 0, pair[0].text.casefold()), reverse=descending)
     return [row for _, row in filled] + [row for cell, row in cells if not cell.text]
 
 
 def budget_cell(use: BudgetUse, period: Period, level: str) -> Cell:
-    """Returns the cell that says how much of a budget is spent. A note marks any but the usual one, in money a month."""
+    """Returns a cell that shows how much of a budget is spent. A note describes the budget unless it's a
+    monthly cost budget.
+    """
     notes = [] if use.unit.is_money else [metric_noun(use.name, before=use.unit.name_over_time)]
     if notes or period is not Period.MONTH:
         notes.append(period.phrase)
@@ -179,7 +206,7 @@ def budget_cell(use: BudgetUse, period: Period, level: str) -> Cell:
 
 
 def budget_column(cell: Callable[[T], Cell], currency: str) -> TableColumn[T]:
-    """Returns the column for the cells of `budget_cell`."""
+    """Returns a "Budget" column whose cells are made by `budget_cell`."""
     unit = f"{currency} a month".strip()
     return TableColumn("budget", "Budget", cell, "number", unit, style="gauged")
 
@@ -194,16 +221,18 @@ def summed_column(
     *,
     over_time: bool = False,
 ) -> TableColumn[T]:
-    """Returns a column of amounts in nanos that add up to `total`, which may also cover rows that were not read.
+    """Returns a column of amounts, in nanos, that are rounded so that they add up to `total`.
 
-    `total` is None if the rows overlap. `over_time` says that the amounts are spending, which always has two decimals.
+    The total may also cover rows that weren't read. Pass None if the rows overlap and so have no total. Set
+    `over_time` if the amounts are spending, which is always shown with two decimals.
     """
     exact = [amount(row) for row in rows]
     if total is None:
         rounded = [unit.rounded(nanos) for nanos in exact]
     else:
         rounded = rounded_parts([*exact, total - sum(exact)], unit.nanos // 100)
-    # Rows need not be hashable, and the column keeps them alive.
+    # Rows may not be hashable, so they are keyed by id(). Storing the row too keeps that id from being
+    # reused.
     amounts = {id(row): (row, exact[index], rounded[index]) for index, row in enumerate(rows)}
 
     def text(nanos: int) -> str:

@@ -1,4 +1,4 @@
-"""The overview's table of teams. The server decides what a team is, and has computed all amounts."""
+"""Builds the table of teams in the overview. The server defines the teams and computes all amounts."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -28,14 +28,16 @@ _LEVELS: Final = {BELOW_THRESHOLD: "ok", NEAR_LIMIT: "near", EXHAUSTED: "full"}
 _IDLE: Final = InUse("", {}, {}, {})
 _COUNT: Final = PlainUnit.of("pods")
 _SOON: Final = timedelta(days=31)
-"""A budget that never renews always runs out at some time. That is worth a warning only if it is this close."""
+"""A budget that never renews always runs out eventually, so a warning is only shown if it will run out within
+this time.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class TeamRow:
-    """A row of the table. `team` is None for a namespace that has only past spending.
+    """One row in the table of teams. `team` is None for a namespace that only has past spending.
 
-    `shortfall` is when its budget runs out, if that is soon or has happened.
+    `shortfall` is the time at which the budget runs out, if that will happen soon or has already happened.
     """
 
     name: str
@@ -56,9 +58,10 @@ class TeamRow:
 
 
 def team_rows(bill: Bill, refusals: Mapping[str, RefusalCount]) -> list[TeamRow]:
-    """Returns the rows of a bill by team: first those whose budget runs out, soonest first, and then the largest.
+    """Builds the table rows from a bill that is grouped by team. `refusals` is keyed by namespace.
 
-    `refusals` are by namespace.
+    Teams whose budget is running out come first, soonest first, followed by the others from largest to
+    smallest.
     """
     in_use = {row.name: row for row in bill.in_use}
     spent = bill.outlook.spent if bill.outlook else {}
@@ -81,7 +84,7 @@ def team_rows(bill: Bill, refusals: Mapping[str, RefusalCount]) -> list[TeamRow]
 def team_columns(
     bill: Bill, rows: Sequence[TeamRow], link: Callable[[TeamRow], str]
 ) -> list[TableColumn[TeamRow]]:
-    """Returns the columns. `link` returns the address of a row's details."""
+    """Returns the columns for the table of teams. `link` returns the URL of a row's details."""
 
     def namespaces(row: TeamRow) -> Cell:
         return Cell(" ".join(row.team.namespaces if row.team else ()))
@@ -124,7 +127,9 @@ def _about(row: TeamRow) -> str:
 
 
 def _usage_column(measure: str, rows: Sequence[TeamRow], total: InUse) -> TableColumn[TeamRow]:
-    """Returns the column of what is running. Its bars also show what is pending, because limits count that too."""
+    """Returns the column for a resource's running amounts. Its bars include pending amounts, which count
+    against limits too.
+    """
     unit = PlainUnit.of(measure)
     column = summed_column(
         measure,

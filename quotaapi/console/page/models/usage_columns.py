@@ -1,4 +1,6 @@
-"""The columns of the view Usage. Running amounts come first, and pending amounts have columns of their own."""
+"""Defines the columns of the Usage view. Running amounts come first, followed by separate columns for pending
+amounts.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -18,7 +20,10 @@ Row = TypeVar("Row", bound=InUse | ObjectGroup)
 def ledger_columns(
     rows: Sequence[InUse], total: InUse | None, measure: str, currency: str
 ) -> list[TableColumn[InUse]]:
-    """Returns the columns of amounts for namespaces, billing labels or quotas. `measure` is what the share is of."""
+    """Returns the amount columns for a table of namespaces, billing labels or quotas.
+
+    `measure` is the metric for which the Share column is computed.
+    """
     running = [
         _count("shoots", "Clusters", rows, total, lambda row: row.running.get("shoots", 0)),
         _count("pods", "Pods", rows, total, lambda row: row.running.get("pods", 0)),
@@ -33,7 +38,7 @@ def ledger_columns(
 def group_columns(
     rows: Sequence[ObjectGroup], total: ObjectGroup, measure: str, currency: str
 ) -> list[TableColumn[ObjectGroup]]:
-    """Returns the columns of amounts for workloads, creators or the values of a label."""
+    """Returns the amount columns for a table of workloads, creators or label values."""
     running = _count("count", "Objects", rows, total, lambda row: row.running_count * NANOS)
     pending = _count(
         "pending:count", "Pending objects", rows, total, lambda row: row.pending_count * NANOS

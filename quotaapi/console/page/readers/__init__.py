@@ -1,1 +1,1 @@
-"""Reads what several views need, and the plugin does not."""
+"""Fetches data that is shared by several views of the web UI, but isn't needed by the plugin."""

@@ -1,6 +1,7 @@
-"""Reads what needs the attention of an administrator or of a team member.
+"""Reads the issues that need the attention of an administrator or a team member.
 
-The query parameter `attention` lists all items of one topic, instead of the most urgent of all topics.
+By default, the most urgent items of all topics are shown. The query parameter `attention` selects all items
+of one topic instead.
 """
 
 from collections import Counter
@@ -20,9 +21,10 @@ from quotaapi.console.page.visit import Visit
 
 @dataclass(frozen=True, slots=True)
 class Attention:
-    """The items to show, and the number of all items by topic. `topic` is the chosen one, or empty.
+    """The issues to display, and the total number of issues in each topic.
 
-    `cut_off` is a sentence if not all objects that expire could be read.
+    `topic` is the selected topic, if any. `cut_off` is a warning if there were too many expiring objects to
+    read them all.
     """
 
     items: Sequence[Item]
@@ -36,14 +38,16 @@ class Attention:
 
     @property
     def unlisted(self) -> int:
-        """The number of the chosen topic's items that are too many to show."""
+        """The number of items in the selected topic that aren't displayed because there are too many."""
         return self.counts[Topic(self.topic)] - len(self.items) if self.topic else 0
 
 
 async def for_administrator(
     visit: Visit, quotas: Sequence[Object], *, everything: bool
 ) -> Attention:
-    """Returns what needs attention under the Quotas, which are all that exist if `everything` is set."""
+    """Returns the issues with the given Quotas that need attention. Set `everything` if these are all Quotas
+    that exist.
+    """
     now = visit.clock()
     in_namespaces = await reader.namespaces_of(
         visit, [quota for quota in quotas if not is_shared(quota)]
@@ -65,7 +69,7 @@ async def for_administrator(
 
 
 async def for_user(visit: Visit, applied: Sequence[Object]) -> Attention:
-    """Returns what needs attention in the visitor's own namespace, given its AppliedQuotas."""
+    """Returns the issues that need attention in the user's own namespace, given its AppliedQuotas."""
     now = visit.clock()
     expiring = await _expiring(visit, namespace=visit.home)
     items = (
@@ -80,7 +84,9 @@ async def for_user(visit: Visit, applied: Sequence[Object]) -> Attention:
 async def _expiring(
     visit: Visit, quotas: Sequence[Object] | None = None, namespace: str = ""
 ) -> ChargedObjects:
-    """Returns at least the objects that expire within a week. Metered objects never expire."""
+    """Returns the objects that expire within a week, and possibly others. Metered objects are skipped, as
+    they never expire.
+    """
     end = (visit.clock() + WEEK).date()
     selections = (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS)
     return await object_reader.charged(

@@ -1,4 +1,4 @@
-"""Reads the bill behind the views Usage and Bill, and finds out which of its rows the visitor can open."""
+"""Reads the bill for the Usage and Bill views, and determines which of its rows the user can open."""
 
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
@@ -17,9 +17,10 @@ from quotaapi.console.page.visit import Visit
 
 @dataclass(frozen=True, slots=True)
 class Breakdown:
-    """The `bill` that a view shows. Someone who may read only some quotas has several `choices`, which can overlap.
+    """The `bill` that the Usage or Bill view displays.
 
-    `quotas` has the quotas whose bills the visitor may read, or is None if they may read all.
+    A user who may only read some quotas has several bills to choose from (`choices`), which can overlap.
+    `quotas` contains the quotas whose bills the user may read, or is None if they may read all of them.
     """
 
     filters: Filters
@@ -33,11 +34,11 @@ class Breakdown:
         return label_title(self.bill.group_noun)
 
     def name_cell(self, name: str) -> Cell:
-        """Returns the name of one of the bill's rows, with the link to its details."""
+        """Returns a cell with the name of one of the bill's rows, linked to that row's details."""
         return Cell(name or f"(no {self.bill.group_noun})", link=self._details(name))
 
     def link(self, **changes: str | None) -> str:
-        """Returns the address of a narrower table, which stays under the quota that this bill is limited to."""
+        """Returns the URL of a more detailed table. If this bill is limited to a quota, the new table is too."""
         scope = {"quota": self.bill.quota or None, "under": None}
         return self.filters.link(**(scope | changes))
 
@@ -50,11 +51,11 @@ class Breakdown:
 
 
 async def read(visit: Visit, filters: Filters, query: BillQuery, *, past: bool) -> Breakdown:
-    """Reads the bill for a query, or the part of it that the visitor may see. Raises KubeError."""
+    """Reads the bill for a query, or as much of it as the user may see. Raises KubeError."""
     bills = await read_bills(visit, query, past=past)
     is_unknown = all(bill.quota and not (bill.rows or bill.in_use) for bill in bills)
     if query.namespace and not query.quota and is_unknown:
-        # A namespace that the visitor may not see must not look empty.
+        # Fail if the user may not see the namespace, rather than making it look empty.
         await reader.quotas_of_namespace(visit, query.namespace)
     bill = consumers.chosen(visit, bills)
     quotas = None
@@ -65,7 +66,7 @@ async def read(visit: Visit, filters: Filters, query: BillQuery, *, past: bool) 
 
 
 async def related_pages(visit: Visit, found: Breakdown) -> dict[str, str]:
-    """Returns the addresses of the pages about the filtered namespace or quota, by title, if the visitor can open them."""
+    """Returns a link (title and URL) to the detail view of the filtered namespace or quota, if the user can open it."""
     namespace = found.filters.namespace
     quota = found.filters.quota
     if namespace:

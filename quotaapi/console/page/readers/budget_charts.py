@@ -1,4 +1,4 @@
-"""Reads the daily spending for the charts of budgets."""
+"""Reads the daily spending that budget charts display."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -18,7 +18,9 @@ from quotaapi.console.periods import DayRange
 async def of_budgets(
     visit: Visit, budgets: Iterable[AppliedBudget], namespace: str = ""
 ) -> list[BudgetChart]:
-    """Returns a chart for each budget. Those who may not read a quota's whole bill get the share of `namespace`."""
+    """Returns a chart for each budget. If the user may not read a quota's whole bill, the chart shows
+    `namespace`'s share.
+    """
     return [await _chart(visit, budget, namespace) for budget in budgets]
 
 

@@ -1,11 +1,13 @@
-"""Reads the history for the charts and sparklines of the pages that show usage.
+"""Reads the usage history for the web UI's charts and sparklines.
 
-All numbers come from bills by day. These query parameters choose the chart:
+All data comes from daily bills. These query parameters control the chart:
 
 * `metric` is the metric to show.
-* `range` names a range of days that ends today. Alternatively, the period can be given as for a report.
-* `under` chooses a quota, if the visitor can see a namespace only through quotas, and there are several.
-* `export=history` returns the chart's days as CSV.
+* `range` names a range of days that ends today. Alternatively, the period can be given in the same way as for
+  the bill.
+* `under` chooses a quota, if the user can only see a namespace through its quotas and there are several of
+  them.
+* `export=history` returns the chart's daily values as CSV.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -41,17 +43,21 @@ from quotaapi.console.page.visit import Visit, download
 from quotaapi.console.periods import DayRange, period_of, presets
 
 MAX_NAMESPACE_DAYS: Final = 40_000
-"""The maximum for a chart's number of namespaces times its number of days. Reading that many takes the server about two seconds."""
+"""The maximum size of a chart, as namespaces multiplied by days. The server needs about two seconds to read
+that many.
+"""
 
 Trend = Callable[[str], str]
-"""Returns the sparkline of a metric, or "" if there is none."""
+"""A function that returns the sparkline for a metric, or "" if there is none."""
 
 
 @dataclass(frozen=True, slots=True)
 class HistoryPanel:
-    """A chart and its choices. It shows what `bill` covers, which is one of `choices`. `recent` has the last 30 days.
+    """A history chart, together with the options for changing it.
 
-    `left_out` counts the projects that the chart lacks. `costs` has a project's cost by month.
+    The chart covers the same quota or namespace as `bill`, which is one of `choices`. `recent` is the history
+    of the last 30 days. `left_out` is the number of namespaces that are missing from the chart. `costs`
+    contains a namespace's cost by month.
     """
 
     chart: Chart
@@ -72,7 +78,7 @@ class HistoryPanel:
 
 
 async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
-    """Returns the history of all projects of a quota, or None if the visitor may not read it."""
+    """Returns the usage history of all of a quota's namespaces, or None if the user may not read it."""
     spec = quota["spec"]
     query = BillQuery(PRESENT, quota=namespace_and_name(quota), metrics=(COST,))
     bill = await if_readable(read_bill(visit, query, past=True))
@@ -93,9 +99,10 @@ async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
 async def of_namespace(
     visit: Visit, namespace: str, applied: Sequence[Object]
 ) -> HistoryPanel | None:
-    """Returns the history of a namespace, or None if the visitor may not read it, or it has neither quota nor history.
+    """Returns the usage history of a namespace, or None if the user may not read it or it has neither quotas
+    nor history.
 
-    A quota's owner without rights in the namespace sees what it has spent under one of their quotas.
+    A quota owner who has no permissions in the namespace sees its spending under one of their quotas.
     """
     bills = await consumers.this_month(visit, namespace)
     bills = [bill for bill in bills if not bill.quota or bill.rows or bill.in_use] or bills[:1]
@@ -119,7 +126,7 @@ def _trend(history: History | None, group: str, *, shared: bool = True) -> Trend
 
 
 async def _pages(visit: Visit, query: BillQuery, days: DayRange) -> list[Bill]:
-    """Returns all pages of a bill by day."""
+    """Reads all pages of a daily bill."""
     query = replace(query, period=days, by_day=True)
     first = await read_bill(visit, query, past=True)
     return [first, *[page async for page in later_pages(visit, query, first)]]
@@ -134,7 +141,11 @@ def _recent_days(today: date, count: int = RANGES["month"]) -> DayRange:
 
 
 def _chosen_days(visit: Visit, today: date) -> DayRange:
-    """Returns the days of the chart, as far as they are kept and have begun. Raises ConsoleError."""
+    """Returns the days that the user selected for the chart, limited to the retained history and to today at
+    the latest.
+
+    Raises ConsoleError if the period is invalid.
+    """
     if any(map(visit.query.get, ("month", "quarter", "from", "to"))):
         asked = period_of(visit.query, today)
         oldest = today - timedelta(KEPT_DAYS)
@@ -144,14 +155,16 @@ def _chosen_days(visit: Visit, today: date) -> DayRange:
 
 
 def _restricted(specs: Sequence[Object]) -> list[str]:
-    """Returns the metrics with a budget, and then those with a limit."""
+    """Returns the metrics that have a budget in any of the quota specs, followed by the metrics that have a limit."""
     budgeted = sorted(canonical_name(name) for spec in specs for name in budget_metrics(spec))
     limited = sorted(canonical_name(name) for spec in specs for name in dict_at(spec, "metrics"))
     return list(dict.fromkeys((*budgeted, *limited)))
 
 
 def _metrics(visit: Visit, specs: Sequence[Object], recent: History) -> tuple[list[str], str]:
-    """Returns the metrics to choose from, and the chosen one. By default, that is the first that was used."""
+    """Returns the metrics that the chart offers, and the selected one. The default is the first metric with
+    any usage.
+    """
     used = recent.metrics()
     used = {name for name in used if name != CLAIM_COUNT and not name.startswith("count/")} or used
     asked = canonical_metric(visit.query.get("metric", ""))
@@ -163,7 +176,9 @@ def _metrics(visit: Visit, specs: Sequence[Object], recent: History) -> tuple[li
 def _levels(
     metric: str, spec: Object, limits: Mapping[str, str], budgets: Mapping[str, str], whose: str
 ) -> list[ChartLine]:
-    """Returns the present limit, and the usage at which the budget lasts for an average period."""
+    """Returns the chart's horizontal lines: the current limit, and the steady usage at which the budget lasts
+    an average period.
+    """
     lines = [(f"Limit{whose}", limits, 1)]
     period = budget_period(spec)
     if period.average_hours is not None:
@@ -178,7 +193,9 @@ def _levels(
 
 
 def _covering(bill: Bill, applied: Sequence[Object]) -> list[Object]:
-    """Returns the AppliedQuotas that count everything in a namespace's bill, so that their limits suit its chart."""
+    """Returns the AppliedQuotas that cover everything in a namespace's bill, so that their limits can be
+    drawn in its chart.
+    """
     if bill.quota:
         return [quota for quota in applied if quota_name_of(quota) == bill.quota]
     bindings = {name for quota in applied for name in bindings_of(quota)}
@@ -186,7 +203,7 @@ def _covering(bill: Bill, applied: Sequence[Object]) -> list[Object]:
 
 
 def _lowest_levels(metric: str, applied: Sequence[Object]) -> list[ChartLine]:
-    """Returns the lines of the AppliedQuota that restricts a metric the most."""
+    """Returns the horizontal chart lines for whichever AppliedQuota restricts a metric the most."""
     choices = []
     for quota in applied:
         spec = quota["spec"]
@@ -201,7 +218,9 @@ def _lowest_levels(metric: str, applied: Sequence[Object]) -> list[ChartLine]:
 async def _in_range(
     visit: Visit, scope: BillQuery, metric: str, recent: History
 ) -> tuple[History, int]:
-    """Returns the history of the chosen range, and the number of projects that were too many to read."""
+    """Reads the history for the selected range. Also returns the number of namespaces that were skipped to
+    limit its size.
+    """
     chosen = _chosen_days(visit, recent.today)
     query = replace(scope, metrics=(metric,))
     if visit.exports("history"):
@@ -220,7 +239,9 @@ async def _in_range(
 
 
 def _days(pages: Sequence[Bill], metric: str) -> Iterator[Sequence[str]]:
-    """Yields a header, and the exact amount of each day and project after its corrections."""
+    """Yields the rows of the CSV export: a header, and the exact spending of each namespace on each day,
+    after corrections.
+    """
     default = PlainUnit.of(metric, currency=pages[0].currency)
     unit = next((page.units[metric] for page in pages if metric in page.units), default)
     yield "date", "namespace", f"{metric} {unit.name_over_time}".strip()
@@ -230,7 +251,9 @@ def _days(pages: Sequence[Bill], metric: str) -> Iterator[Sequence[str]]:
 
 
 async def _costs(visit: Visit, this_month: Bill) -> dict[date, int]:
-    """Returns the cost in the last month and in this one, or nothing if there was none."""
+    """Returns the cost in the previous and the current month, keyed by their first day. The result is empty
+    if both are zero.
+    """
     period = DayRange.month(this_month.today).neighbours()[0]
     query = replace(scope_of(this_month), period=period, metrics=(COST,))
     last_month = await read_bill(visit, query, past=True)

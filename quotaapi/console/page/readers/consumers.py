@@ -1,7 +1,7 @@
-"""Reads this month's bill, and summarises a namespace: its cost, its usage and its largest workloads.
+"""Reads this month's bill, and summarises a namespace's cost, usage and largest workloads.
 
-All sums come from the server's bill. Someone who may read only some quotas gets a bill for each of them. Those bills
-may overlap, so a view shows one of them, which the query parameter `under` chooses.
+All sums come from the server's bill. A user who may only read some quotas gets a separate bill for each of
+them. Because those bills may overlap, a view shows only one, which the query parameter `under` selects.
 """
 
 from collections import Counter
@@ -25,9 +25,10 @@ _HEADLINE: Final = ("gpu", "cpu", "memory", "requests.storage", "pods")
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """The numbers of one namespace, in nanos. `bill` is where they come from, and `chart` is None without prices.
+    """A summary of one namespace's usage and cost. Amounts are in nanos.
 
-    `workloads` are ranked by what they are running of the metric `measure`.
+    `bill` is the source of the data, and `chart` is None if there are no prices. `workloads` are ranked by
+    their running amount of the metric `measure`.
     """
 
     bill: Bill
@@ -38,16 +39,17 @@ class Summary:
 
 
 async def this_month(visit: Visit, namespace: str = "") -> list[Bill]:
-    """Returns this month's bills for everything that the visitor may see, or for one namespace."""
+    """Returns this month's bills for everything that the user may see, or for one namespace."""
     query = BillQuery(namespace=namespace, outlook=True)
     return await if_allowed(read_bills(visit, query, past=True)) or []
 
 
 async def with_present_usage(visit: Visit, bill: Bill) -> Bill:
-    """Returns the bill with up-to-date usage.
+    """Returns the bill with its current usage brought up to date.
 
-    An open page keeps a month's bill for as long as possible, because the server has to read each of its days.
-    A bill for the present has the same usage, and is cheap enough to be read more often.
+    During live updates, a month's bill is cached for as long as possible, because the server has to read
+    every day in it. A bill for the `PRESENT` period contains the same usage, and is cheap enough to read more
+    often.
     """
     if visit.reads is None:
         return bill
@@ -60,26 +62,30 @@ async def with_present_usage(visit: Visit, bill: Bill) -> Bill:
 
 
 def chosen(visit: Visit, bills: Sequence[Bill]) -> Bill:
-    """Returns the bill that the query chooses, or else the one that covers the most namespaces."""
+    """Returns the bill that the query parameter `under` selects or, by default, the one that covers the most
+    namespaces.
+    """
     asked = visit.query.get("under")
     return max(bills, key=lambda bill: (asked == bill.subject, len(bill.in_use), len(bill.rows)))
 
 
 def measure_of(bill: Bill) -> str:
-    """Returns the metric by which the present usage in a bill is ranked. Pending amounts decide only if nothing is running."""
+    """Chooses the metric by which to rank the current usage in a bill. Pending amounts are only considered if
+    nothing is running.
+    """
     running = [row.running for row in bill.in_use if row.running]
     return main_measure(running or [row.pending for row in bill.in_use])
 
 
 async def summary(visit: Visit, bills: Sequence[Bill]) -> Summary | None:
-    """Summarises the chosen one of a namespace's bills, or returns None if there is none."""
+    """Summarises a namespace from the selected one of its `bills`. Returns None if there are no bills."""
     if not bills:
         return None
     bill = await with_present_usage(visit, chosen(visit, bills))
     measure = measure_of(bill)
     in_use = bill.in_use_total.running if bill.in_use_total else {}
     running = {metric: measured(in_use, metric) for metric in _HEADLINE}
-    # One of the groups may be that of the objects without a workload.
+    # Read one extra group, because one of them may consist of the objects without a workload.
     groups = (await read_groups(visit, bill, WORKLOAD, measure, _RANKED + 1)).groups
     workloads = Counter(
         {group.name: measured(group.running, measure) for group in groups if group.name}

@@ -1,4 +1,4 @@
-"""Reads what quotas have done to workloads: the recent refusals, and the upcoming evictions."""
+"""Reads the effects of quota enforcement on workloads: recent refusals and upcoming evictions."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -15,7 +15,7 @@ _MAX_REFUSALS: Final = 1000
 
 
 async def refusals(visit: Visit, query: RefusalQuery) -> Table[Refusal] | None:
-    """Returns the refusals of the last seven days, newest first, or None if the visitor may not read them."""
+    """Returns a table of the refusals in the last seven days, newest first, or None if the user may not read them."""
     rows = await if_readable(read_refusals(visit, query, limit=_MAX_REFUSALS + 1))
     if rows is None:
         return None
@@ -31,7 +31,10 @@ async def refusals(visit: Visit, query: RefusalQuery) -> Table[Refusal] | None:
 
 
 async def evictions(visit: Visit, quotas: Iterable[Object], *, namespace: bool) -> Table[Eviction]:
-    """Returns the pods that Quotas or AppliedQuotas will evict, earliest first, with or without their `namespace`."""
+    """Returns a table of the pods that the given Quotas or AppliedQuotas will evict, earliest first.
+
+    The table has a namespace column if `namespace` is true.
+    """
     found = await read_evictions(visit, quotas)
     cut_off = (
         ""

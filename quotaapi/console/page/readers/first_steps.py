@@ -1,4 +1,4 @@
-"""Finds out which steps of setting up an installation are done."""
+"""Determines which of the steps for setting up a new installation have been completed."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -17,10 +17,11 @@ _USUAL_SELECTOR: Final = {"matchLabels": {"quota.garden.sapcloud.io/metered": "t
 
 @dataclass(frozen=True, slots=True)
 class FirstSteps:
-    """The state of an installation in which no quota limits anything yet.
+    """The setup progress of an installation in which no quota limits anything yet.
 
-    `meter` names the Meter for pods, or else any other, and is empty if there is none. `labels` make a namespace metered.
-    `namespaces` counts the metered ones, and is None if the visitor may not list namespaces.
+    `meter` is the name of the Meter for pods or, failing that, of any other Meter, and is empty if there is
+    none. `labels` are the labels that a namespace needs in order to be metered. `namespaces` is the number of
+    metered namespaces, or None if the user may not list namespaces.
     """
 
     meter: str
@@ -43,7 +44,7 @@ class FirstSteps:
 
 
 async def read_first_steps(visit: Visit, *, has_usage: bool) -> FirstSteps | None:
-    """Returns the state of the first steps, or None if the visitor may not list Meters."""
+    """Returns the setup progress of the installation, or None if the user may not list Meters."""
     meters = await if_allowed(visit.items("meters"))
     if meters is None:
         return None

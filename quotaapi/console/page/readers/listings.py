@@ -1,4 +1,4 @@
-"""Lists that several views show."""
+"""Lists of objects that are shared by several views."""
 
 from collections.abc import Container, Sequence
 
@@ -13,22 +13,25 @@ from quotaapi.console.page.visit import Visit
 async def users_of_bindings(
     visit: Visit, namespace: str, names: Container[str]
 ) -> tuple[int, int] | None:
-    """Counts the clusters and the claims that are charged through the bindings. Returns None if they may not be listed, or are too many.
+    """Counts the clusters and the claims that use the named bindings.
 
-    Without that limit, a project could fill its namespace until the form that ends its access times out.
+    Returns None if the user may not list them, or if there are too many. Without that limit, a team could
+    create so many objects that the form for ending its access would time out.
     """
     bound = ObjectQuery("claims", "quotaclaims", ("secretBindingRef.name!=",))
     shoots, claims = [await listing(visit, query, namespace) for query in (CLUSTERS, bound)]
     if not (shoots and claims and shoots.complete and claims.complete):
         return None
     clusters, others = (
-        sum(it.get("binding") in names for it in each.items) for each in (shoots, claims)
+        sum(item.get("binding") in names for item in result.items) for result in (shoots, claims)
     )
     return clusters, others
 
 
 def table_of_requests(visit: Visit, requests: Sequence[RawQuotaRequest]) -> Table[RawQuotaRequest]:
-    """Returns a table of QuotaRequests. Unless the query sorts it, the pending ones come first, then the newest."""
+    """Returns a table of QuotaRequests. By default, pending requests come first, and each group is sorted
+    newest first.
+    """
 
     def order(request: RawQuotaRequest) -> tuple[bool, str]:
         return request["status"]["phase"] == PENDING, request["metadata"]["creationTimestamp"]

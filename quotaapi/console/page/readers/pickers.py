@@ -1,4 +1,4 @@
-"""The choices that forms offer. If the visitor may not list something, the form has a plain text field for it."""
+"""Reads the choices that forms offer. If the user may not list them, the form shows a plain text field instead."""
 
 from apis.garden.v1beta1.metric_names import COST, KNOWN, SUPPORTED, canonical_metric
 from apis.garden.v1beta1.workers import providers_in
@@ -15,17 +15,22 @@ async def namespaces(visit: Visit) -> Namespaces | None:
     found = await _metadata(visit, "namespaces")
     if found is None:
         return None
-    return {each["name"]: {NAME_LABEL: each["name"], **dict_at(each, "labels")} for each in found}
+    return {
+        metadata["name"]: {NAME_LABEL: metadata["name"], **dict_at(metadata, "labels")}
+        for metadata in found
+    }
 
 
 async def secrets(visit: Visit, namespace: str) -> list[str]:
     """Returns the names of a namespace's Secrets, if they can be listed. Their data is never requested."""
     found = await _metadata(visit, "secrets", namespace) if namespace else None
-    return sorted(each["name"] for each in found or ())
+    return sorted(metadata["name"] for metadata in found or ())
 
 
 async def metrics(visit: Visit) -> list[str]:
-    """Returns the metrics with a fixed name, and those that other quotas limit."""
+    """Returns the metric names to suggest in a form: the built-in metrics, and any others that existing
+    quotas limit.
+    """
     quotas = await if_allowed(visit.items("quotas")) or ()
     named = {name for quota in quotas for name in dict_at(quota, "spec", "metrics")}
     fixed = (name for name in SUPPORTED if visit.has_profiles or name not in KNOWN or name == COST)
@@ -37,9 +42,9 @@ async def offers(visit: Visit) -> dict[str, Object]:
     return {
         f"{profile['metadata']['name']}/{provider}": {
             kind: [
-                each
-                for each in dict_at(profile, "spec", provider, "constraints").get(kind) or ()
-                if each.get("usable") is not False
+                offered
+                for offered in dict_at(profile, "spec", provider, "constraints").get(kind) or ()
+                if offered.get("usable") is not False
             ]
             for kind in ("machineTypes", "volumeTypes")
         }
@@ -50,9 +55,10 @@ async def offers(visit: Visit) -> dict[str, Object]:
 
 async def _metadata(visit: Visit, plural: str, namespace: str = "") -> list[Object] | None:
     try:
-        return [each["metadata"] for each in await visit.items(plural, namespace)]
+        return [obj["metadata"] for obj in await visit.items(plural, namespace)]
     except KubeError as error:
-        # A stand-alone server has no such lists, and a namespace that was typed may be invalid.
+        # A stand-alone server doesn't serve these resources, and the user may have typed an invalid
+        # namespace.
         if error.status not in (400, 403, 404, 405, 406):
             raise
         return None

@@ -1,4 +1,4 @@
-"""Reads what is running and what is pending under a quota or in a namespace, for the views that show limits."""
+"""Reads the running and pending amounts of a quota or a namespace, for the views that show limits."""
 
 from collections.abc import Iterable, Sequence
 
@@ -15,13 +15,13 @@ from quotaapi.console.reader import QuotaKey
 
 
 async def of_quota(visit: Visit, quota: QuotaKey) -> Bill | None:
-    """Returns a bill with the present usage of all the quota's namespaces, or None if the visitor may not read it."""
+    """Returns a bill with the current usage of all of a quota's namespaces, or None if the user may not read it."""
     bill = await if_readable(read_bill(visit, BillQuery(PRESENT, quota=quota)))
     return None if bill is None or bill.namespace else bill
 
 
 async def of_trees(visit: Visit, trees: Iterable[Tree]) -> dict[str, InUse]:
-    """Returns the present usage of the quotas in the trees, by `namespace/name`, as far as the visitor may read it."""
+    """Returns the current usage of each quota in the trees that the user may read, keyed by `namespace/name`."""
     found: dict[str, InUse] = {}
     for tree in trees:
         query = BillQuery(PRESENT, group_by=BY_QUOTA, quota=tree.root.key)
@@ -32,15 +32,16 @@ async def of_trees(visit: Visit, trees: Iterable[Tree]) -> dict[str, InUse]:
 
 
 async def of_namespace(visit: Visit, namespace: str) -> Bill | None:
-    """Returns a bill with the present usage of a namespace, or None if the visitor may not read it."""
+    """Returns a bill with the current usage of a namespace, or None if the user may not read it."""
     return await if_readable(read_bill(visit, BillQuery(PRESENT, namespace=namespace)))
 
 
 async def for_form(visit: Visit) -> Sequence[InUse] | None:
-    """Returns the usage that the limits in a quota's form would apply to, or None if it is not known.
+    """Returns the current usage to show next to the limits in a quota's form, or None if it's unknown.
 
-    That is one sum for a shared quota, and a row for each namespace otherwise. The usage of a new quota is known
-    if it is shared and selects one value of a billing label, because the server can then add it up.
+    The result is a single total for a shared quota, and one row per namespace otherwise. For a new quota, the
+    usage is only known if the quota is shared and selects one value of a billing label, because only then can
+    the server add it up.
     """
     is_shared = visit.form.get("spec.scope") != Scope.PROJECT
     if visit.name:

@@ -1,4 +1,4 @@
-"""Asks the server how other prices would change the hourly cost of a Meter's running objects."""
+"""Asks the server how new prices would change the hourly cost of a Meter's running objects."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,7 +16,9 @@ from quotaapi.console.reads import BillRead
 
 @dataclass(frozen=True, slots=True)
 class CostEstimate:
-    """What a number of running `objects` cost per hour `before` and `after` a change of prices, in nanos."""
+    """The hourly cost, in nanos, `before` and `after` a price change. `objects` is the number of running
+    objects it covers.
+    """
 
     objects: int
     before: int
@@ -25,7 +27,9 @@ class CostEstimate:
 
 
 async def estimate(visit: Visit, meter: str, prices: Sequence[Object]) -> CostEstimate | None:
-    """Returns the server's estimate for valid prices, or None if the visitor may not read the whole bill."""
+    """Asks the server to estimate the cost under new prices, which must be valid. Returns None if the user
+    may not read the whole bill.
+    """
     parameters = {
         **PRESENT.parameters,
         "metrics": COST,

@@ -1,4 +1,6 @@
-"""Reads the month's bill by team for the overview. The number of API requests does not depend on the number of teams."""
+"""Reads this month's bill, grouped by team, for the overview. The number of API requests doesn't depend on
+the number of teams.
+"""
 
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
@@ -22,7 +24,9 @@ from quotaapi.console.refusals import RefusalQuery, count_by_namespace
 
 @dataclass(frozen=True, slots=True)
 class TeamsOverview:
-    """The chart and the table of `bill`, which is one of the `choices` that the visitor may read."""
+    """The overview's chart and table of teams. Both show `bill`, which is one of the bills that the user may
+    read (`choices`).
+    """
 
     bill: Bill
     choices: Sequence[Bill]
@@ -31,7 +35,10 @@ class TeamsOverview:
 
 
 async def read_teams(visit: Visit, quotas: Sequence[Object]) -> TeamsOverview | None:
-    """Returns the teams, or None if the visitor may read no bill. `quotas` are those whose pages they can open."""
+    """Reads the overview of teams, or returns None if the user may not read any bill.
+
+    `quotas` are the quotas whose detail views the user can open.
+    """
     query = BillQuery(group_by=BY_TEAM, outlook=True)
     if not (bills := await if_allowed(read_bills(visit, query, past=True))):
         return None
@@ -45,7 +52,9 @@ async def read_teams(visit: Visit, quotas: Sequence[Object]) -> TeamsOverview | 
 
 
 def _link(bill: Bill, quotas: Container[str], row: TeamRow) -> str:
-    """Returns the page of a team's quota or namespace or, if the visitor cannot open that, its usage or its bill."""
+    """Returns the URL of a team's quota or namespace. If the user can't open that, it links to the team's
+    usage or bill instead.
+    """
     if row.is_quota and row.name in quotas:
         return f"/quotas/{row.name}"
     if not row.is_quota and row.team and (not bill.quota or row.team.quota in quotas):

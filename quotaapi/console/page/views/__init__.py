@@ -1,1 +1,3 @@
-"""The views, one function for each page. A form is posted to the view that shows it, which then redirects."""
+"""The views of the web UI, with one function for each route. A form is posted to the view that displays it,
+which then redirects.
+"""

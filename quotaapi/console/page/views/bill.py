@@ -1,7 +1,8 @@
-"""The view Bill: the spending in a period, with its corrections.
+"""The Bill view, which shows the spending in a period, including corrections.
 
-It has the rows of `kubectl quota report`, and its CSV is the same. `models/breakdowns.py` describes the filters.
-The parameter `by` is the bill's `groupBy`, or `day` for the days of one namespace.
+It has the same rows and the same CSV export as `kubectl quota report`. The filters are described in
+`models/breakdowns.py`. The query parameter `by` is either the bill's `groupBy`, or `day` to list one
+namespace's spending by day.
 """
 
 from collections.abc import Sequence
@@ -38,17 +39,19 @@ from quotaapi.console.periods import DayRange, period_of, presets
 
 _KEY: Final = "bill"
 _MAX_CHARTED_ROWS: Final = 10_000
-"""A chart needs a row for each group and day. Beyond this number, it shows only each day's total."""
+"""The chart needs a bill row for each group and day. If that would be more than this, it only shows each
+day's total.
+"""
 
 
 async def breakdown(visit: Visit) -> Screen:
-    """Shows the bill that the query asks for, or as much of it as the visitor may see."""
+    """Shows the bill that the URL's query selects, or as much of it as the user may see."""
     if not (visit.everywhere or visit.home or await visit.may("list", "bills")):
         return await start.choose(visit)
     filters = Filters.parse("/bill", visit.query)
     if filters.within or filters.workload is not None:
         raise ConsoleError("The bill can be filtered only by quota, label and namespace.", 400)
-    # Without a choice, the server's clock decides which month it is.
+    # If no period is selected, the API server's clock determines the current month.
     is_chosen = any(map(visit.query.get, PERIOD_PARAMETERS))
     asked = period_of(visit.query, visit.clock().date()) if is_chosen else None
     found, query = await _read(visit, filters, asked)
@@ -84,7 +87,9 @@ async def breakdown(visit: Visit) -> Screen:
 async def _read(
     visit: Visit, filters: Filters, period: DayRange | None
 ) -> tuple[Breakdown, BillQuery]:
-    """Returns the bill to show, and the query that it answers. By default, one namespace is shown by day."""
+    """Reads the bill to display, and returns it with the query that was used. A single namespace is shown by
+    day by default.
+    """
     by = visit.query.get("by", "")
     if by not in ("", DAY) and not is_bill_grouping(by):
         raise ConsoleError("The bill can be grouped by namespace, label:KEY, quota or day.", 400)
@@ -98,7 +103,7 @@ async def _read(
     scope = scope_of(found.bill)
     query = replace(query, quota=scope.quota, namespace=scope.namespace)
     if by in ("", DAY) and scope.namespace and not query.by_day:
-        # The visitor may see only their own namespace, which was not known before.
+        # It turns out that the user may only see their own namespace, so read the bill again by day.
         query = replace(query, by_day=True)
         found = replace(found, bill=await read_bill(visit, query, past=True))
     return found, query
@@ -152,7 +157,7 @@ def _day_column(bill: Bill) -> TableColumn[BillRow]:
 
 
 def _amount_column(bill: Bill, metric: str, among: Sequence[str]) -> TableColumn[BillRow]:
-    """Returns a column of money, or of hours."""
+    """Returns the bill's column for one metric, which shows either money or hours."""
     unit = bill.units[metric]
     is_count = not (unit.is_money or unit.is_size or metric_title(metric) == metric)
     title = metric_title(metric, among, "hours" if is_count else "")
@@ -164,7 +169,9 @@ def _amount_column(bill: Bill, metric: str, among: Sequence[str]) -> TableColumn
 
 
 async def _chart(visit: Visit, bill: Bill, query: BillQuery, metric: str) -> Chart | None:
-    """Returns the spending of each day, stacked by the table's groups. Quotas overlap, so they have no chart."""
+    """Returns a chart of the daily spending, stacked by the table's groups. A bill by quota has no chart,
+    because quotas overlap.
+    """
     days = DayRange(bill.period.first, min(bill.period.last, bill.today))
     count = (days.last - days.first).days + 1
     if bill.group_by == BY_QUOTA or not 1 < count <= KEPT_DAYS:

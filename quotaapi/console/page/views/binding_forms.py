@@ -1,4 +1,6 @@
-"""The forms that give a project access to an account under a quota, detach the quota, and end the access."""
+"""Forms for bindings: giving a namespace access to a cloud account under a quota, detaching the quota, and
+ending the access.
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -22,10 +24,11 @@ from quotaapi.kube.api_client import MERGE_PATCH
 
 @dataclass(frozen=True, slots=True)
 class OwnedAccounts:
-    """The accounts in a sponsor's namespace.
+    """The cloud accounts (Secrets) in an administrator's namespace.
 
-    `secrets` is empty if they cannot be listed. `bindings` are those of all projects to one of the accounts, and
-    `totals` the quotas of scope `secret` that take new bindings, by name.
+    `secrets` is empty if the user can't list them. `bindings` are the bindings in any namespace that refer to
+    one of the accounts. `totals` are the quotas with `scope: secret`, which limit a whole account, keyed by
+    name. Totals that no longer accept new bindings are left out.
     """
 
     secrets: Sequence[str]
@@ -34,18 +37,22 @@ class OwnedAccounts:
 
     @property
     def in_use(self) -> list[str]:
-        return sorted({secret_of(each)[1] for each in self.bindings})
+        return sorted({secret_of(binding)[1] for binding in self.bindings})
 
     @property
     def spare_total(self) -> Object | None:
-        """The only total that no binding names. It is taken to be meant for the next account."""
+        """The account total that no binding refers to yet, if there is exactly one. It's assumed to be meant
+        for the next account.
+        """
         unused = set(self.totals).difference(*map(self.totals_in, self.bindings))
         return self.totals[unused.pop()] if len(unused) == 1 else None
 
     def total_of(self, secret: str) -> Object | None:
-        """Returns the total that most bindings of the account name."""
-        own = (each for each in self.bindings if secret_of(each)[1] == secret)
-        named = Counter(name for each in own for name in self.totals_in(each))
+        """Returns the quota with `scope: secret` that most of the account's bindings refer to, or None if
+        there is none.
+        """
+        own = (binding for binding in self.bindings if secret_of(binding)[1] == secret)
+        named = Counter(name for binding in own for name in self.totals_in(binding))
         return self.totals[named.most_common(1)[0][0]] if named else None
 
     def totals_in(self, binding: Object) -> list[str]:
@@ -55,18 +62,20 @@ class OwnedAccounts:
 
 async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
     bindings = await if_allowed(reader.listed_bindings(visit)) or ()
-    bindings = [each for each in bindings if secret_of(each)[0] == namespace]
+    bindings = [binding for binding in bindings if secret_of(binding)[0] == namespace]
     quotas: list[Object] = []
     if namespace and not dns1123_subdomain(namespace):
         quotas = (
             await if_allowed(visit.items("quotas", namespace, f"spec.scope={Scope.SECRET}")) or []
         )
-    totals = {it["metadata"]["name"]: it for it in quotas if not _is_terminating(it)}
+    totals = {quota["metadata"]["name"]: quota for quota in quotas if not _is_terminating(quota)}
     return OwnedAccounts(await pickers.secrets(visit, namespace), bindings, totals)
 
 
 async def bind(visit: Visit, created: Object | None = None) -> Screen:
-    """Shows the form that binds a quota. `created` is the quota if the same form has just created it."""
+    """Shows and handles the form that binds a quota to a namespace. `created` is the quota if the same form
+    has just created it.
+    """
     await visit.require("create", "secretbindings")
     quota = created or await visit.named("quotas")
     effects = None
@@ -76,7 +85,9 @@ async def bind(visit: Visit, created: Object | None = None) -> Screen:
             effects = await _bind(visit, quota, known)
     else:
         usual = Counter(
-            secret_of(it)[1] for it in known.bindings if namespace_and_name(quota) in quotas_of(it)
+            secret_of(binding)[1]
+            for binding in known.bindings
+            if namespace_and_name(quota) in quotas_of(binding)
         )
         visit.form = {
             "total": "on",
@@ -96,41 +107,47 @@ async def bind(visit: Visit, created: Object | None = None) -> Screen:
 
 
 async def _bind(visit: Visit, quota: Object, known: OwnedAccounts) -> list[str]:
-    """Binds the quota and redirects, or returns the effects that must be confirmed first.
+    """Binds the quota and redirects, or returns the effects that the user must confirm first.
 
-    The quota is added to the project's existing bindings for the account, because an additional binding would
-    limit nothing.
+    If the namespace already has bindings for the account, the quota is added to them, because an additional
+    binding wouldn't limit anything.
     """
     target_namespace = name_in(visit.form, "project")
     secret = name_in(visit.form, "secretRef.name")
     namespace, name = namespace_and_name(quota)
     wants_total = visit.form.get("total") and quota["spec"]["scope"] != Scope.SECRET
-    # The form of a new quota could not name the spare total, since it did not know the namespace.
+    # The form for a new quota couldn't show the spare total, because it didn't know the namespace yet.
     spare = known.spare_total if visit.name and secret not in known.in_use else None
     total = (known.total_of(secret) or spare) if wants_total else None
 
     def lacking(binding: Object) -> list[Object]:
         wanted = [quota, total] if total and not known.totals_in(binding) else [quota]
-        return [each for each in wanted if namespace_and_name(each) not in quotas_of(binding)]
+        return [
+            candidate
+            for candidate in wanted
+            if namespace_and_name(candidate) not in quotas_of(binding)
+        ]
 
     found = await reader.listed_bindings(visit, target_namespace)
     existing = [
-        it for it in found if secret_of(it) == (namespace, secret) and not _is_terminating(it)
+        binding
+        for binding in found
+        if secret_of(binding) == (namespace, secret) and not _is_terminating(binding)
     ]
-    changes = [(each, added) for each in existing if (added := lacking(each))]
+    changes = [(binding, added) for binding in existing if (added := lacking(binding))]
     if changes and visit.form.get("confirm") != _confirmation(visit):
         return [text for binding, added in changes for text in _effects(binding, added)]
     for binding, added in changes:
         await _set_quotas(visit, binding, [*quotas_of(binding), *map(namespace_and_name, added)])
     if not existing:
-        taken = any(each["metadata"]["name"] == secret for each in found)
+        taken = any(other["metadata"]["name"] == secret for other in found)
         binding = new_object(
             "SecretBinding",
             name=f"{secret}-{name_suffix()}" if taken else secret,
             secretRef={"namespace": namespace, "name": secret},
             quotas=[
-                {"namespace": namespace, "name": namespace_and_name(each)[1]}
-                for each in lacking({})
+                {"namespace": namespace, "name": namespace_and_name(wanted_quota)[1]}
+                for wanted_quota in lacking({})
             ],
         )
         await visit.call("POST", path_of("secretbindings", target_namespace), binding)
@@ -143,9 +160,9 @@ def _confirmation(visit: Visit) -> str:
 
 def _effects(binding: Object, quotas: Sequence[Object]) -> Iterator[str]:
     name = full_name(binding)
-    added = " and ".join(full_name(each) for each in quotas)
+    added = " and ".join(full_name(quota) for quota in quotas)
     yield f"The binding {name} uses this account. Its clusters and claims will count against {added}."
-    lifetimes = (each["spec"].get("clusterLifetimeDays") for each in quotas)
+    lifetimes = (quota["spec"].get("clusterLifetimeDays") for quota in quotas)
     if days := min(filter(None, lifetimes), default=None):
         yield f"These clusters will be deleted once they are {days} days old."
 
@@ -155,28 +172,33 @@ def _is_terminating(obj: Object) -> bool:
 
 
 async def end_access(visit: Visit) -> Screen:
-    """Deletes all of a project's bindings to an account. Those in use stay until their last user is gone."""
+    """Shows and handles the form that deletes all of a namespace's bindings to a cloud account.
+
+    A binding that is in use remains until the last cluster or claim that uses it is gone.
+    """
     namespace = visit.namespace
     account = visit.query.get("account", "")
     found = [
-        it
-        for it in await reader.listed_bindings(visit, namespace)
-        if "/".join(secret_of(it)) == account
+        binding
+        for binding in await reader.listed_bindings(visit, namespace)
+        if "/".join(secret_of(binding)) == account
     ]
-    if not (bindings := [each for each in found if not _is_terminating(each)]):
+    if not (bindings := [binding for binding in found if not _is_terminating(binding)]):
         raise ConsoleError(
             f"The namespace {namespace} has no access to the account {account}.", 404
         )
-    for each in bindings:
-        await visit.require("delete", BINDING_PLURALS[each["kind"]], *namespace_and_name(each))
-    confirmation = fingerprint([each["metadata"]["uid"] for each in bindings])
+    for binding in bindings:
+        await visit.require(
+            "delete", BINDING_PLURALS[binding["kind"]], *namespace_and_name(binding)
+        )
+    confirmation = fingerprint([binding["metadata"]["uid"] for binding in bindings])
     if visit.form.get("confirm") == confirmation:
         with visit.attempt():
-            for each in bindings:
-                options = {"preconditions": {"uid": each["metadata"]["uid"]}}
+            for ending in bindings:
+                options = {"preconditions": {"uid": ending["metadata"]["uid"]}}
                 await visit.call(
                     "DELETE",
-                    path_of(BINDING_PLURALS[each["kind"]], *namespace_and_name(each)),
+                    path_of(BINDING_PLURALS[ending["kind"]], *namespace_and_name(ending)),
                     options,
                 )
             raise web.HTTPSeeOther(f"/namespaces/{namespace}?done=ended")
@@ -184,7 +206,7 @@ async def end_access(visit: Visit) -> Screen:
         visit.error = ConsoleError(
             "The namespace's bindings have changed in the meantime. Review them and try again.", 409
         )
-    names = {each["metadata"]["name"] for each in bindings}
+    names = {binding["metadata"]["name"] for binding in bindings}
     return Screen(
         "end_access",
         account=account,
@@ -195,18 +217,25 @@ async def end_access(visit: Visit) -> Screen:
 
 
 async def unbind(visit: Visit) -> Screen:
-    namespace, kind, name = (visit.query.get(each, "") for each in ("project", "kind", "binding"))
+    namespace, kind, name = (
+        visit.query.get(parameter, "") for parameter in ("project", "kind", "binding")
+    )
     quota = visit.namespace, visit.name
-    found = [it for it in await reader.listed_bindings(visit, namespace) if quota in quotas_of(it)]
+    found = [
+        candidate
+        for candidate in await reader.listed_bindings(visit, namespace)
+        if quota in quotas_of(candidate)
+    ]
     by_name = {
-        (own_namespace(each), each["kind"], each["metadata"]["name"]): each for each in found
+        (own_namespace(candidate), candidate["kind"], candidate["metadata"]["name"]): candidate
+        for candidate in found
     }
     if (binding := by_name.get((namespace, kind, name))) is None:
         raise ConsoleError(
             f"There is no binding {namespace}/{name} that refers to this quota.", 404
         )
     await visit.require("patch", BINDING_PLURALS[kind], namespace, name)
-    rest = [each for each in quotas_of(binding) if each != quota]
+    rest = [other for other in quotas_of(binding) if other != quota]
     if visit.form.get("confirm") == fingerprint(rest):
         with visit.attempt():
             await _set_quotas(visit, binding, rest)

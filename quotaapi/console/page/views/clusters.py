@@ -1,4 +1,4 @@
-"""The page of one cluster, and the form that extends its life."""
+"""The detail view of a Shoot cluster, and the form that extends its lifetime."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -30,7 +30,7 @@ from quotaapi.kube.api_client import MERGE_PATCH
 
 _USUAL_DAYS: Final = 7
 _COMPARED: Final = (
-    # The title, the metric of the cluster, and the type and metric of what really runs.
+    # Each entry has a title, the Shoot's metric, and the type and metric of the objects that actually run.
     ("Machines", "machines", NODE, "count/nodes"),
     ("CPUs", "cpu", NODE, "nodes.cpu"),
     ("GPUs", "gpu", NODE, "nodes.gpu"),
@@ -44,7 +44,9 @@ _COMPARED: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """A cluster's charge and what really runs, in one unit. Each is empty if it is not known."""
+    """Compares a cluster's worst-case charge with its actual usage. Both are formatted in the same unit, and
+    empty if unknown.
+    """
 
     title: str
     worst: str
@@ -58,20 +60,20 @@ async def detail(visit: Visit) -> Screen:
     applied = (await reader.quotas_of_namespace(visit, namespace)).applied
     selections = (
         object_reader.CLUSTERS.having("metadata.name", name),
-        *(each.having("shootRef.name", name) for each in object_reader.CLAIMS),
+        *(query.having("shootRef.name", name) for query in object_reader.CLAIMS),
     )
     found = await object_reader.charged(
         visit, selections, namespace=namespace, largest_by=largest_by(visit.query, "objects")
     )
-    if (cluster := next((each for each in found.objects if not each.shoot), None)) is None:
+    if (cluster := next((obj for obj in found.objects if not obj.shoot), None)) is None:
         raise ConsoleError(f"There is no cluster {namespace}/{name}.", 404)
-    inside = [each for each in found.objects if each.shoot]
+    inside = [obj for obj in found.objects if obj.shoot]
     shoot = await if_allowed(visit.named("shoots"))
     rows = list(map(_seen_from_inside, inside))
     columns = [
-        it
-        for it in charged_columns(rows, visit.currency, show_namespace=False)
-        if it.key != "expires"
+        column
+        for column in charged_columns(rows, visit.currency, show_namespace=False)
+        if column.key != "expires"
     ]
     quotas = headroom_of(applied, cluster.binding).quotas
     return Screen(
@@ -83,13 +85,18 @@ async def detail(visit: Visit) -> Screen:
         comparisons=compared(cluster, inside, visit.currency),
         objects=table("objects", columns, rows, visit.query, order="type", cut_off=found.cut_off),
         quotas=quotas,
-        readable=[it for it in map(quota_of, quotas) if await visit.may("list", "quotas", it[0])],
+        readable=[
+            key for key in map(quota_of, quotas) if await visit.may("list", "quotas", key[0])
+        ],
         may_extend=await visit.may("patch", "shoots", namespace, name),
     )
 
 
 def _seen_from_inside(obj: ChargedObject) -> ChargedObject:
-    """Drops what the cluster's page says already, and puts the size of a node in the usual columns."""
+    """Adapts an object for the table in its cluster's detail view.
+
+    This removes the details that the view already shows, and moves a node's size into the standard columns.
+    """
     amounts = {metric.removeprefix("nodes."): nanos for metric, nanos in obj.amounts.items()}
     return replace(obj, amounts=amounts, owner="", shoot="", place=obj.place.partition("/")[2])
 
@@ -98,10 +105,10 @@ def compared(
     cluster: ChargedObject, inside: Sequence[ChargedObject], currency: str = ""
 ) -> list[Comparison]:
     """Compares a cluster's charge with the objects that a meter reports in it."""
-    types = Counter(each.type for each in inside)
+    types = Counter(obj.type for obj in inside)
     real = Counter[str]()
-    for each in inside:
-        real.update(each.amounts)
+    for metered in inside:
+        real.update(metered.amounts)
     real["count/nodes"] = types[NODE] * NANOS
     found = []
     for title, own, source, metric in _COMPARED:
@@ -132,7 +139,11 @@ async def extend(visit: Visit) -> Screen:
     applied = await visit.items("appliedquotas", here[0])
     expires = expiration_of(shoot)
     bounds = bounds_of(shoot, applied)
-    binding = [it for it in bounds if not await visit.may("update", "quotas", *it.quota)]
+    binding = [
+        candidate
+        for candidate in bounds
+        if not await visit.may("update", "quotas", *candidate.quota)
+    ]
     bound = next(iter(binding), None)
     possible = (
         expires is not None
@@ -152,13 +163,15 @@ async def extend(visit: Visit) -> Screen:
         possible=possible,
         bound=bound,
         waived=bounds[0] if bounds and bounds[0] != bound else None,
-        quota=next((it for it in applied if bound and quota_of(it) == bound.quota), None),
+        quota=next((quota for quota in applied if bound and quota_of(quota) == bound.quota), None),
         may_ask=await visit.may("create", "quotarequests", visit.namespace),
     )
 
 
 def _asked(text: str, expires: datetime, bound: Bound | None) -> datetime:
-    """Returns the new expiration for the day that was entered. Raises KubeError."""
+    """Returns the new expiration time for the date that the user entered. Raises KubeError if it's invalid or
+    out of range.
+    """
     asked = expiration_on(day_in(text, "until"), expires, bound)
     if asked <= expires:
         raise ConsoleError.at("until", f"Enter a day after {expires.astimezone(UTC):%Y-%m-%d}")
@@ -168,7 +181,9 @@ def _asked(text: str, expires: datetime, bound: Bound | None) -> datetime:
 
 
 async def _extend(visit: Visit, shoot: Object, until: datetime) -> None:
-    """Stores the expiration and redirects, if this is still the cluster that the visitor has seen."""
+    """Stores the new expiration time and redirects. Fails if the cluster has been replaced since the user
+    opened the form.
+    """
     if visit.form.get("uid") != shoot["metadata"]["uid"]:
         raise ConsoleError(
             "The cluster was replaced by a new one with the same name. Check its expiration above.",

@@ -1,7 +1,8 @@
 """The form that adds a Correction to the bill.
 
-A Correction cannot be deleted, so the form is always tried as a dry run first, and shows the day's spending before and
-after. The Correction's name is derived from the confirmed form, so that sending it twice credits the namespace only once.
+A Correction can't be deleted, so the form always does a dry run first, and shows the day's spending before
+and after the change. The Correction's name is derived from the confirmed form, so that submitting it twice
+credits the namespace only once.
 """
 
 import re
@@ -35,7 +36,7 @@ _HASH_LENGTH: Final = 10
 
 @dataclass(frozen=True, slots=True)
 class Effect:
-    """The effect of a correction on the spending of one day, in nanos of the metric times hours."""
+    """The effect of a correction on one day's spending. Amounts are in nanos of the metric, multiplied by hours."""
 
     metric: str
     unit: PlainUnit
@@ -48,7 +49,10 @@ class Effect:
 
 
 async def create(visit: Visit) -> Screen:
-    """Shows the form, asks for a confirmation, and then creates the Correction. The query can name a `namespace` and a `date`."""
+    """Shows the form, asks for confirmation, and then creates the Correction.
+
+    The query parameters `namespace` and `date` prefill the form.
+    """
     await visit.require("create", CORRECTION.plural)
     if not visit.posted:
         yesterday = visit.clock().date() - timedelta(1)
@@ -56,7 +60,8 @@ async def create(visit: Visit) -> Screen:
             "spec.namespace": visit.query.get("namespace", ""),
             "spec.date": visit.query.get("date", yesterday.isoformat()),
         }
-    # The token tells a second correction with the same values from a form that was sent twice.
+    # The token distinguishes a deliberate second correction with the same values from a form that was
+    # submitted twice.
     visit.form.setdefault("more.token", secrets.token_hex(8))
     bill = await _bill_of_day(visit)
     effects: Sequence[Effect] = ()
@@ -73,7 +78,9 @@ async def create(visit: Visit) -> Screen:
 
 
 async def _bill_of_day(visit: Visit) -> Bill | None:
-    """Returns the spending of the form's namespace on its day, or None if those are not valid or may not be read."""
+    """Returns the bill for the namespace and day in the form, or None if they are invalid or the user may not
+    read it.
+    """
     namespace = visit.form.get("spec.namespace", "")
     day = _day(visit.form)
     if day is None or dns1123_label(namespace):
@@ -82,7 +89,7 @@ async def _bill_of_day(visit: Visit) -> Bill | None:
 
 
 async def _send(visit: Visit, bill: Bill | None) -> list[Effect]:
-    """Returns the effects that need a confirmation. After that, it creates the Correction and redirects to the bill."""
+    """Creates the Correction and redirects to the bill or, if the user hasn't confirmed it yet, returns its effects."""
     confirmation = confirming.confirmation(visit)
     request = _request(visit.form, bill)
     request = replace(
@@ -102,7 +109,7 @@ async def _send(visit: Visit, bill: Bill | None) -> list[Effect]:
 
 
 def _request(form: Mapping[str, str], bill: Bill | None) -> CorrectionRequest:
-    """Converts the form. Raises ConsoleError."""
+    """Converts the submitted form to a CorrectionRequest. Raises ConsoleError for invalid input."""
     namespace = form.get("spec.namespace", "")
     if dns1123_label(namespace):
         raise ConsoleError.at("spec.namespace", "Enter the name of a namespace.")

@@ -1,4 +1,6 @@
-"""The "Would it fit?" pages: one for a cluster and one for plain amounts. The server answers both, with a QuotaReview."""
+"""The "Would it fit?" forms, one for a Shoot cluster and one for plain amounts. Both ask the server with a
+QuotaReview.
+"""
 
 import asyncio
 from collections.abc import Sequence
@@ -34,7 +36,10 @@ _DEFAULTS: Final = {
 }
 _MAX_GROUPS: Final = 3
 _MAX_TYPES: Final = 6
-"""Other machine types are tried for the first worker groups only, and only the most similar: each costs a review."""
+"""Limits the search for alternative machine types, because each attempt costs a QuotaReview.
+
+Only the most similar types are tried, and only for the first few worker groups.
+"""
 
 
 async def cluster(visit: Visit) -> Screen:
@@ -50,14 +55,16 @@ async def cluster(visit: Visit) -> Screen:
 
 
 async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dict[str, object]:
-    """Reviews the cluster, and returns the variables that show the result."""
+    """Sends a QuotaReview for the cluster, and returns the template variables that display the result."""
     review = await _review(visit, {"shoot": shoot})
     applied = await if_allowed(visit.items("appliedquotas", visit.namespace)) or []
     needs = fitting.needs_of_review(review, applied)
     headroom = fitting.headroom_of_review(review, applied)
     other_types = {}
     reason = ""
-    if review.get("quotas") and not review["allowed"]:  # so the cluster is valid
+    if (
+        review.get("quotas") and not review["allowed"]
+    ):  # the review only lists quotas if the cluster is valid
         offer = offers.get(f"{text_at(shoot, 'spec', 'cloud', 'profile')}/{provider_of(shoot)}", {})
         other_types = await _other_types(
             visit, shoot, needs, headroom, offer.get("machineTypes", ())
@@ -97,7 +104,10 @@ async def plain_amounts(visit: Visit) -> Screen:
     return Screen(
         "fit_amounts",
         metrics=sorted(
-            {each.metric for each in (*applied_limits(applied), *applied_budgets(applied))}
+            {
+                restriction.metric
+                for restriction in (*applied_limits(applied), *applied_budgets(applied))
+            }
         ),
         bindings=names,
         headroom=headroom,
@@ -123,7 +133,7 @@ def _question(wanted: Usage, binding: str, bindings: Sequence[Object]) -> Object
 async def _verdict(
     visit: Visit, needs: Sequence[fitting.Need], spent: Sequence[AppliedBudget]
 ) -> dict[str, object]:
-    """Returns the variables of `verdict.html`."""
+    """Returns the template variables for `verdict.html`."""
     return {
         "needs": fitting.deciding(needs),
         "shortages": fitting.shortages(needs),
@@ -141,7 +151,7 @@ async def _review(visit: Visit, spec: Object) -> Object:
 
 
 def _reason(shoot: Object) -> str:
-    """Returns the reason that a request for this cluster starts with."""
+    """Returns the text that prefills the Reason field of a quota request for this cluster."""
     groups = [
         f"up to {worker['autoScalerMax']} machines of type {worker['machineType']}"
         for _, worker in workers_of(shoot)[:_MAX_GROUPS]
@@ -157,15 +167,15 @@ async def _other_types(
     headroom: Headroom,
     offered: Sequence[Object],
 ) -> dict[str, list[Object]]:
-    """Returns, by worker group, machine types with which the cluster would be admitted."""
-    types = {each["name"]: each for each in offered}
+    """Finds alternative machine types with which the cluster would be admitted, for each worker group."""
+    types = {machine_type["name"]: machine_type for machine_type in offered}
     usable = fitting.allowed_types(offered, headroom)
     found = {}
     for _, worker in workers_of(shoot)[:_MAX_GROUPS]:
         own = worker.get("machineType", "")
         machines = worker.get("autoScalerMax")
         if own not in types or not isinstance(machines, int):
-            continue  # it is left to the defaults of a limit range
+            continue  # these fields are left to a limit range's defaults
         admitted = []
         for machine in fitting.candidates(needs, usable, types[own], machines)[:_MAX_TYPES]:
             worker["machineType"] = machine["name"]
@@ -178,7 +188,7 @@ async def _other_types(
 
 
 async def _described(form: Form) -> Object:
-    """Returns the Shoot that was pasted, or else the one that the fields describe."""
+    """Returns the Shoot that the user pasted into the form or, if there is none, one built from the form's fields."""
     if "manifest" not in form:
         return _built(form)
     try:

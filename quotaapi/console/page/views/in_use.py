@@ -1,10 +1,11 @@
-"""The view Usage: what is running and what is pending now.
+"""The Usage view, which shows the amounts that are currently running and pending.
 
-`models/breakdowns.py` describes its filters. The parameter `by` chooses one of three kinds of tables:
+Its filters are described in `models/breakdowns.py`. The query parameter `by` chooses one of three kinds of
+tables:
 
-* `namespace`, `label:KEY` and `quota` show the present usage from the bill. KEY is a billing label.
+* `namespace`, `label:KEY` and `quota` show the current usage from the bill. KEY is a billing label.
 * `workload`, `creator` and `object-label:KEY` show groups of objects, which the server adds up.
-* `object` lists the objects themselves. `type` and `expires=week` narrow that list.
+* `object` lists the objects themselves. The parameters `type` and `expires=week` filter that list.
 """
 
 from collections import Counter
@@ -45,7 +46,7 @@ _MAX_LABELS: Final = 16
 
 
 async def breakdown(visit: Visit) -> Screen:
-    """Shows the table that the query asks for."""
+    """Shows the current usage, filtered and grouped according to the URL's query."""
     if not (visit.everywhere or visit.home):
         return await start.choose(visit)
     filters = Filters.parse("/usage", visit.query)
@@ -97,7 +98,7 @@ def _check(by: str, filters: Filters) -> None:
 
 
 def _object_grouping(by: str) -> str:
-    """Returns the server's name for a grouping of objects."""
+    """Translates the view's `by` parameter to the name that the API uses for the same grouping of objects."""
     return by.replace(_OBJECT_LABEL_PREFIX, LABEL_PREFIX, 1)
 
 
@@ -106,7 +107,10 @@ def _can_group_objects(filters: Filters) -> bool:
 
 
 def _first_grouping(found: Breakdown) -> str:
-    """Returns the grouping that is one step finer than the filters. Clusters and plain claims have no workload."""
+    """Returns the default grouping, which is one step finer than the active filters.
+
+    Clusters and plain claims have no workload, so they are listed as individual objects.
+    """
     filters = found.filters
     total = found.bill.in_use_total
     if filters.workload is not None or filters.within.startswith(f"{CREATOR}="):
@@ -119,7 +123,7 @@ def _first_grouping(found: Breakdown) -> str:
 
 
 def _groupings(found: Breakdown, by: str) -> list[Choice]:
-    """Returns the groupings that can be combined with the present filters."""
+    """Returns links to the groupings that can be combined with the active filters."""
     filters = found.filters
     if filters.workload is not None:
         return []
@@ -138,7 +142,8 @@ def _ledgers(visit: Visit, found: Breakdown) -> Table[InUse]:
     def name(row: InUse) -> Cell:
         if bill.group_by != BY_NAMESPACE:
             return found.name_cell(row.name)
-        # The namespace replaces the label, which cannot filter objects.
+        # The link replaces the label filter with the namespace, because objects can't be filtered by billing
+        # label.
         return Cell(row.name, link=found.link(namespace=row.name, label=None))
 
     rows = bill.in_use
@@ -178,7 +183,7 @@ async def _groups(visit: Visit, found: Breakdown, by: str) -> Table[ObjectGroup]
 
 
 def _group_names(found: Breakdown, grouping: str) -> list[TableColumn[ObjectGroup]]:
-    """Returns the columns that name a group, with the link to its details."""
+    """Returns the columns that identify a group of objects. The name links to the group's details."""
     noun = grouping.removeprefix(LABEL_PREFIX)
 
     def value(row: ObjectGroup) -> Cell:
@@ -243,18 +248,21 @@ async def _read_objects(visit: Visit, found: Breakdown) -> ChargedObjects:
 
     if filters.workload is None:
         return await matching(*object_reader.EVERYTHING)
-    # The server selects the workload's pods, so that they are found among any number of others.
+    # Let the server select the workload's pods, so that they are found however many other pods there are.
     kind_and_name = "/".join(filters.workload.split("/")[1:][-2:])
     claims = [query.having("objectRef.workload", kind_and_name) for query in object_reader.CLAIMS]
     if not filters.workload:
         return await matching(object_reader.CLUSTERS, *claims)
     selected = await matching(*claims)
-    # A claim that was not written by a meter can name its workload in any other form.
+    # A claim that wasn't created by a meter may name its workload in a different format.
     return selected if selected.objects else await matching(*object_reader.CLAIMS)
 
 
 async def _object_labels(visit: Visit, found: Breakdown) -> list[str]:
-    """Returns the keys of the labels that Meters keep. Someone who may not list Meters gets the keys of some pods."""
+    """Returns the label keys by which objects can be grouped, which are the ones that the Meters record.
+
+    If the user may not list Meters, the keys are taken from a sample of pods.
+    """
     if meters := await if_allowed(visit.items("meters")):
         keys = {key for meter in meters for key in list_at(meter, "spec", "labels")}
     else:

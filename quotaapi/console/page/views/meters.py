@@ -1,4 +1,4 @@
-"""The pages of Meters, and the form for their prices."""
+"""The list and detail views for Meters, and the form that edits their prices."""
 
 from collections.abc import Sequence
 
@@ -48,7 +48,7 @@ async def prices(visit: Visit) -> Screen:
     cost = None
     rows = posted_rows(visit.form) if visit.posted else stored_rows(meter)
     shown = sum(name.endswith("].metric") for name in visit.form) if "add" in visit.form else 0
-    # The rows are numbered anew, so that the causes of a refusal point at their fields.
+    # Renumber the rows, so that the field paths in an API error match the form's fields.
     rest = {name: text for name, text in visit.form.items() if not name.startswith("spec.")}
     visit.form = price_form(rows) | (rest if visit.posted else confirming.version(meter))
     if visit.posted and "add" not in visit.form:
@@ -89,7 +89,7 @@ async def _save(
     effects = [increase_text(price, visit.currency) for price in steep]
     effects += confirming.warnings(trial)
     cost = await price_changes.estimate(visit, visit.name, listed)
-    # A Meter's first prices have nothing to be compared with, so they need no confirmation.
+    # A Meter's first prices need no confirmation, because there is no earlier cost to compare with.
     if cost and cost.after != cost.before and meter["spec"].get("prices"):
         effects.insert(0, cost_change_text(cost.before, cost.after, visit.currency))
     if confirming.goes_ahead(visit, effects):
@@ -100,10 +100,11 @@ async def _save(
 
 
 async def _confirming_operation(visit: Visit, meter: Object, steep: Sequence[Object]) -> Object:
-    """Returns the operation of a JSON patch that confirms these prices.
+    """Returns the JSON patch operation that confirms steep price increases through an annotation on the
+    Meter.
 
-    If the Meter still has a confirmation of one of them, this removes it first. It is of no use any more, and the
-    server only accepts a confirmation that is new.
+    If the Meter still has an old confirmation for one of these prices, this function first removes it,
+    because the server only accepts a confirmation that is new.
     """
     annotations = dict_at(meter, "metadata", "annotations")
     entries = sorted({confirmation_of(price) for price in steep})

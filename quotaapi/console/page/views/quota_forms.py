@@ -1,6 +1,7 @@
-"""The forms that create, change and delete a quota.
+"""The forms that create, edit and delete a quota.
 
-A change must be confirmed if it selects other namespaces, starts to stop workloads, or causes a warning.
+The user must confirm a change that selects different namespaces, starts to stop workloads, or causes a
+warning.
 """
 
 from collections import Counter
@@ -43,24 +44,30 @@ from quotaapi.console.page.visit import Screen, Visit
 
 
 async def create(visit: Visit) -> Screen:
-    """Creates a quota with a selector. A child quota needs no permission in all namespaces."""
+    """Shows and handles the form for a new quota with a namespace selector. A child quota needs no
+    cluster-wide permission.
+    """
     visit.form.setdefault("spec.scope", "shared")
     if not visit.posted:
-        quotas = [it for it in await reader.own_quotas(visit) if selector_of(it) is not None]
-        parents = {"/".join(key) for it in quotas if (key := parent_of(it))}
+        quotas = [
+            quota for quota in await reader.own_quotas(visit) if selector_of(quota) is not None
+        ]
+        parents = {"/".join(key) for quota in quotas if (key := parent_of(quota))}
         parents = parents or set(map("/".join, await reader.divisible_quotas(visit)))
         is_department_admin = len(parents) == 1 and not await visit.may("update", "quotas")
         parent = visit.form[PARENT] = visit.query.get(
             "parent", min(parents) if is_department_admin else ""
         )
-        siblings = (it for it in quotas if "/".join(parent_of(it) or ()) == parent)
+        siblings = (quota for quota in quotas if "/".join(parent_of(quota) or ()) == parent)
         usual = Counter(map(own_namespace, siblings))
         visit.form["metadata.namespace"] = max(usual, key=usual.__getitem__, default="")
     return await _create(visit, selects=True)
 
 
 async def create_for_account(visit: Visit) -> Screen:
-    """Creates a quota that is bound to projects, which the form can also do."""
+    """Shows and handles the form for a new quota that applies through bindings. The same form can also bind
+    it to a namespace.
+    """
     visit.form.setdefault("spec.scope", "project")
     return await _create(visit, selects=False)
 
@@ -127,7 +134,9 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
 
 
 async def _selection(visit: Visit, old: Object, new: Object) -> list[str]:
-    """Says which namespaces the quota would select, if its selector is new or for a preview."""
+    """Returns sentences about which namespaces the quota would select, if its selector changed or the user
+    asked for a preview.
+    """
     selector = selector_of(new)
     before = selector_of(old)
     if selector is None or (selector == before and "preview" not in visit.form):
@@ -152,12 +161,16 @@ async def _screen(
             *stored.get("metrics", ()),
             *(limit.metric for limit in parent_limits if not limit.period),
         }
-        hints = {it: "" for it in sorted(named) if it not in TEAM_METRICS} | TEAM_METRICS
+        hints = {
+            metric: "" for metric in sorted(named) if metric not in TEAM_METRICS
+        } | TEAM_METRICS
     may_bind = not (visit.name or selects) and await visit.may("create", "secretbindings")
     namespace = visit.form.get("metadata.namespace", "")
     quotas = await reader.own_quotas(visit)
     parents = {*filter(None, map(parent_of, quotas)), *await reader.divisible_quotas(visit)}
-    parents.update(namespace_and_name(it) for it in quotas if it["spec"]["scope"] == Scope.SHARED)
+    parents.update(
+        namespace_and_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SHARED
+    )
     return Screen(
         "quota_form",
         selects=selects,
@@ -186,18 +199,22 @@ async def _screen(
 
 
 async def _spending(visit: Visit) -> Sequence[AppliedBudget]:
-    """Returns the stored budgets of the quota in the address, with their spending so far."""
+    """Returns the budgets of the quota named in the URL, with their spending so far."""
     quota = await visit.named("quotas")
     usages = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     return of_quota(quota, usages, visit.clock(), visit.currency).budgets
 
 
 def _machine_types(offers: dict[str, Object]) -> dict[str, Object]:
-    return {each["name"]: each for offer in offers.values() for each in offer["machineTypes"]}
+    return {
+        machine["name"]: machine for offer in offers.values() for machine in offer["machineTypes"]
+    }
 
 
 async def switch_action(visit: Visit) -> Screen:
-    """Shows the server's warnings from a dry run, and switches the quota between Warn and Deny once the visitor confirms."""
+    """Shows the server's warnings from a dry run, and switches the quota between Warn and Deny once the user
+    confirms.
+    """
     await visit.require("patch", "quotas", visit.namespace, visit.name)
     quota = await visit.named("quotas")
     action = Action.DENY if action_of(quota) is Action.WARN else Action.WARN
@@ -216,7 +233,7 @@ async def switch_action(visit: Visit) -> Screen:
 
 
 async def delete(visit: Visit) -> Screen:
-    """Shows the server's warnings from a dry run, and deletes the quota once the visitor confirms."""
+    """Shows the server's warnings from a dry run, and deletes the quota once the user confirms."""
     await visit.require("delete", "quotas", visit.namespace, visit.name)
     quota = await visit.named("quotas")
     path = path_of("quotas", visit.namespace, visit.name)

@@ -1,4 +1,4 @@
-"""The list of quotas, and what it shares with the page of one: trees, and the Meters that a quota needs."""
+"""The quota list view, and helpers for quota trees and Meters that are shared with the detail view."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -21,7 +21,9 @@ from quotaapi.console.page.models.tables import Table, table
 from quotaapi.console.page.visit import Screen, Visit
 
 _MAX_DEPARTMENTS: Final = 10
-"""Each takes an API request. The form for a new quota offers the others too."""
+"""The maximum number of departments to show, because each takes an API request. The form for a new quota
+offers all of them.
+"""
 
 
 async def index(visit: Visit) -> Screen:
@@ -48,14 +50,18 @@ async def quota_table(visit: Visit, quotas: Sequence[Object]) -> Table[Fullness]
 
 
 async def read_departments(visit: Visit, quotas: Sequence[Object]) -> dict[str, Tree | None]:
-    """Returns the quotas that the visitor may divide but not list, by name. Each has its tree, if that may be read."""
+    """Returns the quotas that the user may divide into child quotas but can't list, which is typical of a
+    department admin.
+
+    The result maps each quota's `namespace/name` to its tree, or to None if the user may not read that.
+    """
     listed = set(map(namespace_and_name, quotas))
     keys = [key for key in await reader.divisible_quotas(visit) if key not in listed]
     return {"/".join(key): await read_tree(visit, key) for key in keys[:_MAX_DEPARTMENTS]}
 
 
 async def shown(visit: Visit, tree: Tree) -> tuple[Tree, bool]:
-    """Returns a tree, and whether the visitor may divide its root."""
+    """Returns a quota tree for display, paired with whether the user may create child quotas under its root."""
     return tree, await visit.may("divide", "quotas", *tree.root.key)
 
 
@@ -65,7 +71,11 @@ async def may_divide(visit: Visit, quota: Object) -> bool:
 
 
 async def meters_of(visit: Visit, quota: Object) -> list[Object] | None:
-    """Returns the Meters that exist for a quota's metrics, going by their names, or None if they may not be listed."""
+    """Returns the existing Meters that measure a quota's metrics, judging by their names, or None if the user
+    may not list Meters.
+    """
     meters = await if_allowed(visit.items("meters"))
-    needed = {PODS if it == COST else meter_for(it) for it in limited_metrics(quota["spec"])}
-    return meters and [each for each in meters if each["metadata"]["name"] in needed]
+    needed = {
+        PODS if metric == COST else meter_for(metric) for metric in limited_metrics(quota["spec"])
+    }
+    return meters and [meter for meter in meters if meter["metadata"]["name"] in needed]

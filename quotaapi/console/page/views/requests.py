@@ -1,4 +1,4 @@
-"""The pages that list, create, decide and withdraw QuotaRequests."""
+"""The views that list, create, decide and withdraw QuotaRequests."""
 
 import re
 from functools import partial
@@ -29,7 +29,7 @@ from quotaapi.console.page.visit import Screen, Visit, fingerprint
 from quotaapi.kube.errors import AlreadyExists, Forbidden, Refused
 
 _HALF: Final = "Half"
-"""The value of the button that grants half of what was asked for."""
+"""The value of the button that grants half of the requested amounts."""
 
 
 async def index(visit: Visit) -> Screen:
@@ -45,7 +45,11 @@ async def ask(visit: Visit) -> Screen:
     name = visit.query.get("quota", "")
     form = visit.form
     applied = await visit.items("appliedquotas", visit.namespace)
-    if (quota := next((each for each in applied if quota_name_of(each) == name), None)) is None:
+    if (
+        quota := next(
+            (candidate for candidate in applied if quota_name_of(candidate) == name), None
+        )
+    ) is None:
         raise ConsoleError(f"The quota {name} does not apply in {visit.namespace}.", 404)
     form.setdefault("suffix", name_suffix())
     effects = None
@@ -81,7 +85,7 @@ def _request(visit: Visit, quota: Object) -> Object:
 
 
 async def _send(visit: Visit, request: Object) -> list[str]:
-    """Stores the request and redirects, or returns the warnings that must be confirmed first."""
+    """Creates the QuotaRequest and redirects, or returns the warnings that the user must confirm first."""
     write = partial(visit.call, "POST", path_of("quotarequests", visit.namespace), request)
     try:
         effects = confirming.warnings(await write(query=confirming.DRY_RUN))
@@ -89,7 +93,8 @@ async def _send(visit: Visit, request: Object) -> list[str]:
             return effects
         await write()
     except AlreadyExists as error:
-        # The form carries the random end of the name, which the visitor has never seen.
+        # The name's random suffix is a hidden field of the form, so the user must have submitted this form
+        # before.
         name = request["metadata"]["name"]
         advice = "To change it, withdraw it and send a new request."
         raise ConsoleError(
@@ -99,7 +104,9 @@ async def _send(visit: Visit, request: Object) -> list[str]:
 
 
 def _topic(asked: Object) -> str:
-    """Returns the start of a request's name: the last word of its only metric, such as "gpu"."""
+    """Returns a prefix for a new QuotaRequest's name: the last word of its only metric, such as "gpu", or
+    else "more".
+    """
     metrics = [*asked["metrics"], *budget_metrics(asked)]
     words = re.findall("[a-z]+", metric_word(metrics[0]).lower()) if len(metrics) == 1 else []
     return words[-1] if words else "more"
@@ -109,7 +116,8 @@ async def decide(visit: Visit) -> Screen:
     request = await _readable_request(visit)
     effects = None
     here = visit.namespace, visit.name
-    # The resourceVersion is no precondition: by changing it constantly, a project could keep its grant forever.
+    # The resourceVersion isn't used as a precondition, because a team could then keep its grant forever by
+    # constantly changing the request.
     version = fingerprint(request["status"])
     decision = {}
     if visit.posted:
@@ -125,7 +133,7 @@ async def decide(visit: Visit) -> Screen:
     asked = request["spec"]
     half = halved(request["spec"])
     is_relied_on = is_granted(request) and any(
-        is_shared(each) for each in quotas.applied if quota_of(each) == quota_of(request)
+        is_shared(applied) for applied in quotas.applied if quota_of(applied) == quota_of(request)
     )
     return Screen(
         "request",
@@ -174,14 +182,15 @@ async def _decide(
 
 
 async def _warnings_as_requested(visit: Visit, request: RawQuotaRequest) -> list[str]:
-    """Returns the server's warnings about granting all that is requested, from a dry run."""
+    """Does a dry run of granting a quota request in full, and returns the server's warnings."""
     if is_granted(request):
         return []
     decision = {"metadata": {"uid": request["metadata"]["uid"]}, "decision": GRANT}
     try:
         trial = await visit.call("PUT", _approval_path(visit), decision, query=confirming.DRY_RUN)
     except Refused:
-        # The visitor may want to grant other terms. If not, the form shows this refusal when it is sent.
+        # The user may want to grant different terms. If not, they will see this error when they submit the
+        # form.
         return []
     return confirming.warnings(trial)
 
@@ -191,18 +200,20 @@ def _approval_path(visit: Visit) -> str:
 
 
 async def _readable_request(visit: Visit) -> RawQuotaRequest:
-    """Returns the request that the URL names. A sponsor who may not read it finds it in a UsageReport."""
+    """Returns the QuotaRequest named in the URL. If the user may not read it directly, it's looked up in
+    their UsageReports.
+    """
     try:
         return cast("RawQuotaRequest", await visit.named("quotarequests"))
     except Forbidden:
-        for each in await reader.requests(visit, visit.namespace):
-            if each["metadata"]["name"] == visit.name:
-                return each
+        for request in await reader.requests(visit, visit.namespace):
+            if request["metadata"]["name"] == visit.name:
+                return request
         raise
 
 
 def _offered(request: RawQuotaRequest) -> Object:
-    """Returns the initial terms of a decision's form, with the metric names that the request uses."""
+    """Returns the terms that prefill the decision form, using the same metric names as the quota request."""
     found = request["status"]["granted"] if is_granted(request) else request["spec"]
 
     def renamed(*path: str) -> Object:
@@ -215,7 +226,9 @@ def _offered(request: RawQuotaRequest) -> Object:
 
 
 def _decision(form: Form, request: RawQuotaRequest) -> Object:
-    """Builds the decision. Its uid ensures that it applies only to the request that the sponsor has read."""
+    """Builds the approval decision from the form. Its UID ensures that it only applies to the request that
+    the user reviewed.
+    """
     chosen = form.get("decision", form.get("chosen", ""))
     decision: Object = {
         "metadata": {"uid": form.get("uid", "")},

@@ -1,4 +1,4 @@
-"""The search for quotas, namespaces, objects, their owners and requests."""
+"""The search view, which finds quotas, namespaces, objects, their owners and quota requests."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -33,9 +33,9 @@ async def results(visit: Visit) -> Screen:
         return Screen("search", words="")
     found = await object_reader.findable(visit, words)
     objects = matching_rows(charged_columns(()), found.objects, words)
-    clusters = [each for each in objects if each.type == CLUSTER]
-    others = [each for each in objects if each.type != CLUSTER]
-    owners = Counter(each.owner for each in found.objects if each.type == CLUSTER and each.owner)
+    clusters = [obj for obj in objects if obj.type == CLUSTER]
+    others = [obj for obj in objects if obj.type != CLUSTER]
+    owners = Counter(obj.owner for obj in found.objects if obj.type == CLUSTER and obj.owner)
     requests = matching_rows(request_columns(visit.currency), await reader.requests(visit), words)
     return Screen(
         "search",
@@ -71,14 +71,14 @@ async def _namespaces(visit: Visit) -> list[str]:
 
 
 async def _quotas(visit: Visit) -> list[Cell]:
-    """Returns a cell for each quota of the visitor, and for each that applies to their project."""
+    """Returns a cell for each of the user's own quotas, and for each quota that applies to their namespace."""
     applied = await if_allowed(visit.items("appliedquotas", visit.home)) if visit.home else None
     cells = {}
-    for each in (*(applied or ()), *await reader.own_quotas(visit)):
-        reference: Object = each["spec"].get("quotaRef")
-        name = "{namespace}/{name}".format_map(reference or each["metadata"])
+    for quota in (*(applied or ()), *await reader.own_quotas(visit)):
+        reference: Object = quota["spec"].get("quotaRef")
+        name = "{namespace}/{name}".format_map(reference or quota["metadata"])
         link = f"/namespaces/{visit.home}" if reference else f"/quotas/{name}"
-        cells[name] = Cell(name, link=link, note=text_at(each, "spec", "contact"))
+        cells[name] = Cell(name, link=link, note=text_at(quota, "spec", "contact"))
     return list(cells.values())
 
 
@@ -90,16 +90,16 @@ def _found(
 
 _NAMESPACE_COLUMNS = (TableColumn[str]("name", "Namespace", namespace_cell),)
 _QUOTA_COLUMNS = (
-    TableColumn[Cell]("name", "Quota", lambda it: Cell(it.text, link=it.link)),
-    TableColumn[Cell]("contact", "Contact", lambda it: Cell(it.note)),
+    TableColumn[Cell]("name", "Quota", lambda row: Cell(row.text, link=row.link)),
+    TableColumn[Cell]("contact", "Contact", lambda row: Cell(row.note)),
 )
 _OWNER_COLUMNS = (
     TableColumn[tuple[str, int]](
         "name",
         "Owner",
-        lambda it: Cell(it[0], link=f"/usage?{urlencode({'within': f'creator={it[0]}'})}"),
+        lambda row: Cell(row[0], link=f"/usage?{urlencode({'within': f'creator={row[0]}'})}"),
     ),
     TableColumn[tuple[str, int]](
-        "count", "Clusters", lambda it: Cell(str(it[1]), Decimal(it[1])), "number"
+        "count", "Clusters", lambda row: Cell(str(row[1]), Decimal(row[1])), "number"
     ),
 )

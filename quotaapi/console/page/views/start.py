@@ -1,4 +1,6 @@
-"""The start page, which is the overview or a team member's namespace, and the form that asks for that namespace."""
+"""The start page, which shows either the overview or a team member's namespace, and the form for choosing a
+namespace.
+"""
 
 from collections.abc import Sequence
 from typing import Final
@@ -19,11 +21,13 @@ from quotaapi.console.page.views.quotas import quota_table, read_departments
 from quotaapi.console.page.visit import Screen, Visit
 
 _MAX_TRIED: Final = 40
-"""The most namespaces in which the visitor's rights are looked up. Each takes up to two requests."""
+"""The maximum number of namespaces in which to check the user's permissions. Each takes up to two API requests."""
 
 
 async def start(visit: Visit) -> Screen:
-    """Shows administrators the overview, and team members their namespace, below what needs their attention."""
+    """Shows the overview to administrators, and their own namespace to team members. Issues that need
+    attention come first.
+    """
     chosen = visit.query.get("namespace", "")
     if not visit.everywhere:
         if not visit.home and not chosen and len(found := await _own_namespaces(visit)) == 1:
@@ -43,8 +47,9 @@ async def start(visit: Visit) -> Screen:
 async def _overview(
     visit: Visit, namespace: str, quotas: Sequence[Object], *, may_create: bool
 ) -> Screen:
-    """Shows the overview of all quotas, or of those that are kept in a namespace."""
-    # The whole company's bill must not pass for that of one namespace's quotas.
+    """Shows the overview of all quotas, or of the quotas that are stored in `namespace`."""
+    # Don't show the whole company's bill here, where it would be mistaken for the bill of one namespace's
+    # quotas.
     found = None if visit.everywhere and namespace else await read_teams(visit, quotas)
     has_teams = found is not None and not found.table.part.empty
     is_new = not namespace and all(map(_only_counts, quotas))
@@ -81,15 +86,22 @@ async def _for_user(visit: Visit, applied: Sequence[Object]) -> Screen:
 
 
 async def choose(visit: Visit) -> Screen:
-    """Asks for the namespace. It offers those in which the visitor has rights, as far as they can be found."""
+    """Asks the user to choose a namespace, and suggests the ones in which they are known to have permissions."""
     refused = visit.query.get("namespace", "")
     visit.form = {"namespace": refused}
     return Screen("choose", found=await _own_namespaces(visit), refused=refused)
 
 
 async def _own_namespaces(visit: Visit) -> list[str]:
-    """Tries the namespaces of the quotas that requests name, and then those that the visitor may list."""
+    """Searches for namespaces in which the user has permissions.
+
+    It first tries the namespaces of the quotas that QuotaRequests refer to, and then the namespaces that the
+    user may list.
+    """
     requests = await if_allowed(visit.items("quotarequests")) or ()
-    names = [*(quota_of(each)[0] for each in requests), *(await pickers.namespaces(visit) or ())]
+    names = [
+        *(quota_of(request)[0] for request in requests),
+        *(await pickers.namespaces(visit) or ()),
+    ]
     tried = list(dict.fromkeys(names))[:_MAX_TRIED]
     return sorted([name for name in tried if await has_rights(visit, name)])

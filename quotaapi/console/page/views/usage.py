@@ -1,4 +1,4 @@
-"""The views of one quota and of one namespace."""
+"""The detail views for a quota and for a namespace."""
 
 from collections.abc import Sequence
 
@@ -128,14 +128,14 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         observed=await _observed(visit, namespace, applied) if complete and not bindings else None,
         history=await charts.of_namespace(visit, namespace, applied),
         headroom_by_binding=[
-            (it, grants_of(it, requests))
-            for it in headroom_by_binding(applied, bindings if complete else ())
+            (headroom, grants_of(headroom, requests))
+            for headroom in headroom_by_binding(applied, bindings if complete else ())
         ],
         to_request=quota_to_request(headroom_by_binding(applied, bindings if complete else ())),
         bindings=bindings,
         complete=complete,
         missing=missing_quotas(bindings, applied) if complete else [],
-        readable=[each for each in quota_namespaces if await visit.may("list", "quotas", each)],
+        readable=[name for name in quota_namespaces if await visit.may("list", "quotas", name)],
         endable=await _endable_accounts(visit, bindings),
         clusters=_table(visit, "clusters", clusters),
         claims=_table(visit, "claims", claims),
@@ -149,7 +149,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
 async def _observed(
     visit: Visit, namespace: str, applied: Sequence[Object]
 ) -> consumers.Summary | None:
-    """Returns the usage of a namespace that nothing limits, which takes the place of the remaining quota."""
+    """Returns a usage summary to show instead of the remaining quota, if the namespace has no limits or budgets."""
     if any(limited_metrics(quota["spec"]) for quota in applied):
         return None
     bills = await consumers.this_month(visit, namespace)
@@ -165,7 +165,7 @@ def _selected(
     # A child's own selector may match namespaces that its ancestors leave out.
     if namespaces is not None and not parent_of(quota):
         return selected(selector_of(quota) or {}, namespaces)
-    # Until the quota is ready, its AppliedQuotas may be those of an earlier selector.
+    # Until the quota is Ready, its AppliedQuotas may still reflect an earlier selector.
     is_ready = ready_condition(quota.get("status")).get("status") == "True"
     return sorted(map(own_namespace, usages)) if is_ready and usages is not None else None
 
@@ -180,11 +180,13 @@ def _table(
 
 
 async def _endable_accounts(visit: Visit, bindings: Sequence[Object]) -> list[str]:
-    """Returns the accounts to which the visitor may end the project's access."""
+    """Returns the cloud accounts for which the user may end the namespace's access."""
     allowed: dict[str, bool] = {}
-    for each in bindings:
-        if "deletionTimestamp" not in each["metadata"]:
-            account = "/".join(secret_of(each))
-            may = await visit.may("delete", BINDING_PLURALS[each["kind"]], own_namespace(each))
+    for binding in bindings:
+        if "deletionTimestamp" not in binding["metadata"]:
+            account = "/".join(secret_of(binding))
+            may = await visit.may(
+                "delete", BINDING_PLURALS[binding["kind"]], own_namespace(binding)
+            )
             allowed[account] = may and allowed.get(account, True)
     return sorted(account for account, may in allowed.items() if may)

@@ -1,4 +1,4 @@
-"""Finds out whether a QuotaClaim fits, by writing it as a dry run."""
+"""Checks whether a QuotaClaim fits, by creating or updating it in a dry run."""
 
 from apis.garden.v1beta1.quotaclaim import binding_of
 from apis.garden.v1beta1.refusal_causes import shortages_of
@@ -10,9 +10,10 @@ from quotaapi.kube.errors import Refused
 
 
 async def review_claim(session: Session, claim: Object) -> Object:
-    """Returns the verdict in the fields of a QuotaReview's status: `allowed`, `reason` and `causes`.
+    """Checks a claim with a dry run, and returns the result like a QuotaReview's status: `allowed`, `reason`
+    and `causes`.
 
-    If a claim of that name exists, the change of its spec is reviewed. Raises KubeError if the claim is
+    If a claim with that name exists, the change to its spec is checked. Raises KubeError if the claim is
     refused for a reason other than a quota.
     """
     name = text_at(claim, "metadata", "name")
@@ -30,6 +31,6 @@ async def review_claim(session: Session, claim: Object) -> Object:
 
 
 async def quotas_of_claim(session: Session, claim: Object) -> list[Object]:
-    """Returns the AppliedQuotas that select the claim's namespace, and those of its binding."""
+    """Returns the AppliedQuotas that a claim counts against, either through its namespace or through its binding."""
     _, binding = binding_of(claim) or ("", "")
     return list(headroom_of(await session.list("appliedquotas"), binding).quotas)

@@ -1,4 +1,4 @@
-"""Prints the result of a review."""
+"""Prints the result of `kubectl quota why`."""
 
 from collections.abc import Iterator, Mapping
 from typing import Final
@@ -18,7 +18,10 @@ from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import counted
 
 EXCEEDED_QUOTA: Final = "exceeded quota"
-"""Warnings and the refusals of core ResourceQuotas have no causes. Both APIs promise these words instead."""
+"""The phrase that identifies a quota problem in messages that have no structured causes.
+
+These are warnings and refusals by core ResourceQuotas. Both APIs guarantee this wording.
+"""
 
 
 def print_review(view: View, status: Object) -> None:

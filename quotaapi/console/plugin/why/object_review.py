@@ -1,11 +1,12 @@
-"""Checks whether an object of the cluster fits, by sending it as a server-side dry run.
+"""Checks whether a Kubernetes object fits its quotas, by submitting it as a server-side dry run.
 
-A workload's usage is that of its pods, and a dry run doesn't create any. So one pod, and one of each volume claim, gets
-a dry run of its own. That applies the cluster's admission, such as LimitRanges and sidecar injection, and the meter
-reports the charge for each dry run. The server then checks the sum over all replicas, in a QuotaReview.
+A workload's usage comes from its pods, but a dry run doesn't create any. The plugin therefore does separate
+dry runs for one pod and for one of each volume claim. These go through the cluster's admission control, such
+as LimitRanges and sidecar injection, and the meter reports the charge for each of them. The server then
+checks the sum over all replicas in a QuotaReview.
 
-If the meter doesn't report a charge, the sum has only the built-in metrics, and lacks those that come from prices and
-expressions. The verdict says so if a quota has a limit or a budget for such a metric.
+If the meter doesn't report a charge, the sum only contains the built-in metrics, and lacks the metrics that
+come from prices and expressions. The verdict says so if a quota has a limit or a budget for such a metric.
 """
 
 from collections import Counter
@@ -37,9 +38,10 @@ _APPLY: Final = {
 
 
 async def review_object(session: Session, obj: Object) -> Object:
-    """Returns `ObjectVerdict.status`. If the object exists, applying it is reviewed.
+    """Checks whether creating an object, or applying it if it exists, would fit, and returns
+    `ObjectVerdict.status`.
 
-    Raises KubeError if a write is refused for a reason other than a quota.
+    Raises KubeError if a dry run is refused for a reason other than a quota.
     """
     verdict = ObjectVerdict()
     try:
@@ -60,7 +62,9 @@ def _is_about_quota(error: Refused) -> bool:
 
 
 class _Price(NamedTuple):
-    """The charge of one object. The plugin computes `built_in`, and `quoted` is the meter's answer, if it gave one."""
+    """The charge for one object. `built_in` is computed by the plugin, and `quoted` is the meter's answer, if
+    it gave one.
+    """
 
     built_in: Usage
     quoted: Usage | None
@@ -89,7 +93,7 @@ class _Review:
             self._show_charge(obj, 1, charge)
         applied = await self._verdict.read_quotas(self._session)
         if templates:
-            # Each run of a CronJob needs all of its pods anew, and a gated pod is not charged yet.
+            # Each run of a CronJob creates all of its pods again, and a gated pod is not charged yet.
             is_new = stored is None or obj["kind"] in ("CronJob", "Pod")
             before = {} if is_new else templates_of(stored or {})
             await self._check_replicas(admitted, templates, before, applied)
@@ -147,7 +151,7 @@ class _Review:
             await self._review_sum(increase)
 
     async def _new_usage(self, new: Template, old: Template | None) -> tuple[Counter[str], bool]:
-        """Returns how much more the objects of a template will be charged, and whether that includes every metric."""
+        """Returns the increase in usage from a template's objects, and whether that result covers every metric."""
         old_count = old.count if old else 0
         is_changed = old is not None and old.obj != new.obj
         if not new.count or (new.count <= old_count and not is_changed):
@@ -166,10 +170,11 @@ class _Review:
         return new_usage, is_quoted or is_single
 
     async def _new_price(self, template: Template, *, only_replaces: bool) -> _Price:
-        """Returns the price of one object of a new template. Raises ConsoleError if the object is refused.
+        """Returns the charge for one object from a new template. Raises ConsoleError if the object is
+        refused.
 
-        If the object `only_replaces` another one, the limits don't need headroom for both, so only a budget can
-        refuse it.
+        If the object `only_replaces` another one, the limits don't need headroom for both, so only a budget
+        can refuse it.
         """
         try:
             return await self._price(template)
@@ -187,7 +192,9 @@ class _Review:
             raise ConsoleError(why, error.status, error.causes) from error
 
     async def _check_admission(self, template: Template) -> None:
-        """Tries one object of a template that needs no more quota, because a LimitRange or a policy may still refuse it."""
+        """Does a dry run for a template that needs no additional quota, because a LimitRange or a policy may
+        still refuse it.
+        """
         try:
             await self._session.call("POST", self._path_of(template), template.obj, query=_DRY_RUN)
         except Refused as error:
@@ -201,14 +208,16 @@ class _Review:
         return f"/api/v1/{self._namespace}/{template.plural}"
 
     async def _old_price(self, template: Template) -> _Price:
-        """Returns the price of one object of the template that is being replaced, even if it would be refused now."""
+        """Returns the charge for one object from the template that is being replaced, even if it would be
+        refused now.
+        """
         try:
             return await self._price(template)
         except Refused:
             return _Price(template.cost(), None)
 
     async def _price(self, template: Template) -> _Price:
-        """Creates one object of a template in a dry run, and returns its price. Raises Refused."""
+        """Creates one object from a template in a dry run, and returns its charge. Raises Refused."""
         path = self._path_of(template)
         admitted, charge = await self._dry_run("POST", path, template.obj, query=_DRY_RUN)
         if is_gated(admitted):  # A webhook has added a gate, as Kueue's does.

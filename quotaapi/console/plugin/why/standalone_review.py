@@ -21,9 +21,10 @@ from quotaapi.console.plugin.why.workloads import Template, templates_of
 
 
 async def review_manifest(session: Session, obj: Object, verdict: ObjectVerdict) -> None:
-    """Fills in the verdict for creating a pod or workload.
+    """Checks whether a new pod or workload fits, based only on its manifest, and records the result in
+    `verdict`.
 
-    Raises ConsoleError for any other kind and for a malformed manifest, and KubeError if the server can't be asked.
+    Raises ConsoleError for any other kind or a malformed manifest, and KubeError if the API request fails.
     """
     applied = await verdict.read_quotas(session)
     total = Counter[str]()

@@ -1,4 +1,4 @@
-"""Collects the result of reviewing an object of a cluster, such as a pod or a Deployment."""
+"""Collects the result of checking whether a Kubernetes object, such as a pod or a Deployment, fits its quotas."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -19,11 +19,14 @@ _BY_CLASS: Final = ".k8s.io/"
 
 @dataclass(slots=True)
 class ObjectVerdict:
-    """The result of a review. `notes` say what was checked, in sentences.
+    """The result of checking whether a Kubernetes object fits its quotas.
 
-    `unchecked` has the limited metrics that were checked for one replica only. `refused` has the
-    messages of dry runs that something other than a quota has refused, such as a LimitRange. `charged` has an entry for each
-    dry run that the meter has priced: the `kind`, the `count` of such objects, and the `metrics` of one.
+    * `notes` are sentences that say what was checked.
+    * `unchecked` contains the limited metrics that were only checked for one replica.
+    * `refused` contains the messages from dry runs that were refused by something other than a quota, such as
+      a LimitRange.
+    * `charged` has an entry for each dry run that the meter has priced, with the `kind`, the `count` of such
+      objects, and the `metrics` of one object.
     """
 
     reason: str = ""
@@ -36,7 +39,9 @@ class ObjectVerdict:
     currency: str = ""
 
     def status(self) -> Object:
-        """Returns the verdict in the fields of a QuotaReview's status, and its further fields."""
+        """Returns the verdict in the format of a QuotaReview's status, with additional fields for this
+        class's other attributes.
+        """
         warnings = list(dict.fromkeys(self.warnings))
         more = {
             "reason": self.reason,
@@ -61,7 +66,9 @@ class ObjectVerdict:
         return applied
 
     def add_review(self, status: Object, prefix: str = "") -> None:
-        """Adds the answer of a QuotaReview. `prefix` says what was reviewed, and goes before the server's messages."""
+        """Merges a QuotaReview's status into the verdict. `prefix` says what was reviewed, and is prepended
+        to the server's messages.
+        """
         if not status["allowed"]:
             self.reason = prefix + status["reason"]
             self.causes = status.get("causes", [])
@@ -71,7 +78,9 @@ class ObjectVerdict:
 
 
 def priced_by_meters(applied: Sequence[Object]) -> list[str]:
-    """Returns the metrics of limits and budgets that only a Meter's prices or expressions can charge: `cost`, and names with a domain."""
+    """Returns the limited metrics that only a Meter's prices or expressions can compute: `cost`, and custom
+    names with a domain.
+    """
     return sorted(
         {
             metric

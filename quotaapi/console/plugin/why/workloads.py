@@ -1,4 +1,4 @@
-"""The pods and volume claims that a workload, such as a Deployment, has its controller create."""
+"""Determines which pods and volume claims the controller of a workload, such as a Deployment, will create."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -14,14 +14,16 @@ from apis.meta.values import Object
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """An object of the core group, of which a workload needs `count` at a time."""
+    """A pod or volume claim that a workload's controller creates. The workload needs `count` of them at a time."""
 
     plural: str
     obj: Object
     count: int
 
     def cost(self, admitted: Object | None = None) -> Usage:
-        """Returns what one object costs. `admitted` is that object with the changes of admission."""
+        """Returns the usage of one such object. If `admitted` is given, it's used instead, as the object
+        after mutating admission.
+        """
         obj = admitted or self.obj
         counted = {count_metric(self.plural): NANOS}
         if self.plural == VOLUME_CLAIMS:
@@ -30,9 +32,10 @@ class Template:
 
 
 def templates_of(workload: Object) -> dict[str, Template]:
-    """Returns the templates of a valid workload, or an empty dict for other objects.
+    """Returns the pod and volume claim templates of a valid workload, or an empty dict for other objects.
 
-    A template keeps its key when the workload is updated. A pod with a scheduling gate is its own template. It is charged in full only when the gate is removed.
+    Each template's key stays the same when the workload is updated. A pod with a scheduling gate is treated
+    as its own template, because it's only charged in full once the gate is removed.
     """
     if workload.get("kind") == "Pod" and is_gated(workload):
         return {"": Template(PODS, _instance("Pod", workload["metadata"]["name"], workload), 1)}
