@@ -101,9 +101,9 @@ def in_use(in_namespaces: Sequence[Object]) -> list[Object]:
     ]
 
 
-def _rank(it: AppliedLimit) -> tuple[str, bool, int, int, int]:
+def _rank(limit: AppliedLimit) -> tuple[str, bool, int, int, int]:
     """Returns a sort key that puts the namespace with the highest usage last.
 
     If no namespace uses anything, one without a grant comes last.
     """
-    return it.metric, it.level == "over", it.percent, it.used_nanos, -it.limit.nanos
+    return limit.metric, limit.level == "over", limit.percent, limit.used_nanos, -limit.limit.nanos

@@ -1,7 +1,7 @@
-// Keeps a page up to date; live.py describes the events. Links and forms work without this script.
+// Applies live updates from the server; live.py describes the events. Links and forms work without this script.
 
 const SILENCE_MS = 5000; // more than two heartbeats
-const GIVE_UP_MS = 15000; // longer than the server waits for the API
+const GIVE_UP_MS = 15000; // longer than the server's timeout for API requests
 const RETRY_MS = 1000;
 const TYPING_MS = 50;
 
@@ -11,7 +11,7 @@ let confirmedAt = new Date();
 
 function report(state, text) {
   document.body.dataset.connection = state;
-  // Screen readers announce every change.
+  // Avoid needless updates, because screen readers announce every change.
   if (connection.textContent !== text) connection.textContent = text;
 }
 
@@ -45,7 +45,7 @@ function connectIn(milliseconds) {
 
 function connect() {
   events?.close();
-  // Browsers open only six connections to a host, so hidden tabs give theirs up.
+  // Browsers open only six connections to a host, so hidden tabs close theirs.
   if (document.hidden) {
     clearTimeout(silence);
     return report("paused", "Updating…");
@@ -67,7 +67,7 @@ function connect() {
   events.addEventListener("error", () => failed("The connection is lost. Trying again… If the problem persists, reload."));
 }
 
-// Changes only what differs, so that focus, typed text, opened details and a screen reader's position stay.
+// Updates only the DOM nodes that differ, which preserves the focus, typed text, open details and a screen reader's position.
 function patch(node, wanted) {
   if (node.isEqualNode(wanted)) return;
   if (node.nodeName !== wanted.nodeName || !(node instanceof Element)) return node.replaceWith(wanted);
@@ -81,7 +81,7 @@ function patch(node, wanted) {
   for (const child of children) child.remove();
 }
 
-// Rows are patched by position. When they move, Enter must not open another row's link.
+// Rows are patched by position, so when they move, the focus must follow its link. Otherwise Enter would open another row.
 function refocus(address) {
   if (document.activeElement.href === address) return;
   const main = document.getElementById("main");
@@ -112,7 +112,7 @@ document.addEventListener("click", (event) => {
   if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
   event.preventDefault();
   show(link.href, 0);
-  // With a keyboard, the link that has the focus stays in view.
+  // Don't scroll for keyboard users, so that the focused link stays in view.
   if (event.detail && link.closest(".pages")) link.closest("section").scrollIntoView();
 });
 
