@@ -55,7 +55,7 @@ async def read_groups(
 ) -> ObjectGroups:
     """Returns the `limit` largest groups by `metric`, among the objects that a bill covers. Raises KubeError.
 
-    `within` restricts the objects to those of another group, such as `label:owner=ada`.
+    `within` restricts the result to the objects in another group, such as `label:owner=ada`.
     """
     scope = scope_of(bill)
     grouping = ObjectGrouping(by, metric, limit, within)

@@ -143,7 +143,7 @@ async def _with_form(view: ViewFunction, visit: Visit) -> Screen:
     """Reads the posted form, and runs the view.
 
     Parsing a form is expensive, and anyone can make up a token. `render` calls this only after the API server has
-    accepted the visitor's token.
+    accepted the user's token.
     """
     visit.form = await _form(visit.request)
     return await view(visit)

@@ -77,7 +77,7 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
             visit.error = error
     except web.HTTPException:
         raise
-    except Exception:  # noqa: BLE001 -- a bug must not leave a person with a bare 500
+    except Exception:  # noqa: BLE001 -- a bug must not leave the user with a bare 500
         _LOG.exception("Cannot show %s", visit.request.rel_url.raw_path)
         visit.error = ConsoleError(
             "An internal error occurred. The web UI's log has the details.", 500

@@ -87,7 +87,7 @@ class LocalLogin(Login):
 
 
 class ProxyLogin(Login):
-    """Takes each person's bearer token from a trusted proxy. The API server checks the token."""
+    """Takes each user's bearer token from a trusted proxy. The API server checks the token."""
 
     def __init__(
         self, client: KubeClient, origin: str, proxies: Sequence[IPv4Network | IPv6Network]
