@@ -41,9 +41,7 @@ def object_key(resource: str, namespace: str, name: str) -> str:
 
 
 def resource_prefix(resource: str, namespace: str = "") -> str:
-    """Returns the key prefix, ending in a slash, for all objects of a resource, or for the ones in
-    `namespace` if given.
-    """
+    """Returns the key prefix for all objects of a resource, optionally in only one namespace. It ends in a slash."""
     return keys.resource_prefix(GROUP, resource, namespace)
 
 
@@ -77,9 +75,10 @@ def idle_spending_key(usage_key: str) -> str:
 
 
 def idle_spending_prefix(namespace: str = "") -> str:
-    """Returns the key prefix for the idle spending records of all namespaces, or of `namespace` if given.
+    """Returns the key prefix for the records that preserve a namespace's spending while it has no QuotaUsage.
 
-    Namespaces sort in the same order as with `resource_prefix`.
+    The prefix covers all namespaces unless `namespace` is given. Namespaces sort in the same order as with
+    `resource_prefix`.
     """
     return f"{IDLE_SPENDING}{namespace}/" if namespace else IDLE_SPENDING
 
@@ -109,40 +108,47 @@ def parse_day_key(key: str) -> tuple[date, str]:
 
 
 def members_prefix(day: date, quota: str = "") -> str:
-    """Returns a key prefix in the index that lists the accounts that spent under each quota in the month of
-    `day`.
+    """Returns a key prefix for looking up who spent under a quota in the month that contains `day`.
 
-    The prefix covers all quotas, or only `quota` if it is given as `namespace/name`. The key of an index
-    entry is its quota's prefix followed by the account name.
+    The index has one entry for each account (see `admission.quota.history`) that spent under the quota. An
+    entry's key is the quota's prefix followed by the account name. `quota` is given as `namespace/name`. If
+    it is empty, the prefix covers all quotas.
     """
     month = f"{MEMBERS}{day:%Y-%m}/"
     return f"{month}{quota}/" if quota else month
 
 
 def corrected_key(day: date, namespace: str = "") -> str:
-    """Returns the key for the sum of a namespace's Corrections on one day. Without a namespace, it is that
-    day's key prefix.
+    """Returns the key of the record that adds up a namespace's Corrections for one day.
+
+    If `namespace` is empty, the result is the prefix of that day's records for all namespaces.
     """
     return f"{CORRECTED}{day.isoformat()}/{namespace}"
 
 
 def refusals_key(day: date, namespace: str = "") -> str:
-    """Returns the key for a namespace's refusals on one day. Without a namespace, it is that day's key prefix."""
+    """Returns the key of the record that stores a namespace's refusals on one day.
+
+    If `namespace` is empty, the result is the prefix of that day's records for all namespaces.
+    """
     return f"{REFUSALS}{day.isoformat()}/{namespace}"
 
 
 def count_marker_key(resource: str, namespace: str) -> str:
-    """Returns the key of the marker record that is written by each create that is subject to an object count
-    limit.
+    """Returns the key of the marker record for a resource's object count in a namespace.
 
-    All namespaces share a fixed set of 1024 markers per resource, so none ever has to be removed.
+    If a core ResourceQuota limits that count, every create also writes the marker, so that concurrent creates
+    conflict. All namespaces share a fixed set of 1024 markers per resource, so markers never have to be
+    cleaned up.
     """
     return f"{INTERNAL}counts/{resource}/{crc32(namespace.encode()) % 1024}"
 
 
 def pending_lifetime_key(quota_key: str, binding_key: str = "") -> str:
-    """Returns the key of the work item for applying a quota's lifetime to all its clusters, or to one
-    binding's clusters.
+    """Returns the key of a work item which records that a quota's cluster lifetime still has to be applied.
+
+    The work item covers all of the quota's clusters. If `binding_key` is given, it only covers the clusters
+    that use that binding.
     """
     paths = [quota_key.removeprefix(resource_prefix("quotas"))]
     if binding_key:
@@ -151,8 +157,9 @@ def pending_lifetime_key(quota_key: str, binding_key: str = "") -> str:
 
 
 def parse_pending_lifetime_key(key: str) -> tuple[str, str]:
-    """Parses the key of a lifetime work item into the quota's key and the binding's key, which is empty for
-    all bindings.
+    """Parses a key from `pending_lifetime_key` into (quota key, binding key).
+
+    The binding key is empty if the work item covers all of the quota's clusters.
     """
     namespace, name, *binding = key.removeprefix(PENDING_LIFETIMES).split("/")
     return object_key("quotas", namespace, name), object_key(*binding) if binding else ""

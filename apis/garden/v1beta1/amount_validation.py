@@ -16,9 +16,9 @@ FEWEST_BYTES: Final = 2**20
 def amount_errors(
     path: str, metrics: Mapping[str, Any], before: Mapping[str, Any]
 ) -> Iterator[FieldError]:
-    """Yields an error for each impossible amount, such as a fraction of a countable unit or of a byte.
+    """Yields an error for each impossible amount, such as half a pod or a size of less than one byte.
 
-    Amounts that are unchanged from the stored ones in `before` remain valid.
+    `before` contains the amounts that are already stored. An amount that hasn't changed is not checked again.
     """
     for name, value in metrics.items():
         nanos = parsed_nanos(value)

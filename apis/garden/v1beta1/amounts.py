@@ -72,9 +72,10 @@ _NOUNS_OF_CLASSES = {
 def metric_noun(metric: str, among: Iterable[str] = (), before: str = "") -> str:
     """Returns a friendly name for a metric to use inside a sentence, such as `GPUs` or `memory`.
 
-    A metric without a friendly name keeps its own. If another metric in `among` has the same friendly name,
-    the real name is added in parentheses: `CPUs (requests.cpu)`. `before` is a noun to append, as in `GPU
-    budget`.
+    If the metric has no friendly name, its real name is returned. `among` lists the other metrics that are
+    displayed with it. If one of them has the same friendly name, the real name is added to tell them apart:
+    `CPUs (requests.cpu)`. `before` is a noun that should follow the name. For example, `before="budget"`
+    gives `GPU budget`.
     """
     name = canonical_metric(metric) or metric
     noun, detail = _noun_and_class(name)
@@ -88,7 +89,10 @@ def metric_noun(metric: str, among: Iterable[str] = (), before: str = "") -> str
 
 
 def metric_title(metric: str, among: Iterable[str] = (), before: str = "") -> str:
-    """Returns `metric_noun` capitalized for a heading or label, such as `Memory`. A raw metric name keeps its case."""
+    """Returns a friendly name for a metric to use in a heading or label, such as `Memory`.
+
+    This is the capitalized form of `metric_noun`. A metric that has no friendly name is not capitalized.
+    """
     noun = metric_noun(metric, among, before)
     is_known = _noun_and_class(canonical_metric(metric) or metric)[0]
     return noun[0].upper() + noun[1:] if is_known else noun
@@ -119,9 +123,10 @@ def _noun_and_class(metric: str) -> tuple[str, str]:
 
 @lru_cache(maxsize=1024)  # the rows of a table often repeat the same few amounts
 def readable(metric: str, text: str) -> str:
-    """Formats an amount for people: `3000` for 3k, `12.1Gi` for 12992276070400m, `1.50` for a cost of 1500m.
+    """Formats an amount for display. For example, 3k becomes `3000`, 12992276070400m bytes become `12.1Gi`,
+    and a cost of 1500m becomes `1.50`.
 
-    A tilde marks an amount that is not shown exactly. Text that is not a quantity is returned unchanged.
+    A rounded result starts with a tilde. Text that is not a quantity is returned unchanged.
     """
     if metric == COST:
         return text if (nanos := parsed_nanos(text)) is None else _money(nanos)
@@ -169,12 +174,14 @@ def decimal_text(nanos: int, *, is_money: bool = False) -> str:
 
 
 def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
-    """Formats a limit and some amounts (in nanos) in a common unit, such as `1024Gi` and `80Gi`, or `10` and
-    `0.5`.
+    """Formats a limit and some amounts (in nanos) in the same unit, so that they are easy to compare.
 
-    The unit is binary or decimal, like the limit's suffix. It is the unit that suits the smallest amount, but
-    at most one step below the unit for the largest. A tilde marks a rounded amount. Money has no unit, and at
-    least two decimals.
+    For example, the result may be `1024Gi` and `80Gi`, or `10` and `0.5`. The limit comes first, and its
+    suffix decides whether the unit is binary or decimal.
+
+    The unit is normally chosen to suit the smallest amount. However, if the largest amount is in Ti, for
+    example, the unit is no smaller than Gi. A rounded amount starts with a tilde. Money has no unit, and has
+    at least two decimals.
     """
     if metric == COST:
         return [shown_amount(COST, nanos) for nanos in (limit.nanos, *amounts)]
@@ -189,10 +196,12 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
 
 
 def rounded_parts(amounts: Sequence[int], step: int, total: int | None = None) -> list[int]:
-    """Rounds signed amounts to multiples of `step`, so that they add up to their exact sum rounded half up.
+    """Rounds amounts to multiples of `step` in such a way that they still add up to their rounded total.
 
-    All amounts are rounded down first. The missing steps are then added to the amounts that lost the most. If
-    the sum has already been rounded up or down together with other sums, pass the result as `total`.
+    The total is the exact sum, rounded half up. All amounts are first rounded down. The ones that lost the
+    most are then rounded up instead, until the total is reached. Amounts may be negative.
+
+    If the total has already been determined by an earlier round of rounding, pass it as `total`.
     """
     rounded = [amount - amount % step for amount in amounts]
     wanted = sum(amounts) if total is None else total
@@ -210,11 +219,11 @@ def exact_text(amount: Quantity) -> str:
 
 @valueclass
 class PlainUnit:
-    """The unit for showing a metric as a plain number: money for `cost`, GiB for a size, and otherwise the
-    metric's own unit.
+    """The unit in which a metric is displayed as a plain number, without a quantity suffix.
 
-    It can also be used for spending, which is the metric multiplied by hours. `currency` is the
-    installation's currency, and is empty if there is none or the caller does not know it.
+    The `cost` metric is displayed as money, sizes in GiB, and all other metrics in their own unit. The class
+    also formats spending, which is the metric multiplied by hours. `currency` is the installation's currency.
+    It is empty if there is none, or if the caller doesn't know it.
     """
 
     is_money: bool
@@ -223,8 +232,9 @@ class PlainUnit:
 
     @classmethod
     def of(cls, metric: str, *, in_bytes: bool = False, currency: str = "") -> "PlainUnit":
-        """Returns the unit for a metric. Set `in_bytes` for a size that isn't recognizable by name, such as
-        example.com/disk.
+        """Returns the unit for a metric.
+
+        Set `in_bytes` if the metric is a size but its name doesn't reveal that, as with example.com/disk.
         """
         return cls(metric == COST, in_bytes or is_size(metric), currency)
 
@@ -285,8 +295,10 @@ def parsed_nanos(value: object) -> int | None:
 
 
 def _money(nanos: int) -> str:
-    """Formats money with two to six decimals. An amount that needs more is rounded to cents, unless it is
-    below one cent.
+    """Formats an amount of money with at least two decimals.
+
+    Up to six decimals are shown exactly. An amount with more decimals is rounded to cents and marked with a
+    tilde. Amounts below one cent are never rounded.
     """
     sign = "-" if nanos < 0 else ""
     nanos = abs(nanos)

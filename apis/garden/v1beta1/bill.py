@@ -36,7 +36,7 @@ DAY: Final = "day"
 """The only valid value of the `interval` parameter."""
 
 PAGE_ROWS: Final = 20_000
-"""With `interval=day`, a page of results ends after the day that takes it past this number of rows."""
+"""The target page size, in rows, for a bill with `interval=day`. A day is never split, so a page can be larger."""
 
 GROUPS: Final = "groups"
 GROUPS_TOTAL: Final = "groupsTotal"
@@ -229,7 +229,9 @@ GROUP_SUMMARY: Final = {
         fields=_SUM_OF_GROUPS,
     ),
 }
-"""The schema of the summary fields that are returned next to a list of object groups."""
+"""The schema of two fields that accompany a list of object groups: the sum of all groups, and the sum of the
+groups that were cut off.
+"""
 _PRICE_CHANGE = Struct(
     doc="The hourly cost of the Meter's running objects in the bill's namespaces. Present only with `prices`.",
     fields={

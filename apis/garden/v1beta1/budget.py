@@ -177,32 +177,42 @@ def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
 
 
 def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
-    """Reports whether a Quota has `whenSpent: Evict`, but evicts nothing because it is being deleted.
+    """Returns whether a Quota with `whenSpent: Evict` has stopped evicting pods because it is being deleted.
 
-    Deleting a quota ends its grants, which can exhaust its budget, and a finalizer can keep it for any length of time.
+    Deleting a quota ends its grants, which can suddenly exhaust its budget. A finalizer can then keep the
+    quota around for any length of time. Without this rule, deleting a quota could therefore get pods evicted.
     """
     is_terminating = bool(at(quota, "metadata", "deletionTimestamp"))
     return is_terminating and declared_when_spent(quota) is WhenSpent.EVICT
 
 
 def declared_when_spent(quota: ReadOnlyObject | None) -> WhenSpent:
-    """Returns a quota's `spec.budget.whenSpent`, even if `action: Warn` switches it off."""
+    """Returns `spec.budget.whenSpent` as it is written in the quota. For the behaviour that is in effect, see
+    `when_spent_of`.
+    """
     return WhenSpent(at(quota, "spec", "budget", "whenSpent") or WhenSpent.REFUSE)
 
 
 def grace_seconds_of(quota: ReadOnlyObject) -> float:
-    """Returns the seconds between a notice and an eviction under a Quota or an AppliedQuota. Raises ValueError."""
+    """Returns the number of seconds between a pod's eviction notice and its eviction.
+
+    `quota` is a Quota or an AppliedQuota. Raises ValueError if its `gracePeriod` is not a valid duration.
+    """
     return parse_duration(text_at(quota, "spec", "budget", "gracePeriod") or DEFAULT_GRACE_PERIOD)
 
 
 def unlimited_budgets(quota: Object | None) -> set[str]:
-    """Returns the metrics that have a budget but no limit, under the names that the quota uses."""
+    """Returns the metrics that have a budget but no limit. Their names are spelled as in the quota."""
     limited = set(map(canonical_metric, dict_at(quota, "spec", "metrics")))
     return {name for name in budget_metrics(quota, "spec") if canonical_metric(name) not in limited}
 
 
 def eviction_errors(quota: Object) -> Iterator[FieldError]:
-    """Yields errors if a Quota's grace period is invalid, or if a budget with `Evict` has a metric without a limit."""
+    """Validates a Quota's eviction settings, and yields the errors.
+
+    The grace period must be valid. With `whenSpent: Evict`, every metric in the budget must also have a
+    limit.
+    """
     budget = dict_at(quota, "spec", "budget")
     if type(grace := budget.get("gracePeriod")) is str and (why := _grace_problem(grace, budget)):
         yield field_errors.invalid("spec.budget.gracePeriod", grace, why)

@@ -20,14 +20,19 @@ from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, valueclass
 
 BUDGET_INDEX: Final = "budget"
-"""The watch cache index of the Quotas and QuotaUsages that show a budget. Its values are ANY_BUDGET and EXHAUSTED."""
+"""The name of the watch cache index that finds Quotas and QuotaUsages with a `status.budget`.
+
+Look up ANY_BUDGET to find all of them, or EXHAUSTED to find the ones whose budget is spent.
+"""
 
 ANY_BUDGET: Final = "any"
 
 _CENT: Final = NANOS // 100
 
 _SHOWN_STEPS: Final = 1000
-"""Spending is shown with two decimals, or with more if needed to resolve the budget into at least this many steps."""
+"""Spending is normally shown with two decimals. For a small budget, decimals are added until there are at
+least this many steps between zero and the budget.
+"""
 
 
 @valueclass
@@ -92,8 +97,9 @@ class BudgetUse:
         return f"{self.name} budget {self.amounts(' of ')} ({self.percent}%{outlook})"
 
     def _rounded(self) -> int:
-        """Returns `spent` rounded down for display. If the budget is exhausted, the result is never less than
-        the budget.
+        """Returns `spent`, rounded down for display.
+
+        An exhausted budget must still look exhausted, so in that case the result is at least `hard`.
         """
         step = self.unit.nanos // 100
         while step % 10 == 0 and step * _SHOWN_STEPS > self.hard:
@@ -102,9 +108,10 @@ class BudgetUse:
 
 
 def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Sequence[BudgetUse]:
-    """Extrapolates a stored `status.budget` to the time `now`, even if that is in a later period.
+    """Estimates the state of each budget at the time `now`, by extrapolating from a stored `status.budget`.
 
-    The calculation starts from rounded amounts, so the result is only suitable for display.
+    If the budget has renewed in the meantime, spending starts again from zero. The stored amounts are
+    rounded, so the result is only suitable for display.
     """
     if not budget:
         return ()
@@ -129,7 +136,9 @@ def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Seq
 
 
 def _runs_out(start: datetime, renewal: datetime, hard: int, rate: int) -> datetime | None:
-    """Returns when a budget that is unspent at `start` will run out, or None if it renews first."""
+    """Returns when a budget will run out if spending starts from zero at `start`. Returns None if it lasts
+    until `renewal`.
+    """
     if rate and (seconds := -(-hard * 3600 // rate)) < (renewal - start).total_seconds():
         return start + timedelta(seconds=seconds)
     return None

@@ -1,10 +1,10 @@
-"""The annotation with which a meter declares that a claim has new usage, even though its charge doesn't
-increase.
+"""The annotation with which a meter declares that a claim has new usage, even though its charge stays the
+same.
 
 A claim is named after its object. When a StatefulSet replaces `web-0`, the claim may still be charged for the
-previous pod, so nothing increases. That is correct for limits, because the two pods never exist at the same
-time. But a spent budget has to refuse the new pod. So the meter lists the metrics in an annotation, together
-with an ID that is new for each request:
+previous pod, so its charge doesn't increase. That is correct for limits, because the two pods never exist at
+the same time. But a spent budget still has to refuse the new pod. The meter therefore lists the new pod's
+metrics in an annotation, together with an ID that is unique to the request:
 
     quota.garden.sapcloud.io/increase: 5f0c9a41d2e7:cost,pods,requests.cpu
 

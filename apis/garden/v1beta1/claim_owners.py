@@ -16,7 +16,7 @@ such names.
 """
 
 OWNER_INDEX: Final = "owner"
-"""The name of the watch cache index that finds objects by their owner, formatted as `str(owner)`."""
+"""The name of the watch cache index that finds objects by their `Owner`. Look an owner up as `str(owner)`."""
 
 
 class Owner(NamedTuple):
@@ -41,7 +41,9 @@ def meter_name(group: str, resource: str) -> str:
 
 
 def resource_of(claim: Object) -> str:
-    """Returns the resource of the object that a claim represents, which is also the name of its Meter."""
+    """Returns the resource type of the object that a claim represents, such as `pods`. The Meter for that
+    resource has the same name.
+    """
     ref = at(claim, "spec", "objectRef")
     return meter_name(text_at(ref, "group"), text_at(ref, "resource"))
 
@@ -67,7 +69,8 @@ def shoot_owner(namespace: str, ref: object) -> Owner:
 def owner_index(claim: Object) -> tuple[str, ...]:
     """Returns a claim's values for `OWNER_INDEX`, which are its Meter and its Shoot.
 
-    There are none if the claim is terminating and is only kept by other controllers' finalizers.
+    The result is empty for a terminating claim that no longer has the meter's finalizer, because there is
+    nothing left to release.
     """
     if "deletionTimestamp" in claim["metadata"] and not is_metered(claim):
         return ()

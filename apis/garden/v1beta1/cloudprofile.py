@@ -180,7 +180,7 @@ def _prices(profile: Object) -> dict[tuple[str, str, str], tuple[str, str]]:
 
 
 def _increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
-    """Yields an error for each price that an update raises more than tenfold without a confirmation."""
+    """Yields an error for each price that rises more than tenfold, unless the update confirms the increase."""
     old_prices = {key: price for key, (_, price) in _prices(old).items()}
     for key, (path, price) in _prices(new).items():
         old_nanos = parsed_nanos(old_prices.get(key))

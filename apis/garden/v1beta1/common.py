@@ -26,7 +26,8 @@ from apis.meta.values import Object, ReadOnlyObject
 MAX_METRICS = 256
 """The maximum number of metrics in one quota or limit.
 
-It is enough for all volume classes, but small enough to add up quickly.
+It is large enough to give every volume class its own metric, and small enough that adding up usage stays
+fast.
 """
 
 
@@ -120,10 +121,10 @@ def is_known(name: str, known: tuple[str, ...]) -> bool:
 # Conditions
 
 NEAR_LIMIT = "NearLimit"
-"""The condition of a Quota or QuotaUsage that has reached `warnAtPercent`. Only the server sets it.
+"""The type of the condition that reports whether a Quota or QuotaUsage has reached `warnAtPercent`.
 
-`NearLimit` is also one of that condition's three reasons. The same three values are used for the state of a
-budget.
+Only the server sets it. Its reason is `BelowThreshold`, `NearLimit` or `Exhausted`. The same three values are
+used for the state of a budget.
 """
 
 BELOW_THRESHOLD = "BelowThreshold"
@@ -143,7 +144,9 @@ ENFORCED = "Enforced"
 """The condition that reports whether a quota with a selector really refuses excess usage. Only the server sets it."""
 
 CANNOT_EVICT = "CannotEvict"
-"""The reason in the `Enforced` condition if new pods are refused as usual, but the meter may not evict running ones."""
+"""A reason for the `Enforced` condition. It means that the meter lacks permission to evict running pods. New
+pods are still refused as usual.
+"""
 
 QUOTA_ONLY_WARNS = "QuotaOnlyWarns"
 """The reason in the `Enforced` condition of a quota with `action: Warn`."""
@@ -178,7 +181,9 @@ STATUS = Column(
 
 
 def some_names(names: Collection[str], most: int = 10) -> str:
-    """Joins the sorted names with commas. After the first `most`, it only says how many more there are."""
+    """Formats names as a sorted, comma-separated list. A list of more than `most` names is cut off with "and
+    N more".
+    """
     more = len(names) - most
     return ", ".join(sorted(names)[:most]) + (f" and {more} more" if more > 0 else "")
 
@@ -225,7 +230,9 @@ def is_protected(obj: Object) -> bool:
 
 
 EXPIRING = "expiring"
-"""The name of the index of Shoots and claims that have an expiration time. It is also that index's only value."""
+"""The name of the index that finds Shoots and claims with an expiration time. They are all indexed under this
+same string.
+"""
 
 
 def protection_index(obj: Object) -> tuple[str, ...]:

@@ -73,8 +73,9 @@ def date_of(correction: Object) -> date:
 
 
 def amounts_of(correction: Object) -> dict[str, int]:
-    """Returns the signed amounts in a valid Correction by canonical metric, in nanos (10^-9) of the metric
-    times hours.
+    """Returns the amounts in a valid Correction, keyed by canonical metric name.
+
+    They are in nanos (10^-9) of the metric multiplied by hours. A negative amount is a credit.
     """
     metrics = correction["spec"]["metrics"]
     return {canonical_metric(name) or name: nanos_of(amount) for name, amount in metrics.items()}

@@ -1,8 +1,9 @@
-"""The DivisibleQuota kind, which lists the quotas that the caller may create children of. It is never stored.
+"""The DivisibleQuota kind, which lists the quotas under which the caller may create child quotas. It is never
+stored.
 
-A department admin's `divide` permission is for one named quota, in a namespace where they may not list
-anything. Kubernetes offers no way to ask for your permissions across all namespaces. Without this kind, they
-would have to be told the quota's name.
+A department admin has the `divide` permission on one specific quota, but may not list the quotas in its
+namespace. Kubernetes also offers no way to ask for your permissions across all namespaces. Without this kind,
+someone would have to tell the admin the quota's name.
 """
 
 from typing import Final
@@ -15,7 +16,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Struct
 
 MAX_CHECKED: Final = 500
-"""The maximum number of quotas for which one request checks the caller's permission."""
+"""The maximum number of quotas that one list request considers. Each of them needs a permission check."""
 
 DIVISIBLE_QUOTA: Final = Resource(
     GARDEN_V1BETA1,

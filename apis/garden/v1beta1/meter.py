@@ -1,5 +1,6 @@
-"""The Meter kind, which specifies a resource whose objects are charged against quotas, and how much each
-object costs.
+"""The Meter kind, which makes the objects of one resource, such as pods, count against quotas.
+
+A Meter also defines how much quota each object uses, and what it costs.
 """
 
 import re
@@ -190,8 +191,9 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def _ready(meter: Object, _header: Header) -> object:
-    """Formats the Ready column, which counts the clusters that have applied the current spec: `2/3` or `3/3
-    (1 skipped)`.
+    """Formats the Ready column, for example `2/3` or `3/3 (1 skipped)`.
+
+    A cluster counts as ready only if its meter has applied the current spec.
     """
     clusters = clusters_of(meter)
     generation = meter["metadata"].get("generation")
@@ -205,7 +207,9 @@ def _ready(meter: Object, _header: Header) -> object:
 
 
 def _uncontrolled(meter: Object, _header: Header) -> object:
-    """Formats the Uncontrolled column, which lists the first few metrics that are in use without a limit or a price."""
+    """Formats the Uncontrolled column. It lists the first few metrics that are in use but have neither a
+    limit nor a price.
+    """
     entries = (
         entry for cluster in clusters_of(meter) for entry in list_at(cluster, "uncontrolled")
     )

@@ -112,7 +112,10 @@ CHARGES: Final = ListOf(
 
 
 def charge_errors(meter: Object) -> Iterator[FieldError]:
-    """Yields the errors in a Meter's references and variables that neither the schema nor the CEL compiler detects."""
+    """Validates a Meter's references and variables, and yields the errors.
+
+    It only covers the rules that the schema and the CEL compiler can't check, such as unique names.
+    """
     for key in ("references", "variables"):
         entries = list_at(meter, "spec", key)
         if entries and not list_at(meter, "spec", "charges"):

@@ -19,8 +19,9 @@ from apis.meta.values import Object
 
 MAX_PRICES: Final = 128
 MAX_LABEL_KEYS: Final = 16
-"""The maximum number of distinct keys across all `nodeLabels`. Each running pod's claim records a value for
-every key.
+"""The maximum number of distinct keys across all `nodeLabels`.
+
+It is limited because the claim of every running pod stores a value for each key.
 """
 
 _MEGABYTE: Final = 10**6 * NANOS
@@ -117,12 +118,12 @@ class _Entry(NamedTuple):
 
 
 def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
-    """Yields an error for each price that an update of a Meter raises more than tenfold without a
-    confirmation.
+    """Yields an error for each price in a Meter that rises more than tenfold, unless the update confirms the
+    increase.
 
-    It compares the rates that apply on each possible node, rather than the entries themselves. So it also
-    finds increases that come from a different `per`, or from entries that were added, removed or reordered.
-    The first price for a metric is not checked, because there is nothing to compare it with.
+    The check compares the old and new rate on every possible node, rather than entry by entry. It therefore
+    also catches an increase that results from changing `per`, or from adding, removing or reordering entries.
+    A metric that had no price before is not checked.
     """
     if at(new, "spec", "prices") == at(old, "spec", "prices"):
         return
@@ -147,8 +148,11 @@ def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:
 
 
 def _steeply_replaced(entry: _Entry, new: list[_Entry], old: list[_Entry]) -> _Entry | None:
-    """Returns an old price that `entry` replaces on some node and exceeds more than tenfold, or None if there
-    is none.
+    """Returns the old entry that `entry` replaces, if the new price is more than ten times as high. Otherwise
+    returns None.
+
+    An entry replaces an old one if there could be a node on which the old one used to apply and the new one
+    applies now.
     """
     for candidate in old:
         if is_steep(candidate.rate, entry.rate):

@@ -1,5 +1,5 @@
-"""The status of a Meter, which has one entry for each cluster and a `Ready` condition that the server derives
-from them.
+"""The status of a Meter. It has one entry for each cluster, from which the server derives an overall `Ready`
+condition.
 
 Each cluster's meter writes only its own entry, using server-side apply on /status with its own field manager.
 """
@@ -21,7 +21,9 @@ SKIPPED: Final = "Skipped"
 """The `Ready` reason for a cluster that is ready because it has nothing that could be metered."""
 
 OBSERVING: Final = "Observing"
-"""The `Ready` reason for a cluster that is ready, but whose meter runs with `--observe` despite the Meter's action."""
+"""A reason for a cluster's `Ready` condition. It means that the cluster is ready, but that its meter runs
+with `--observe`, which overrides the Meter's action.
+"""
 
 EMERGENCY_SWITCH: Final = "EmergencySwitch"
 """The `Ready` reason for a cluster that is not ready because an administrator has turned on its emergency switch."""
@@ -156,8 +158,8 @@ def is_skipped(cluster: object) -> bool:
 
 
 def derive_ready(meter: Object) -> None:
-    """Derives a Meter's `status.conditions` and `status.observedGeneration` from its cluster entries, and
-    sets them in place.
+    """Updates a Meter's `status.conditions` and `status.observedGeneration` in place, based on what its
+    clusters report.
     """
     status = dict_at(meter, "status")
     clusters = clusters_of(meter)

@@ -116,8 +116,10 @@ _BUILT_IN_QUALIFIED = frozenset(
         *(f"gpu.{vendor}.com{DEVICES_OF_CLASS}" for vendor in ("amd", "intel", "nvidia")),
     }
 )
-"""The built-in metrics that have qualified names. GPUs are listed by vendor, because tenants could invent any
-`*/gpu`.
+"""The built-in metrics whose names contain a slash.
+
+Each vendor's GPUs are listed explicitly. A pattern such as `*/gpu` would let tenants invent any number of
+built-in metrics.
 """
 _SIZE = QuotaMetric("<size>", format="BinarySI")
 _COUNT = QuotaMetric("<count>", integer=True)
@@ -170,8 +172,9 @@ def _resolve(name: str) -> tuple[QuotaMetric, str] | None:
 
 
 def _qualified(name: str) -> QuotaMetric:
-    """Returns the unit of a qualified metric name, as far as Kubernetes defines it or it can be inferred from
-    the name.
+    """Returns the unit (size, count or plain amount) of a metric whose name contains a slash.
+
+    The unit is known for the names that Kubernetes defines. For other names, it is guessed from the suffix.
     """
     counts = (f"{_OF_STORAGE_CLASS}persistentvolumeclaims", DEVICES_OF_CLASS)
     if name.startswith("count/") or name.endswith(counts):
@@ -181,18 +184,18 @@ def _qualified(name: str) -> QuotaMetric:
 
 
 def count_names(names: Iterable[str]) -> int:
-    """Counts canonical metric names, for the limits on a ledger's size.
+    """Returns how much these canonical metric names count towards the limits on a ledger's size.
 
-    A name counts once for every 128 characters, and built-in names don't count at all.
+    Each name counts as 1 per 128 characters, rounded up. Built-in names are free.
     """
     return sum(ceil(len(name) / _CHARACTERS_PER_NAME) for name in names if not is_fixed_name(name))
 
 
 def is_fixed_name(metric: str) -> bool:
-    """Returns whether a metric is built in, meaning that it is on a short fixed list and clients can't choose
-    any part of it.
+    """Returns whether a metric is built in.
 
-    These metrics are always charged and billed, even if no quota or price names them.
+    Built-in metrics come from a short, fixed list, so clients can't invent new ones. They are always charged
+    and billed, even if no quota or price mentions them.
     """
     return metric in _PLAIN or metric in _BUILT_IN_QUALIFIED
 
@@ -235,11 +238,11 @@ def is_integer_metric(metric: str) -> bool:
 
 
 def counts_as(metric: str, measure: str) -> bool:
-    """Returns whether a metric is included in `measure`, a general metric that is used to compare Shoots and
-    pods.
+    """Returns whether a metric counts towards a general measure such as `cpu` or `gpu`.
 
-    For example, `requests.cpu` counts as `cpu`. The GPUs of any vendor count as `gpu`, including extended
-    resources such as `requests.nvidia.com/gpu` and the devices of classes such as `gpu.nvidia.com`.
+    Shoots and pods use different metrics for the same thing, and measures make them comparable. For example,
+    `requests.cpu` counts as `cpu`. The GPUs of any vendor count as `gpu`. That includes extended resources
+    such as `requests.nvidia.com/gpu`, and device classes such as `gpu.nvidia.com`.
     """
     name = metric.removeprefix("requests.")
     if measure == "gpu" and metric.endswith(DEVICES_OF_CLASS):

@@ -21,8 +21,9 @@ class Period(StrEnum):
     ONCE = "Once"
 
     def around(self, day: date) -> tuple[date, date] | None:
-        """Returns the first day of the period that contains `day` and the first day of the next period, or
-        None for `Once`.
+        """Returns the (start, end) dates of the period that contains `day`, or None for `Once`.
+
+        The end is exclusive: it is the first day of the next period.
         """
         match self:
             case Period.DAY:

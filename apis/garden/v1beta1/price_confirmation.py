@@ -1,13 +1,13 @@
 """Requires a confirmation when a price in a Meter or a CloudProfile is raised more than tenfold.
 
-A price applies to everything that is running as soon as it is stored, so a misplaced decimal point can spend
-a month's budget in seconds. As for deleting a Shoot, the confirmation is an annotation, because every tool
-can write one. It lists the new prices, separated by commas:
+A new price immediately applies to everything that is running, so a misplaced decimal point can spend a
+month's budget in seconds. The confirmation is an annotation, because every tool can write one. (Deleting a
+Shoot is confirmed in the same way.) The annotation lists the new prices, separated by commas:
 
     confirmation.garden.sapcloud.io/prices: requests.cpu=0.5,requests.memory=0.06/1Gi
 
-An entry only counts in the request that adds it. So the annotation can stay in a manifest, but it never
-confirms a later increase, not even one to the same price.
+An entry only counts in the request that adds it. It is therefore safe to leave the annotation in a manifest:
+it won't confirm a later increase, even one to the same price.
 """
 
 from fractions import Fraction
@@ -29,7 +29,9 @@ _MAX_FACTOR: Final = 10
 
 
 def is_steep(old_rate: Fraction | int, new_rate: Fraction | int) -> bool:
-    """Returns whether a price rises more than tenfold, and so needs a confirmation. Any increase from zero does."""
+    """Returns whether a price rises more than tenfold, and so needs a confirmation. This includes any
+    increase from zero.
+    """
     return new_rate > _MAX_FACTOR * old_rate
 
 
@@ -41,11 +43,11 @@ def confirmation_entry(name: str, price: str) -> str:
 def confirmation_errors(
     path: str, name: str, *, old_price: str, new_price: str, new: Object, old: Object
 ) -> list[FieldError]:
-    """Returns an error for a more than tenfold increase of the price at `path`, unless the update confirms
-    it.
+    """Checks that an update confirms a more than tenfold increase of the price at `path`, and returns an
+    error if not.
 
-    The error has the type `FieldValueForbidden`, which is not used for any other error about a price's
-    amount.
+    The error has the type `FieldValueForbidden`. No other error about a price's amount has that type, so
+    clients can use it to tell that a confirmation is needed.
     """
     entry = confirmation_entry(name, new_price)
     if entry in confirmed_entries(old):

@@ -1,5 +1,7 @@
-"""The Quota kind, which sets limits for the namespaces that it selects, or for the shoots and claims that
-bind to it.
+"""The Quota kind, which sets limits and budgets.
+
+A quota applies either to the namespaces that it selects, or to the shoots and claims whose bindings refer to
+it.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -82,10 +84,10 @@ READY = "Ready"
 
 NOT_READY = "NotReady"
 SELECTOR_INDEX = "selector"
-"""The watch cache index of the quotas that have a selector. Its values are READY and NOT_READY."""
+"""The name of the watch cache index that finds the quotas with a namespace selector, under READY or NOT_READY."""
 
 PARENT_INDEX = "parent"
-"""The watch cache index of child quotas. Its value is the parent's `namespace/name`."""
+"""The name of the watch cache index that finds a quota's children by the parent's `namespace/name`."""
 
 DIVIDE = "divide"
 """The RBAC verb that a user needs on a quota to create its children and to change their selectors."""
@@ -306,8 +308,10 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:
-    """Yields a warning for each metric that this change leaves with a budget but no limit, unless that was
-    already the case.
+    """Yields a warning for each metric that has a budget but no limit.
+
+    Metrics that were already in that state in `old` are skipped, so that the warning isn't repeated on every
+    update.
     """
     for name in sorted(unlimited_budgets(new) - unlimited_budgets(old)):
         yield (

@@ -43,7 +43,7 @@ _RUNNING = ("status", "running")
 _POD_COUNTS: Final = ("count/pods", "pods")
 
 EVICTION_INDEX: Final = "eviction"
-"""The index of the claims whose pods are due to be evicted. Its value is the quota's `namespace/name`."""
+"""The name of the index that finds the claims of pods that are due to be evicted, by the quota's `namespace/name`."""
 
 RUNNING: Final = "Running"
 PENDING: Final = "Pending"
@@ -56,20 +56,20 @@ STATE_DOC: Final = (
 
 
 def charged_of(claim: Object) -> dict[str, str]:
-    """Returns the amounts that a claim is charged, which for each metric is the larger of requested and
-    observed.
+    """Returns the amounts that a claim counts against quotas, keyed by canonical metric name.
 
-    The result is keyed by canonical metric. It omits zeros, and also invalid entries, which validation
-    reports.
+    For each metric, this is the larger of `spec.metrics` and `status.observed`. Zero amounts are omitted.
+    Invalid entries are omitted too, because validation reports them.
     """
     return _largest(claim, _ASKED, _OBSERVED)
 
 
 def running_of(claim: Object) -> dict[str, str] | None:
-    """Returns the amounts that a claim is spending, in the same format as `charged_of`.
+    """Returns the amounts in a claim's `status.running`, which count against budgets. The format is the same
+    as for `charged_of`.
 
-    Returns None for a claim that doesn't represent an object in a cluster. Such a claim always spends its
-    whole charge.
+    Only claims for objects in a cluster have this field. For any other claim, the result is None, and its
+    whole charge counts against budgets.
     """
     return _largest(claim, _RUNNING) if _is_of_a_cluster(claim) else None
 
@@ -109,9 +109,10 @@ def binding_of(claim: Object) -> tuple[str, str] | None:
 
 
 def _complete_status(claim: Object) -> None:
-    """Sets `status.charged`, and removes status fields that no longer apply.
+    """Sets a claim's `status.charged`, and removes status fields that no longer apply.
 
-    An inactive pod is not running, so the update that lowers its charge also ends its spending.
+    For example, if a pod has finished, `status.running` is removed. A single update therefore both lowers the
+    pod's charge and stops its spending.
     """
     # Validation refuses larger maps, and its error message should not point at `charged`.
     if all(len(dict_at(claim, *path)) <= MAX_CLAIMED_METRICS for path in (_ASKED, _OBSERVED)):
@@ -149,10 +150,10 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def _metered_errors(ref: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Yields errors unless a metered claim's `spec.objectRef` names a cluster and a resource that could have
-    a Meter.
+    """Validates the `spec.objectRef` of a claim that a meter maintains, and yields the errors.
 
-    Naming a cluster is what protects the claim from being changed by other users.
+    The reference must name a resource that could have a Meter. It must also name a cluster, because that is
+    what protects the claim from being changed by other users.
     """
     for field in ("cluster", "resource"):
         if not ref.get(field):
@@ -180,10 +181,10 @@ def _metric_errors(
 
 
 def _is_of_a_cluster(claim: Object) -> bool:
-    """Returns whether a claim represents an object in a cluster, so that its amounts were computed by a
-    meter.
+    """Returns whether a claim represents an object in a cluster.
 
-    Such amounts must be accepted even if they look wrong. For example, a pod may request 200m of memory.
+    The amounts in such a claim were computed by a meter, and must be accepted even if they look wrong. For
+    example, a pod may request 200m of memory.
     """
     return bool(text_at(claim, "spec", "objectRef", "cluster"))
 
@@ -210,7 +211,10 @@ def _amounts(*path: str) -> Callable[[Object, Header], object]:
 
 
 def _object(claim: Object, _header: Header) -> object:
-    """Formats the Object column as kubectl arguments, adding `-n` for another namespace: `services/web -n shop`."""
+    """Formats the Object column as arguments for kubectl, such as `services/web -n shop`.
+
+    The `-n` flag is only added if the object is in a different namespace from the claim.
+    """
     ref = dict_at(claim, "spec", "objectRef")
     name = "/".join(filter(None, (resource_of(claim), ref.get("name"))))
     namespace = ref.get("namespace") or own_namespace(claim)

@@ -1,5 +1,6 @@
-"""The QuotaDecision kind, which is sent to `quotarequests/NAME/approval` with PUT or PATCH to approve or deny
-a request.
+"""The QuotaDecision kind, which approves or denies a QuotaRequest.
+
+Clients send it to `quotarequests/NAME/approval` with PUT or PATCH.
 """
 
 from collections.abc import Iterator, Mapping

@@ -1,4 +1,4 @@
-"""The QuotaRequest kind, with which a team asks for a quota increase that the quota's owner approves or denies."""
+"""The QuotaRequest kind, with which a team asks for a quota increase. The quota's owner approves or denies it."""
 
 from collections.abc import Iterator, Mapping
 from datetime import datetime
@@ -129,7 +129,10 @@ def expired_status(status: Object, now: datetime) -> Object:
 
 
 def raises_nothing(terms: Mapping[str, Any]) -> bool:
-    """Returns whether a requested or granted increase is empty, with no budget, no extra days and no nonzero amount."""
+    """Returns whether a requested or granted increase would have no effect.
+
+    That is the case if all its amounts are zero, and it adds neither budget nor days of lifetime.
+    """
     has_amount = any(parsed_nanos(amount) != 0 for amount in dict_at(terms, "metrics").values())
     return not (has_amount or budget_metrics(terms)) and "additionalLifetimeDays" not in terms
 
@@ -156,8 +159,7 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:
-    """Yields an error for each increase in `terms` that is impossible because the quota has no such limit or
-    budget.
+    """Yields an error for each limit or budget that `terms` tries to raise, but that the quota doesn't have.
 
     `terms` is the `spec` or the `status.granted` of a valid QuotaRequest.
     """
@@ -199,7 +201,10 @@ def _granted(obj: Object, _header: Header) -> object:
 
 
 def is_granted(request: ReadOnlyObject) -> bool:
-    """Returns whether a QuotaRequest is granted and in effect. A deleted request is not, even if finalizers keep it."""
+    """Returns whether a QuotaRequest is granted and still in effect.
+
+    A grant ends as soon as the request is marked for deletion, even if finalizers keep the object around.
+    """
     is_terminating = "deletionTimestamp" in request["metadata"]
     return text_at(request, "status", "phase") == GRANTED and not is_terminating
 

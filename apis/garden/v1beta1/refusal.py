@@ -26,7 +26,9 @@ DEFAULT_DAYS: Final = 7
 """The number of days that a list of refusals covers if `from` is not given, including the last day."""
 
 MAX_WORKLOAD_ROWS: Final = 20
-"""The maximum number of rows that name a workload, in one namespace on one day."""
+"""The maximum number of per-workload rows for one namespace on one day. Further refusals are counted without
+a workload.
+"""
 
 PARAMETERS: Final = {
     "from": (

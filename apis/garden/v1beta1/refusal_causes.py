@@ -42,7 +42,9 @@ _FIELD: Final = re.compile(r"([^/]+)/([^\[]+)\[(.+)\]")
 
 @valueclass
 class NextSteps:
-    """How a user can get a quota raised: whether a QuotaRequest is possible, and the quota's free-text
+    """The ways in which a user can get a quota raised.
+
+    `requestable` says whether they can create a QuotaRequest. `contact` is the quota's free-text
     `spec.contact`.
     """
 
@@ -221,10 +223,13 @@ def refusal_message(
 ) -> str:
     """Builds the message for a quota refusal, which is the text after "is forbidden: ".
 
-    The quotas' full names come after their messages, because their namespaces usually differ from the
-    object's. If a request would use up a budget within a minute, other limits and budgets are not mentioned.
-    Clients wait and retry when they see the words `exceeded quota`, and that would not help here. If
-    `with_advice` is set, the message ends by explaining how to get more quota.
+    Each quota's `namespace/name` is added after the amounts, because the quota is usually in a different
+    namespace from the refused object. If `with_advice` is set, the message ends by explaining how to get more
+    quota.
+
+    If the request would use up a whole budget within a minute, the message leaves out all other limits and
+    budgets. Mentioning them would add the words `exceeded quota`, which make clients wait and retry, and such
+    a request can't succeed by waiting.
     """
     if mistakes := [shortage for shortage in shortages if isinstance(shortage, TooFastForBudget)]:
         return "; ".join(

@@ -65,9 +65,7 @@ API_GROUP = ApiGroup(
 
 
 def api_group(currency: str) -> ApiGroup:
-    """Returns the API group for a server whose prices are in `currency`, so that its table columns show that
-    currency.
-    """
+    """Returns the API group, with table columns that show costs in `currency`."""
 
     def naming_currency(column: Column) -> Column:
         return replace(

@@ -27,8 +27,9 @@ from apis.meta.unstructured import list_at, own_namespace, text_at
 from apis.meta.values import Object
 
 MAX_QUOTAS = 16
-"""The maximum length of a binding's `quotas`. Only one quota per scope is valid, but this bounds the work to
-check that.
+"""The maximum length of a binding's `quotas` list.
+
+A valid binding has at most one quota per scope. This limit just keeps that check cheap for a very long list.
 """
 
 ALLOW_MISSING = f"quota.{GROUP}/allow-missing-references"
@@ -65,8 +66,9 @@ def missing_reference(path: str, kind: str, namespace: str, name: str) -> FieldE
 
 
 def missing_warning(path: str, kind: str, namespace: str, name: str) -> str:
-    """Returns the warning that is sent instead of the `missing_reference` error if the binding allows missing
-    references.
+    """Returns the warning for a binding's reference to an object that does not exist.
+
+    It replaces the `missing_reference` error if the binding has the `ALLOW_MISSING` annotation.
     """
     return (
         f"{path}: the {kind} {namespace}/{name} does not exist; until it is created, everything "

@@ -36,11 +36,15 @@ EXPIRATION = f"shoot.{GROUP}/expirationTimestamp"
 SPENT_BUDGETS = f"quota.{GROUP}/spentBudgets"
 """The annotation in which the server lists the spent budgets that will make a shoot expire.
 
-It is also the name of the index of shoots with this annotation, and that index's only value.
+The same string is the name of the index that finds these shoots, and the value under which they are indexed.
 """
 
 REGULAR_EXPIRATION = f"quota.{GROUP}/regularExpirationTimestamp"
-"""The annotation in which the server saves a shoot's normal expiration, to restore it once no budget is spent."""
+"""The annotation in which the server saves a shoot's normal expiration time when a spent budget brings it
+forward.
+
+The saved time is restored once none of the shoot's budgets is spent any more.
+"""
 
 CONFIRMATION = f"confirmation.{GROUP}/deletion"
 """The annotation that confirms a deletion, for servers that require confirmation."""
@@ -146,8 +150,9 @@ def _provider_change_errors(new: Object, old: Object) -> list[FieldError]:
 
 
 def _binding_kind_errors(new: Object, old: Object) -> Iterator[FieldError]:
-    """Yields an error if an update changes the kind of the shoot's binding. Adding or omitting the default is
-    no change.
+    """Yields an error if an update changes the kind of the shoot's binding.
+
+    An omitted kind is treated as the default kind, so spelling out the default is allowed.
     """
     kind = binding_of(new)[0]
     if kind != binding_of(old)[0]:

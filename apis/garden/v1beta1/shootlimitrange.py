@@ -34,7 +34,9 @@ _DEFAULTED: Mapping[str, tuple[str, ...]] = {
     "Worker": ("machines",),
     "Machine": ("storage.<class>",),
 }
-"""For each limit type, the metrics that can have a default because they correspond to a field of a worker group."""
+"""Maps each limit type to the metrics that can have a default. A default needs a worker group field to fill
+in, so only these qualify.
+"""
 
 _GIBI = 2**30 * NANOS
 
@@ -114,7 +116,10 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def _default_errors(path: str, limited: str, amounts: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Yields errors for defaults that would have no effect, because no field of a worker group can take them."""
+    """Yields an error for each default that can't be written into a worker group.
+
+    Either worker groups have no field for the metric, or the amount is not valid for that field.
+    """
     for metric, text in amounts.items():
         canonical = canonical_metric(metric)
         value = parsed_nanos(text)
@@ -159,8 +164,9 @@ def _has_amounts(limits: Sequence[Object]) -> bool:
 
 
 def _order_errors(path: str, amounts: Mapping[str, Mapping[str, Any]]) -> Iterator[FieldError]:
-    """Yields errors unless min <= defaultRequest <= default <= max for every metric, and the maximum ratio
-    makes sense.
+    """Checks that min <= defaultRequest <= default <= max for every metric, and yields the errors.
+
+    It also checks maxLimitRequestRatio, using `_ratio_errors`.
     """
     for metric in sorted({metric for by_metric in amounts.values() for metric in by_metric}):
         if canonical_metric(metric) is None:
@@ -199,9 +205,10 @@ Each pair maps to the field to report and the error message, which is the same a
 def _ratio_errors(
     path: str, metric: str, texts: Mapping[str, Any], values: Mapping[str, int]
 ) -> list[FieldError]:
-    """Returns an error if maxLimitRequestRatio is below 1, or is above max / min and so would have no effect.
+    """Returns an error if maxLimitRequestRatio is less than 1 or greater than max / min.
 
-    The comparison is done exactly, as ratio * min > max.
+    A ratio greater than max / min could never be reached, so it would have no effect. To avoid rounding, this
+    is tested as ratio * min > max.
     """
     ratio = values.get("maxLimitRequestRatio")
     if ratio is None:

@@ -21,7 +21,10 @@ _SHOWN_AMOUNTS: Final = 2
 
 
 def main_amounts(amounts: Mapping[str, Any], currency: str = "") -> str:
-    """Formats the two most important amounts: `8 GPUs, 48 CPUs`. Counts of objects appear only if there is nothing else."""
+    """Formats the two most important amounts, for example `8 GPUs, 48 CPUs`.
+
+    Object counts such as `count/pods` are only shown if there are no other metrics.
+    """
 
     def rank(metric: str) -> tuple[int, str]:
         places = (place for place, main in enumerate(_MAIN_METRICS) if counts_as(metric, main))

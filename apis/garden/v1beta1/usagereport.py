@@ -2,8 +2,10 @@
 subresource.
 
 `quotas/NAME/usage` reports on all namespaces, and `appliedquotas/NAME/usage` only on the namespace of the
-request. The former can also include the quota's bill or its refusals, for people who aren't allowed to read
-these in the quota's namespaces directly.
+request.
+
+`quotas/NAME/usage` can also include the quota's bill or its refusals. This is for people who may read a
+quota's usage, but have no access to the namespaces that it applies to.
 """
 
 from typing import Final

@@ -22,8 +22,10 @@ PROVIDERS: tuple[str, ...] = (
 MAX_MACHINES = 2**31 - 1
 
 MAX_WORKERS = 1_000
-"""The maximum number of worker groups in a cluster. Other requests have to wait while admission prices and
-checks them.
+"""The maximum number of worker groups in a cluster.
+
+It is limited because admission prices and checks every group, and other requests have to wait in the
+meantime.
 """
 
 WITHOUT_MACHINES = frozenset({"local", "vagrant"})
