@@ -1,7 +1,7 @@
 """Determines the workload and the labels of an object, which reports use to group charges.
 
-Tenants control owner references and labels, so these never affect whether an object is admitted. A value that
-a claim can't store is sanitized rather than refused.
+Tenants control owner references and labels, so these never affect whether an object is admitted. If a value
+is too long or contains invalid characters, it is sanitized rather than refused.
 """
 
 import re

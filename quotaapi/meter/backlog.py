@@ -68,6 +68,9 @@ class Backlog:
         return list(islice(self._keys.get(namespace, ()), count))
 
     def namespaces(self, metrics: Iterable[str]) -> Iterator[str]:
-        """Yields the namespaces in which the recorded usage of any of these metrics may be too low."""
+        """Yields the namespaces that have uncharged objects using any of these metrics.
+
+        The recorded usage of these namespaces may be too low.
+        """
         wanted = set(metrics)
         return (name for name, lacking in self._metrics.items() if not lacking.isdisjoint(wanted))

@@ -33,7 +33,10 @@ MAX_BATCH_DELAY_SECONDS: Final = 0.1
 """The maximum time that the next batch waits for the batch in flight."""
 
 _FULL_CHARACTERS: Final = 128 * 1024
-"""A batch is full once its bodies reach this length. Even escaped, they stay well below the server's 3 MiB limit."""
+"""The total length of request bodies at which a batch is full.
+
+Even after JSON escaping, a full batch stays well below the server's limit of 3 MiB per request.
+"""
 
 
 @dataclass(frozen=True, slots=True)

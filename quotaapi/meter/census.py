@@ -15,9 +15,9 @@ COUNTED_AT_ONCE: Final = 1000
 class Census(NamedTuple):
     """The result of counting a Meter's objects.
 
-    `objects` is the number of metered objects. `unpriced` maps each object that can't be priced to the
-    reason. `uncontrolled` maps each resource that has neither a limit nor a price to the number of running
-    objects that use it.
+    `objects` is the number of metered objects. `unpriced` lists the objects that can't be priced, each with
+    the reason. `uncontrolled` lists the resources, such as devices, that are in use but have neither a limit
+    nor a price. It gives the number of running objects that use each one.
     """
 
     objects: int

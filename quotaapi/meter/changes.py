@@ -8,10 +8,11 @@ from quotaapi.kube.keys import Key
 
 
 class Changes:
-    """The recent events of one Meter's watches.
+    """Tracks which of a Meter's objects and claims have changed recently, according to the watches.
 
-    A key is *unsettled* from the moment it changes until the controller calls `settled`. The controller sets `enqueue`
-    in order to be told about each change. The uids of deleted objects are remembered for `reservation_seconds`.
+    An object's key is *unsettled* from the moment the object or its claim changes, until the controller calls
+    `settled`. The controller sets the `enqueue` callback in order to be told about each change. The uids of
+    deleted objects are remembered for `reservation_seconds`.
     """
 
     def __init__(self, reservation_seconds: float) -> None:
@@ -46,11 +47,18 @@ class Changes:
         self._event_uids[key] = uid
 
     def take_event(self, key: Key) -> str:
-        """Returns the uid in the latest event for a key, and forgets it. Returns an empty string if there is none."""
+        """Returns the object uid from the latest watch event for a key, and then forgets that event.
+
+        Returns an empty string if no event is recorded.
+        """
         return self._event_uids.pop(key, "")
 
     def record_deletion(self, uid: str) -> None:
-        """Remembers a deleted object for a while, because the watch of claims may show its reservation only later."""
+        """Remembers for a while that the object with this uid was deleted.
+
+        The watch of claims may lag, and deliver the reservation for the object's create only after the object
+        is gone. The uid then shows that this create has already completed.
+        """
         instant = time.monotonic()
         while self._deleted and next(iter(self._deleted.values())) < instant:
             self._deleted.popitem(last=False)

@@ -19,7 +19,7 @@ from quotaapi.meter.node_prices import NodePrices
 
 
 class Charges:
-    """Calculates the charge and the spending of one Meter's objects.
+    """Calculates how much each of a Meter's objects counts against limits, and how much against budgets.
 
     In all methods, `claim` is the object's current claim if it has one, and `limited` contains the metrics
     that appear in at least one quota.
@@ -32,7 +32,8 @@ class Charges:
     def cost(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
         """Returns the amounts that an object counts against limits.
 
-        An object that cannot be priced is charged its count and its built-in amounts, and at least as much as before.
+        If the object can't be priced, it still counts as one object, and is charged its built-in amounts,
+        such as a pod's resource requests. Its charge then never drops below the claim's current charge.
         """
         found = self._node_prices.priced(found, claim)
         amounts = found.amounts(limited)
@@ -54,8 +55,8 @@ class Charges:
     def running(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
         """Returns the amounts that an object is billed for. The result is empty unless the object is running.
 
-        A running object that cannot be priced spends at least as much as before. If it lost its price before it
-        started, it spends the amounts that it was admitted with.
+        If a running object can no longer be priced, it is billed at least as much as before. If pricing
+        already failed before the object started, it is billed for the amounts that it was admitted with.
         """
         running = self._node_prices.priced(found, claim).price.spends(limited)
         if running and claim and found.problem:
@@ -74,7 +75,11 @@ class Charges:
         *,
         is_selected: bool,
     ) -> rule.ClaimState:
-        """Applies `rule.settle` to a claim and its object. `found` is None if the object does not exist."""
+        """Returns the state that a claim should have, given the current state of its object.
+
+        `found` is None if the object doesn't exist. `over` contains the ids of the API requests that are
+        known to have ended. See `rule.settle` for details.
+        """
         state = claim.state if claim else rule.NOTHING
         version = found.version if found else None
         if found is None or not is_selected:
@@ -88,7 +93,10 @@ class Charges:
     def start(
         self, claim: Claim, found: PricedObject, uid: str, limited: Container[str]
     ) -> rule.ClaimState | None:
-        """Applies `rule.start` to a claim whose object, with this `uid`, was seen running."""
+        """Returns a claim's new state after its object, which has this `uid`, was seen running.
+
+        Returns None if the object has to be read from the cluster first. See `rule.start` for details.
+        """
         cost = self.cost(found, claim, limited)
         started = rule.start(claim.state, uid, cost, self.running(found, claim, limited))
         return started and replace(started, node=self._node_prices.record(found, claim))

@@ -33,7 +33,7 @@ PENDING_WRITES: Final = f"quota.{GROUP}/pending-writes"
 
 _READABLE_LENGTH: Final = 60
 _DIGEST_LENGTH: Final = 32
-"""The digest is long enough that tenants can't find two object names that map to the same claim."""
+"""The length of the hash in a claim's name. It is long enough that tenants can't construct a collision."""
 
 
 class ShownEviction(NamedTuple):
@@ -60,12 +60,16 @@ class Claim:
 
     @property
     def is_protected(self) -> bool:
-        """Whether the claim has the meter's finalizer, or can no longer get it because it is being deleted."""
+        """Whether the meter's finalizer needs no repair.
+
+        That is the case if the claim has the finalizer. It is also the case if the claim is being deleted,
+        because finalizers can't be added then.
+        """
         return METER_FINALIZER in self.finalizers or self.terminating
 
     @property
     def is_released(self) -> bool:
-        """Whether the meter has released the claim, so that only other finalizers keep it from being deleted."""
+        """Whether the meter has deleted the claim and removed its finalizer, and only other finalizers remain."""
         return self.terminating and METER_FINALIZER not in self.finalizers
 
 

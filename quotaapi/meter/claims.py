@@ -55,8 +55,8 @@ class ClaimRefused(Exception):
 class ClaimStore:
     """Reads and writes the claims for one resource in one cluster. A claim is identified by its object's key.
 
-    The methods raise Outdated, ClaimRefused and KubeError. `shoot` is the Shoot that `settings.shoot` names,
-    or None if there is no such Shoot.
+    The methods raise Outdated, ClaimRefused and KubeError. `shoot` is the Shoot that this cluster belongs to.
+    It is None if the meter runs without --shoot, or if the Shoot doesn't exist.
     """
 
     def __init__(
@@ -107,8 +107,9 @@ class ClaimStore:
     ) -> tuple[str, ...]:
         """Updates `claim` with `state` and `attribution`, or creates a claim if `claim` is None.
 
-        Returns the server's warnings. The spec and the status are written in two separate requests. Between
-        the two, the charge is never below the smaller of the old and the new charge.
+        Returns the server's warnings. The spec and the status are written in two separate requests, so the
+        claim briefly has an intermediate charge. That charge is at least the old or the new one, whichever is
+        smaller.
         """
         before = claim.state if claim else NOTHING
         if claim and claim.is_released and any(new not in before.writes for new in state.writes):
@@ -129,10 +130,11 @@ class ClaimStore:
         return warnings
 
     async def raise_status(self, key: Key, before: ClaimState, after: ClaimState) -> None:
-        """Changes the claim's `running` and `observed` from their values in `before` to those in `after`.
+        """Stores increases of a claim's `status.running` and `status.observed`, even if other fields have
+        changed.
 
-        A field that no longer has its value from `before` is left alone. Changes to the rest of the claim
-        don't prevent the write. Raises only KubeError.
+        Each of the two fields is set to its value in `after`, but only if it still has its value from
+        `before`. Raises only KubeError.
         """
         if before == after:
             return
@@ -157,7 +159,11 @@ class ClaimStore:
             await self._server.request("PATCH", path, patch, content_type=MERGE_PATCH)
 
     async def _swap(self, key: Key, stored: Object, **status: object) -> None:
-        """Sets fields of the status. Raises Refused if these fields, the uid or the finalizers differ from `stored`."""
+        """Sets fields of the claim's status with a compare-and-swap against `stored`.
+
+        Raises Refused if these fields, the claim's uid or its finalizers have changed since `stored` was
+        read.
+        """
         compared = [("metadata", "uid"), ("metadata", "finalizers")]
         compared += (("status", field) for field in status)
         patch = [

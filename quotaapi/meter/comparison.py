@@ -36,7 +36,10 @@ class Comparison:
         return rule.excess(claim.state.charged, self.cost(key)) if claim else {}
 
     def stored_creates(self, key: Key, claim: Claim | None) -> set[str]:
-        """Returns the IDs of the claim's recorded creates whose objects this replica has seen."""
+        """Returns the ids of the create requests in a claim that are known to have succeeded.
+
+        A create has succeeded if this replica has seen its object, even if the object has been deleted since.
+        """
         found = self._objects.values.get(key)
         present = (found.version.uid,) if found else ()
         deleted = self._inventory.changes.deleted_uids
@@ -75,11 +78,14 @@ class Comparison:
         return state is not claim.state or not claim.is_protected
 
     def without_read(self, key: Key, uid: str) -> rule.ClaimState | None:
-        """Returns the new content of a claim whose object has just started or ended, or None if a read is needed.
+        """Returns a claim's new state if the caches are enough to determine it, and None otherwise.
 
-        `uid` comes from `Changes.take_event`, so each event is used only once. That matters after a restore of the
-        cluster's etcd, which can bring a deleted object back: a replica that has not noticed yet must not keep lowering
-        a claim that another replica raises.
+        The caches are only enough if the object has just started or ended. In all other cases, the caller has
+        to read the object from the cluster.
+
+        `uid` comes from `Changes.take_event`, so each watch event is used only once. That matters when the
+        cluster's etcd is restored from a backup, which can bring a deleted object back. A replica that hasn't
+        noticed the restore would otherwise lower the claim again each time that another replica raises it.
         """
         claim = self._claims.values.get(key)
         found = self._objects.values.get(key)
@@ -95,7 +101,11 @@ class Comparison:
         return self._charges.start(claim, found, uid, self._context.limited)
 
     def unclaimed(self, key: Key) -> PricedObject | None:
-        """Returns an object in the backlog if its claim can be created from the cache, and None otherwise."""
+        """Returns the cached object if it is in the backlog, and its claim can be created without a live
+        read.
+
+        Returns None otherwise.
+        """
         has_expressions = bool(self._inventory.meter["spec"].get("charges"))
         if key not in self._inventory.backlog or key in self._claims.values or has_expressions:
             return None

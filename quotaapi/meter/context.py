@@ -53,12 +53,12 @@ def reduced_meter(obj: Object) -> RawMeter:
 class MeterContext:
     """The meter's clients and settings, and its informers for namespaces, quotas and the Shoot.
 
-    `limited` contains the metrics that appear in quotas (see `limited_metrics`). The three callbacks are
-    called when a namespace's labels, `limited`, or the Shoot have changed. The `read_` methods bypass the
-    informers, and raise KubeError.
-
-    `is_emergency` is true while the cluster's emergency switch is on. `may_evict` says whether the meter has
+    `limited` contains the metrics that appear in quotas (see `limited_metrics`). `is_emergency` is true while
+    the cluster's emergency switch is on, which turns off enforcement. `may_evict` says whether the meter has
     permission to evict pods, and is None until the evictor has checked.
+
+    Three callbacks report changes: `relabelled` for a namespace's labels, `limits_changed` for `limited`, and
+    `shoot_changed` for the Shoot. The `read_` methods bypass the informers, and raise KubeError.
     """
 
     def __init__(
@@ -149,7 +149,10 @@ class MeterContext:
         return False
 
     def shares_any_quota(self, namespace: str, others: Iterable[str]) -> bool:
-        """Guesses whether a namespace is among `others`, or has a quota in common with one of them."""
+        """Guesses whether a namespace shares a quota with any of the namespaces in `others`.
+
+        The result is also true if the namespace itself is in `others`.
+        """
         if not (names := set(others)):
             return False
         if self.settings.shoot or namespace in names:

@@ -25,7 +25,7 @@ from quotaapi.meter.live_reads import Reading, discover, read
 from quotaapi.meter.tick import Tick
 
 WORKERS: Final = 64
-"""The number of workers. Each adds one request to a batch, so fewer workers would mean smaller batches."""
+"""The number of workers. Each has one request in flight at a time, so their number limits the size of a batch."""
 
 _BACKLOG_TURN: Final = 24
 """The number of backlog objects to charge in one namespace before moving on to the next.
@@ -50,7 +50,7 @@ _SYNCS: Final = metrics.counter(
 class ClaimController:
     """Updates claims that don't match their objects, charges the backlog, and ends expired reservations.
 
-    `refused` maps each object whose claim the server refuses to the reason.
+    If the server refuses to store an object's claim, `refused` contains the reason under the object's key.
     """
 
     def __init__(self, inventory: Inventory) -> None:
@@ -73,7 +73,9 @@ class ClaimController:
         self._reading = asyncio.Semaphore(_LIVE_READS)
         self._reservations: dict[Key, rule.Reservations] = {}
         self._retries: dict[Key, Backoff] = {}
-        """The back-off of each key that was synced, but whose cached claim and object still disagree."""
+        """The retry delay for each key that has been synced, but whose claim and object still disagree in the
+        caches.
+        """
         self.refused: dict[Key, str] = {}
         self._tick = Tick(self._loop.add)
         inventory.changes.enqueue = self._tick.add
@@ -139,9 +141,10 @@ class ClaimController:
         return result
 
     def _forget(self, key: Key) -> Again:
-        """Discards the state of a key whose claim matches its object.
+        """Discards the controller's bookkeeping for a key, once its claim matches its object.
 
-        If the object's price will change at a known time, returns the number of seconds until then.
+        If the object's price will change at a known time, returns the number of seconds until then, so that
+        the key is checked again. Otherwise returns None.
         """
         self._inventory.changes.settled(key)
         for state in (self._reservations, self._retries, self.refused):
@@ -163,9 +166,9 @@ class ClaimController:
     async def _sync(self, key: Key) -> str:
         """Brings one claim up to date, and returns `written`, `released` or `unchanged`.
 
-        It reads the claim, then reads the object, and then writes the claim unless that has changed in the
-        meantime. This order is essential. The caches are usually enough if the object has just started or
-        ended, or is in the backlog.
+        It first reads the claim, then reads the object, and finally writes the claim with compare-and-swap.
+        This order is essential (see `rule`). The live read can usually be skipped if the object has just
+        started or ended, or is in the backlog.
         """
         inventory = self._inventory
         claim = inventory.claims.values.get(key)
@@ -239,9 +242,10 @@ class ClaimController:
     async def _confirmed(
         self, key: Key, obj: Object, now_seconds: float, claim: Claim, over: set[str]
     ) -> rule.ClaimState:
-        """Calculates a claim's new content from live reads rather than from the caches.
+        """Recalculates a claim's new state from live reads rather than from the caches.
 
-        This is the only way in which a claim is lowered before its object has ended.
+        As long as its object hasn't ended, a claim is only ever lowered after this check. That way, a stale
+        cache can't release quota.
         """
         inventory = self._inventory
         context = self._context

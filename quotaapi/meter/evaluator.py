@@ -41,11 +41,12 @@ class PricedObject:
     """Everything that the meter caches about an object: its version, workload, attribution and price.
 
     If the object can't be priced, `problem` says why, and `price` contains only its count and its built-in
-    amounts. `references` contains the resourceVersion of each referenced object, or an empty string if that
-    object was missing. `is_final` is true if no update can change the price any more.
+    amounts. `references` lists the other objects that the price depends on, each with its resourceVersion,
+    which is empty if the object was missing. `is_final` is true if no update can change the price any more.
 
-    `terminating_on` is the node of a pod that is being deleted, and `node_is_lost` says whether the price
-    assumes that this node is lost. `reserved_for` contains the uids of the pods that use a ResourceClaim.
+    For a pod that is being deleted, `terminating_on` is the name of its node. `node_is_lost` says whether
+    that node was considered lost (see `nodes`) when the pod was priced. For a ResourceClaim, `reserved_for`
+    contains the uids of the pods that use it.
     """
 
     version: Version
@@ -124,17 +125,18 @@ class Evaluator:
         self.informers = {resource: self._informer(resource) for resource in pricer.resources}
 
     def cached(self, obj: Object, now_seconds: float) -> PricedObject:
-        """Prices an object at the Unix time `now_seconds`, taking the objects that it refers to from the
-        cache.
+        """Prices an object, and looks up the objects that it refers to in the cache.
 
-        A referenced object that is too large for the cache is treated as missing. In that case, `is_current`
-        is false for the result.
+        `now_seconds` is the current Unix time. A referenced object that is too large for the cache is treated
+        as missing. The price may then be wrong, and `is_current` returns false for it.
         """
         return self._evaluate(obj, now_seconds, self._lookup, self._is_on_lost_node(obj))
 
     async def current(self, obj: Object, now_seconds: float) -> PricedObject:
-        """Like `cached`, but reads referenced objects that are too large to cache from the cluster. Raises
-        KubeError.
+        """Prices an object like `cached`, but also handles referenced objects that are too large for the
+        cache.
+
+        These objects are read from the cluster. Raises KubeError.
         """
         priced = self.cached(obj, now_seconds)
         if self.is_current(priced):
@@ -142,7 +144,11 @@ class Evaluator:
         return await self.confirmed(obj, now_seconds, trust_cache=True)
 
     def is_current(self, priced: PricedObject) -> bool:
-        """Reports whether the cache still agrees with the node and the referenced objects that a price depends on."""
+        """Reports whether a price is still up to date, according to the caches.
+
+        A price is outdated if an object that it refers to has changed. The price of a terminating pod is also
+        outdated if its node has been lost or has come back.
+        """
         node = priced.terminating_on
         if node and priced.node_is_lost != self._nodes.is_lost(node):
             return False
@@ -151,10 +157,10 @@ class Evaluator:
     async def confirmed(
         self, obj: Object, now_seconds: float, *, trust_cache: bool
     ) -> PricedObject:
-        """Prices an object, reading the objects that it refers to from the cluster. Raises KubeError.
+        """Prices an object, and reads the objects that it refers to from the cluster. Raises KubeError.
 
-        If `trust_cache` is set, it only reads objects that are missing from the cache, because these may have
-        just been created.
+        If `trust_cache` is set, cached objects are used as they are. Objects that are missing from the cache
+        are still read, because they may have just been created.
         """
         node_is_lost = self._is_on_lost_node(obj)
         if node_is_lost and not trust_cache:
@@ -232,7 +238,11 @@ class Evaluator:
         return codec.decode_leniently(content) if isinstance(content, bytes) else content
 
     def _is_possible(self, key: ObjectKey) -> bool:
-        """Reports whether a key fits its resource: it must have a namespace exactly if the resource is namespaced."""
+        """Reports whether an object with this key can exist.
+
+        The key must have a namespace if its resource is namespaced, and must have none if it is
+        cluster-scoped.
+        """
         other = next(iter(self.informers[key.resource].values), None)
         return other is None or bool(other.namespace) == bool(key.namespace)
 

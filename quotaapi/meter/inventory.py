@@ -29,7 +29,10 @@ from quotaapi.meter.scope import Scope
 from quotaapi.meter.slow_start import SlowStart
 
 _RELEASE_MARGIN: Final = 1.1
-"""A claim is released slightly after its reservation expires, and its create must count as pending until then."""
+"""The factor by which slow start remembers a pending create for longer than its reservation lasts.
+
+The margin is needed because the claim is only released slightly after the reservation expires.
+"""
 
 _GRANT: Final = (
     ": give the meter permission to list and watch this resource; if the meter runs in the "
@@ -134,10 +137,11 @@ class Inventory:
             self._touch(key)
 
     def knows_backlog(self, key: Key) -> bool:
-        """Reports whether the inventory has already checked the object's namespace for a backlog.
+        """Reports whether `backlog` can be trusted for the object's namespace.
 
-        kube-apiserver sends reviews for a namespace as soon as its labels match the Meter, which can be
-        before this replica has seen those labels.
+        It can't until the inventory has looked for uncharged objects there. Reviews can arrive before that,
+        because kube-apiserver sends them as soon as a namespace's labels match the Meter, and this replica
+        may not have seen the labels yet.
         """
         has_tried = self._is_listed or self.objects.missing or self.objects.forbidden
         return has_tried and self.claims.is_watching and self.is_selected(key)

@@ -16,10 +16,10 @@ from quotaapi.meter.keys import ApiResource
 
 
 class Reading(NamedTuple):
-    """The result of a read: the object, or None if it doesn't exist, and the Unix time on the API server's
-    clock.
+    """The result of reading an object. `obj` is None if the object doesn't exist.
 
-    `time` is 0 if the server doesn't report it, so that no charge ends too early.
+    `time` is the Unix time on the API server's clock. If the server doesn't report its time, it is 0, so that
+    no time-limited charge ends too early.
     """
 
     obj: Object | None
@@ -40,8 +40,8 @@ async def read(client: KubeClient, resource: ApiResource, key: Key) -> Reading:
 
 
 async def discover(client: KubeClient, resource: ApiResource) -> dict[str, bool]:
-    """Maps each version in which the cluster serves a resource to whether the resource is namespaced in it.
+    """Returns the API versions in which the cluster serves a resource. Raises KubeError.
 
-    Raises KubeError.
+    Each version maps to True if the resource is namespaced, and to False if it is cluster-scoped.
     """
     return versions_of(resource.plural, await discover_group(client, resource.group))

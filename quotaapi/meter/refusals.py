@@ -37,18 +37,20 @@ def forbidden(
 
 
 def unavailable(why: object) -> StatusError:
-    """Returns a 503 error. It has no Retry-After header, which would make client-go silently try ten times."""
+    """Returns a 503 error for a request whose quotas can't be checked.
+
+    The error deliberately has no Retry-After header, because client-go would then silently try ten times.
+    """
     return StatusError(
         503, "ServiceUnavailable", f"unable to check quotas, please try again: {why}"
     )
 
 
 def gate_event(meter: str, request: Object, response: Object) -> ClusterEvent | None:
-    """Returns an Event for a refused request that would have removed a pod's last scheduling gate, and
-    otherwise None.
+    """Returns an Event that tells a pod's author why the pod's last scheduling gate couldn't be removed.
 
-    Only the controller that owns the gate sees the refusal. Without an Event, the pod's author couldn't tell
-    why the pod is waiting.
+    Call this for a refused request. Returns None if the request didn't try to remove that gate. The Event is
+    needed because only the controller that owns the gate sees the refusal.
     """
     old = request.get("oldObject")
     if meter != PODS or request.get("dryRun") or not old:
@@ -78,8 +80,10 @@ def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
 
 
 def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: str) -> StatusError:
-    """Returns the error for a create that is refused because an `earlier` object of the same owner was
-    admitted, but never stored.
+    """Returns the error for a create that slow start refuses.
+
+    `earlier` is the name of another object of the same owner. The meter admitted that object, but it was
+    never stored, so something else must have refused it.
     """
     why = (
         f"{go_quote(earlier)} of the same {owner.kind} {owner.name} was refused by something "
@@ -91,9 +95,7 @@ def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: 
 
 
 def backlog(inventory: Inventory, key: Key, meter: str) -> StatusError:
-    """Returns the error for a request that is refused because the Meter named `meter` is still counting
-    existing objects.
-    """
+    """Returns the error that asks the client to retry, because `meter` is still counting existing objects."""
     why = (
         f"the existing {meter} under this namespace's quotas are still being counted, so the "
         "remaining quota is not known yet: try again shortly"
@@ -102,7 +104,10 @@ def backlog(inventory: Inventory, key: Key, meter: str) -> StatusError:
 
 
 def _temporary(inventory: Inventory, key: Key, qualifier: str, why: str) -> StatusError:
-    """Returns a temporary refusal. Tekton, Argo and Jenkins only retry a 403 if it contains "exceeded quota"."""
+    """Returns a 403 error for a refusal that is only temporary.
+
+    The message contains "exceeded quota", because Tekton, Argo and Jenkins only retry a 403 with these words.
+    """
     return forbidden(inventory, key, f"exceeded quota {qualifier}: {why}")
 
 
@@ -111,7 +116,7 @@ def explained(
 ) -> StatusError:
     """Converts the server's refusal of a claim into the error for the object's author.
 
-    It adds a note if the object would fit without the quota that is reserved for other pending requests.
+    If the object only fails to fit because other pending requests have reserved quota, the error says so.
     """
     why = str(refusal)
     others = tuple(inventories)

@@ -41,10 +41,13 @@ _log = logging.getLogger(__name__)
 
 ROUND_SECONDS: Final = 0.5
 QUIET_SECONDS: Final = 3.0
-"""The interval at which all objects are counted, unless the readiness changes sooner."""
+"""The interval at which the objects are counted for the Meter's status. A change of readiness is reported sooner."""
 
 TRUST_READY_SECONDS: Final = 15.0
-"""How long a replica that isn't ready itself leaves a stored `Ready` condition alone, unless it finds a backlog."""
+"""How long a replica may be unready before it overwrites a stored `Ready` condition.
+
+This keeps a restart from making the Meter unready. A replica that finds a backlog reports it immediately.
+"""
 
 _READY: Final = metrics.gauge(
     "quotaapi_meter_ready",
@@ -90,8 +93,8 @@ class Reporter:
     """Writes this cluster's status entry for one generation of a Meter.
 
     `refused` contains the objects whose claims the server refuses. `stored` returns the entry that is
-    currently stored on the server. While the resource isn't metered at all, the runner sets `skipped` to the
-    readiness to report.
+    currently stored on the server. If the resource can't be metered at all, the runner sets `skipped`, and
+    that value is reported as the `Ready` condition.
     """
 
     def __init__(

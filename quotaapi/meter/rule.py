@@ -65,11 +65,15 @@ MAX_WRITES: Final = 8
 _ENDED_WRITES_KEPT: Final = MAX_WRITES // 2
 """The maximum number of finished writes that stay recorded in a claim.
 
-The other slots are kept free for new writes, because a merged write only ends when its reservation expires.
+The remaining slots are kept free for new writes, so that these don't have to be merged. A merged write keeps
+its quota until its reservation expires, even if it has finished.
 """
 
 _DEADLINE_SHARE: Final = 0.76
-"""The fraction of a reservation's duration after which kube-apiserver has given up on the request: 34 of 45 s."""
+"""The fraction of a reservation's duration after which kube-apiserver has given up on the request.
+
+By default, that is after 34 of 45 seconds.
+"""
 
 
 @valueclass
@@ -84,10 +88,12 @@ class Version:
 class AdmittedWrite:
     """A create or update that the webhook has admitted, and the amounts that the object costs if it succeeds.
 
-    `id` is unique to each admission. `base` is the version that an update replaces. For a create, it contains
-    only the new uid, and for merged writes, it is None. `increased` contains the metrics of which the object
-    will use more than before. It only matters during admission, and is empty in a write that was read from a
-    claim.
+    `id` is unique to each admission. For an update, `base` is the version that it replaces. For a create,
+    `base` contains only the new uid. It is None if several writes were merged into this record (see
+    `MAX_WRITES`).
+
+    `increased` contains the metrics whose usage this write increases. It only matters during admission, and
+    is empty in a write that was read from a claim.
     """
 
     id: str
@@ -100,7 +106,10 @@ class AdmittedWrite:
         return self.base is not None and not self.base.resource_version and self.base.uid in uids
 
     def is_ended_by(self, found: Version | None) -> bool:
-        """Reports whether this write is over, given the object's current version (None if it doesn't exist)."""
+        """Reports whether the object's current version shows that this write is no longer pending.
+
+        `found` is None if the object doesn't exist.
+        """
         if self.base is not None and self.base.resource_version:
             return found != self.base
         return found is not None and self.created((found.uid,))
@@ -137,7 +146,10 @@ class ClaimState:
 
     @property
     def uids(self) -> set[str]:
-        """The uids of all objects that the claim may cover. An empty string stands for the objects of merged writes."""
+        """The uids of all objects that the claim may be charging for.
+
+        The set includes an empty string if the claim has merged writes, because their uids are unknown.
+        """
         written = {write.base.uid if write.base else "" for write in self.writes}
         return written | {self.uid} if self.uid else written
 
@@ -198,10 +210,13 @@ def pending(
 def settle(
     state: ClaimState, found: Version | None, price: Usage, running: Usage, over: Collection[str]
 ) -> ClaimState:
-    """Returns the claim's new state, given the object's version, its price and its running amounts.
+    """Returns the state that a claim should have, given its object and the writes that are still pending.
 
-    See `pending` for `found` and `over`. Returns `state` itself if the claim doesn't need to be updated.
-    `asked` never increases, so no quota can refuse the result.
+    `price` is the amount that the object counts against limits, and `running` is the amount that it counts
+    against budgets. See `pending` for `found` and `over`.
+
+    Returns `state` itself if the claim doesn't need to be updated. `asked` never increases, so no quota can
+    refuse the result.
     """
     writes = pending(state, found, over)
     target = maximum(price, *(write.amounts for write in writes))
@@ -235,11 +250,11 @@ def increases(before: ClaimState, after: ClaimState) -> ClaimState:
 
 
 def end(state: ClaimState, uid: str, price: Usage) -> ClaimState | None:
-    """Returns the claim's new state after the object `uid` has ended, and will never cost more than `price`
-    again.
+    """Returns a claim's new state after the object with this `uid` has finished or been deleted.
 
-    It doesn't matter how long ago the end was observed. Returns None if the claim may also cover another
-    object.
+    `price` is what the object still costs, which can never rise again. It doesn't matter how long ago the end
+    was observed. Returns None if the claim may also cover another object of the same name. The caller then
+    has to read the object from the cluster.
     """
     if state.uids != {uid}:
         return None
@@ -247,9 +262,10 @@ def end(state: ClaimState, uid: str, price: Usage) -> ClaimState | None:
 
 
 def start(state: ClaimState, uid: str, price: Usage, running: Usage) -> ClaimState | None:
-    """Returns the claim's new state after the object `uid` was seen running, no matter how long ago.
+    """Returns a claim's new state after the object with this `uid` was seen running, no matter how long ago.
 
-    Returns None unless the claim is still as the webhook left it, for this object and at this price.
+    This only works if the claim is still as the webhook left it, for the same object and at the same price.
+    Otherwise it returns None, and the caller has to read the object from the cluster.
     """
     is_untouched = not (state.uid or state.running) and state.uids == {uid}
     return replace(state, running=running) if is_untouched and price == state.charged else None
@@ -265,11 +281,13 @@ class _Reservation:
 class Reservations:
     """Tracks the reservations in one claim, and decides when their API requests can no longer succeed.
 
-    A reservation starts when this replica first sees the write, and is measured on the replica's monotonic
-    clock, so clocks don't need to agree. Time alone never ends a reservation, because an etcd that was
-    stalled can still commit a request that it received earlier. The cluster must also answer two reads: one
-    after the request's deadline, and another once the rest of the reservation's duration has passed since the
-    first answer.
+    A reservation starts when this replica first sees the write. It is measured on the replica's monotonic
+    clock, so clocks don't need to agree.
+
+    Time alone never ends a reservation, because an etcd that was stalled can still commit a request that it
+    received earlier. The cluster must also answer two reads. The first is sent after the request's deadline.
+    The second is sent when the rest of the reservation's duration has passed, counting from the first
+    response.
     """
 
     def __init__(self, seconds: float) -> None:
@@ -310,7 +328,7 @@ class Reservations:
 
     @property
     def next_read(self) -> float | None:
-        """The earliest time at which a read brings a reservation closer to expiring, or None if none is active."""
+        """The monotonic time at which the next read is due, or None if all reservations have expired."""
         return min(
             (
                 reservation.due

@@ -67,7 +67,11 @@ class MeterRunner:
                 return served
 
     async def _absence(self) -> Readiness | None:
-        """If the objects can't be listed, checks whether the cluster lacks their resource. See `absence`."""
+        """Returns the `Ready` condition to report if the cluster doesn't serve the Meter's resource, or else
+        None.
+
+        It only asks the cluster if listing the objects has failed.
+        """
         objects = self._inventory.objects
         resource = self._inventory.resource
         # RBAC is checked first, so a resource that doesn't exist can also result in Forbidden.
@@ -81,8 +85,10 @@ class MeterRunner:
 
 
 def absence(resource: ApiResource, served: GroupResources) -> Readiness | None:
-    """Returns the readiness to report if the cluster doesn't serve a Meter's resource or version, and
-    otherwise None.
+    """Returns the `Ready` condition that explains why the cluster doesn't serve a Meter's resource or
+    version.
+
+    Returns None if the cluster does serve it.
     """
     versions = versions_of(resource.plural, served)
     if resource.version in versions:

@@ -25,10 +25,12 @@ def replicas_of(scale: Object) -> int:
 async def scaled(
     cluster: KubeClient, resource: ApiResource, scale: Object
 ) -> tuple[Object, Object] | None:
-    """Returns the scaled object as a pair (new, old), or None if the object is gone. Raises KubeError.
+    """Returns the object that a /scale request changes, as a pair (after the request, before the request).
 
-    The object may have changed since kube-apiserver read it. In that case, the request fails with a conflict,
-    and its next attempt starts from this version or a later one.
+    Returns None if the object is gone, and raises KubeError if it can't be read.
+
+    The object may have changed since kube-apiserver read it. That is harmless: the request then fails with a
+    conflict, and its next attempt starts from this version or a later one.
     """
     *parents, field = (await _replicas_path(cluster, resource)).lstrip(".").split(".")
     old = (await read(cluster, resource, key_of(scale))).obj

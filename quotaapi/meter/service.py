@@ -37,10 +37,10 @@ _EMERGENCY: Final = metrics.gauge(
 class MeteredResource:
     """The information about a Meter that is needed to configure its webhooks.
 
-    The cluster may not have the resource or its `subresources`. In that case, the webhook's rule is harmless,
-    and takes effect as soon as they are installed. `scope` is the scope of that rule. `action` is `Observe`
-    for all Meters if the meter only observes. `update_condition` is a CEL expression that matches the updates
-    that may change a price. It is empty if no update can.
+    The cluster may not have the resource or its `subresources` yet. In that case, the webhook's rule is
+    harmless, and takes effect as soon as they are installed. `scope` is the scope of that rule. `action` is
+    always `Observe` if the process runs with --observe or the emergency switch is on. `update_condition` is a
+    CEL expression that matches the updates that may change a price. It is empty if no update can.
     """
 
     name: str

@@ -6,10 +6,18 @@ from datetime import UTC, datetime
 from typing import Final
 
 RESERVATION_SECONDS: Final = 45.0
-"""The default duration of a reservation. kube-apiserver allows a request 34 s, and etcd allows a proposal 7 s more."""
+"""The default duration of a reservation.
+
+It has to outlast any API request. kube-apiserver gives up after 34 s, and etcd can take another 7 s to
+commit.
+"""
 
 MAX_PENDING: Final = 500
-"""The default for `max_pending`. kube-apiserver allows fewer requests in flight, so a burst alone can't reach it."""
+"""The default for `max_pending`.
+
+It is higher than the number of requests that kube-apiserver allows in flight, so a burst of successful
+creates can't reach it.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,9 +28,9 @@ class MeterSettings:
     is that Shoot's namespace and name. If `observe` is set, every Meter is treated as if its action were
     `Observe`.
 
-    Nothing is refused in `excluded_namespaces`, and their objects are only counted in a Shoot. `max_pending`
-    is the maximum number of objects per namespace that have been admitted, but don't exist yet. `unix_time`
-    returns the current time in seconds since 1970.
+    Requests in `excluded_namespaces` are always admitted. The objects there aren't counted either, unless the
+    cluster is a Shoot. `max_pending` is the maximum number of objects per namespace that have been admitted,
+    but don't exist yet. `unix_time` returns the current time in seconds since 1970.
     """
 
     cluster: str

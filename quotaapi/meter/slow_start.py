@@ -77,10 +77,9 @@ class _Window:
 
 
 class SlowStart:
-    """Counts the pending and the successful creates of each workload, and forgets each create after
-    `seconds`.
+    """Counts the pending and the successful creates of each workload, in order to limit the pending ones.
 
-    All times are seconds on a monotonic clock.
+    Each create is forgotten after `seconds`. All times are seconds on a monotonic clock.
     """
 
     def __init__(self, seconds: float) -> None:

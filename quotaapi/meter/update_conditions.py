@@ -76,7 +76,7 @@ def _of_content(name: str, paths: list[FieldPath]) -> Iterator[str]:
 
 
 def _metadata_in(path: FieldPath) -> list[FieldPath]:
-    """Returns the mutable fields of `metadata` that an expression can read through a path."""
+    """Returns the mutable `metadata` fields that an expression may depend on if it reads the field at `path`."""
     match path:
         case () | ("metadata",):
             # Finalizers only count if an expression names them, so that objects can be deleted during an

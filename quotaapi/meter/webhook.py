@@ -1,4 +1,5 @@
-"""The meter's admission webhook, which raises an object's claim, and admits the API request if that succeeds.
+"""The meter's admission webhook. It reserves quota in an object's claim, and admits the request if that
+succeeds.
 
 Before that, it may wait until existing objects have been charged (see `backlog`), or until earlier creates of
 the same workload have completed (see `slow_start`).
@@ -161,11 +162,11 @@ class Webhook:
             return await self._reserve(inventory, key, write, new, dry_run=False)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
-        """Waits until the recorded usage of the object's quotas includes all existing objects, or raises
-        StatusError.
+        """Waits until all existing objects under the same quotas have been charged.
 
-        It also returns if listing the objects is merely slow, so that a large cluster doesn't block all
-        requests for that long.
+        Raises StatusError if there is still a backlog after a few seconds, or if the claims can't be watched.
+        If the meter is merely still listing the objects by then, it lets the request continue. Otherwise, a
+        slow list in a large cluster would block all requests.
         """
         began = time.monotonic()
         claims = inventory.claims
@@ -220,8 +221,9 @@ class Webhook:
     async def _write(
         self, inventory: Inventory, new: Object, old: Object | None, *, shrinks: bool
     ) -> rule.AdmittedWrite | None:
-        """Prices a request, and returns the record to add to the claim, or None if the object costs no more
-        than before.
+        """Prices a request, and returns the record to add to the object's claim.
+
+        Returns None if no quota needs to be reserved, as for an update that doesn't increase the price.
         """
         evaluator = inventory.evaluator
         limited = self._context.limited
@@ -276,11 +278,13 @@ async def _record(
     dry_run: bool = False,
     within_limits: bool = True,
 ) -> Sequence[str]:
-    """Records an admitted request in the object's claim, retrying until the caller's deadline.
+    """Records an admitted request in the object's claim.
 
-    It gives up sooner if the server doesn't respond. A server that shuts down is replaced within moments, and
-    during a real outage, longer retries would delay every request in the cluster. Resending is safe, because
-    every write is a compare-and-swap.
+    Conflicts are retried until the caller's deadline. If the server is unavailable, it only retries for about
+    three seconds. That is enough for a server that is shutting down to be replaced. In a real outage, longer
+    retries would only delay every request in the cluster.
+
+    Resending is safe, because every write is a compare-and-swap.
     """
     claim = inventory.claims.values.get(key)
     is_outdated = False
@@ -321,18 +325,21 @@ async def _quote(inventory: Inventory, obj: Object) -> list[str]:
 
 
 def _is_harmless(new: Object, old: Object) -> bool:
-    """Reports whether an update of an object that can't be priced is safe to admit without a quota check.
+    """Reports whether an update can be admitted even though the object can't be priced.
 
-    All other updates are refused. Otherwise, an object could grow for free while the template that it refers
-    to is missing.
+    That is the case if it only changes the metadata or the status, or if the object is being deleted.
+    Admitting any other update would let an object grow for free, for example while the template that it
+    refers to is missing.
     """
     changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
     return changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata")
 
 
 def _after_refusal(inventory: Inventory, error: StatusError) -> tuple[Object, str]:
-    """Applies the Meter's action and failurePolicy to a refusal. Returns the response and the metric's
-    `result` label.
+    """Turns a refusal into the webhook's response, which may still admit the request with a warning.
+
+    That depends on the Meter's action and failurePolicy. Returns the response, and the `result` label for the
+    Prometheus counter of reviews.
     """
     is_outage = error.code >= 500
     if inventory.action == WARN:

@@ -31,7 +31,8 @@ Spent = Mapping[Cause, float]
 class ClockSkew(Exception):
     """Raised when the server's and the meter's clocks disagree.
 
-    A server whose clock is ahead reports spending that hasn't happened.
+    If the server's clock is ahead, it reports spending that hasn't happened yet, so pods could be evicted too
+    early.
     """
 
 

@@ -42,10 +42,9 @@ _log = logging.getLogger(__name__)
 
 ROUND_SECONDS: Final = 10.0
 _WORK_SECONDS: Final = 30.0
-"""The time after which a round stops sending new requests for pods.
+"""The time after which a round stops notifying and evicting pods.
 
-The remaining pods wait for the next round, so that a long round doesn't cause a gap between two reads of the
-budgets.
+The remaining pods wait for the next round. Otherwise, a long round would delay the next read of the budgets.
 """
 _IDLE_RIGHTS_SECONDS: Final = 60.0
 """The interval between checks of the meter's permissions while no quota has `whenSpent: Evict`."""
@@ -175,7 +174,11 @@ class Evictor:
         self._notices[target] = notice.given(self._monotonic(), given_at)
 
     async def _evict(self, target: Target, spenders: Spenders) -> None:
-        """Evicts a pod that is due, after confirming the pod, the emergency switch and the budget with live reads."""
+        """Evicts a pod whose notice period has ended.
+
+        First, it checks with live reads that the pod is still spending, that the emergency switch is off, and
+        that the budget is still spent. If any check fails, it does nothing.
+        """
         context = self._context
         notice = self._notices[target]
         if (pod := await spenders.confirm(target)) is None:
@@ -230,9 +233,10 @@ class Evictor:
         return dict(by_pod)
 
     async def _run_jobs(self, jobs: list[Job]) -> None:
-        """Runs jobs for a limited time.
+        """Runs jobs concurrently, and stops starting new ones after `_WORK_SECONDS`.
 
-        Their order is random, so that one team's failing pods can't starve the others.
+        The jobs run in random order, so that one team's failing evictions can't use up the time in every
+        round.
         """
         random.shuffle(jobs)
         deadline = self._monotonic() + _WORK_SECONDS

@@ -40,7 +40,8 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import ShownEviction
 
 MAX_GAP_SECONDS: Final = 120.0
-"""A notice starts again if its budget couldn't be read for longer than this.
+"""The longest outage that a notice survives. If its budget can't be read for longer, the grace period
+restarts.
 
 That is enough time for etcd to elect a new leader, or for an edited Meter to be reloaded.
 """
@@ -73,11 +74,13 @@ class Target(NamedTuple):
 
 @valueclass
 class Notice:
-    """The progress of one target towards eviction, as this replica sees it.
+    """Tracks how far a pod has progressed towards eviction, as this replica sees it.
 
-    `since` and `last_seen` are seconds on the replica's monotonic clock. `since` is the time at which the
-    Event was created or, until then, the time at which the target was found. `given_at` is the wall-clock
-    time of the Event, or None if there is no Event yet. It is only used for display.
+    `since` is the time at which the pod was notified with an Event. Before that, it is the time at which the
+    pod was found. `last_seen` is the time of the latest round that found the pod. Both are seconds on the
+    replica's monotonic clock.
+
+    `given_at` is the wall-clock time of the Event, for display, or None if there is no Event yet.
     """
 
     grace_seconds: float
@@ -87,7 +90,7 @@ class Notice:
     is_carried_out: bool = False
 
     def given(self, now: float, wall_time: datetime) -> "Notice":
-        """Returns the notice after its Event has been written, which starts the grace period."""
+        """Returns a copy of the notice whose grace period starts now. Call this once the pod's Event is stored."""
         return replace(self, since=now, given_at=wall_time)
 
     def carried_out(self) -> "Notice":
@@ -99,7 +102,10 @@ class Notice:
 
     @property
     def is_overdue(self) -> bool:
-        """Whether the pod should have stopped by now, even if the Event or the eviction could not be sent."""
+        """Whether the pod is still running long after it should have been stopped.
+
+        This also detects pods for which the Event or the eviction request keeps failing.
+        """
         return self.last_seen > self.since + self.grace_seconds + MAX_STOP_SECONDS + _LATE_SECONDS
 
 
@@ -116,10 +122,11 @@ def follow(
     unread: Container[Key],
     now: float,
 ) -> dict[Target, Notice]:
-    """Returns the updated notices after a round that began at the monotonic time `now`.
+    """Returns the notices to keep after a round of the evictor, including new ones for newly found pods.
 
-    `seen` maps each target found in this round to its grace period in seconds. `unread` contains the quotas
-    whose budgets couldn't be read in this round.
+    `now` is the monotonic time at which the round began. `seen` maps each target found in this round to its
+    grace period in seconds. `unread` contains the quotas whose budgets couldn't be read in this round. Their
+    notices are kept for up to `MAX_GAP_SECONDS`.
     """
     recent = {
         target: notice
@@ -136,7 +143,10 @@ def follow(
 
 
 def next_step(notices: Mapping[Target, Notice]) -> tuple[Step, Target] | None:
-    """Returns what to do next for one pod, given the notices of its targets in this round."""
+    """Decides whether to notify or evict a pod next. Returns None if there is nothing to do.
+
+    `notices` contains the pod's notices, one for each exhausted budget that it spends.
+    """
     if any(notice.is_carried_out for notice in notices.values()):
         return None
     for target, notice in notices.items():
@@ -156,11 +166,11 @@ def shown(
     *,
     is_terminating: bool,
 ) -> ShownEviction | None:
-    """Returns the eviction that a pod's claim should show, given the pod's notices and the currently `stored`
-    value.
+    """Returns the value for `status.eviction` in a pod's claim, or None if no eviction is scheduled.
 
-    All replicas write the same field, and the earliest notice wins. A stored time is only replaced by a later
-    one when it has passed without an eviction, which means that the replica that wrote it is gone.
+    `notices` are this replica's notices for the pod, and `stored` is the field's current value. All replicas
+    write the same field, and the earliest eviction time wins. If the stored time has passed without an
+    eviction, the replica that wrote it must be gone. Only then is it replaced by a later time.
     """
     if stored and stored.quota in unread:
         return stored
@@ -178,11 +188,11 @@ def shown(
 
 
 def announced_time(notice: Notice, stored: ShownEviction | None, now: datetime) -> datetime:
-    """Returns the eviction time to announce in a new Event. `stored` is the eviction that the pod's claim
-    shows.
+    """Returns the eviction time to announce in a new Event. `stored` is the claim's `status.eviction`.
 
-    Another replica or another budget may have given an earlier notice, which is still running. Users trust
-    the newest Event, so it must not promise them more time than the pod has.
+    The pod may already be scheduled for an earlier eviction, by another replica or because of another budget.
+    In that case, the earlier time is announced, so that the newest Event doesn't promise more time than the
+    pod has.
     """
     own = _end(now, notice)
     return min(own, stored.time) if stored and stored.time > now else own

@@ -32,8 +32,8 @@ _EVENT_LIFETIME: Final = timedelta(minutes=10)
 _EVICTION_TIMEOUT_SECONDS: Final = 20.0
 """The timeout for an eviction request.
 
-kube-apiserver retries for more than ten seconds before it reports a conflict, and tenants can cause such
-conflicts.
+It is long because kube-apiserver retries for more than ten seconds before it reports a conflict. Tenants can
+cause such conflicts, so the meter has to wait for that response, and then delete the pod instead.
 """
 
 
@@ -52,7 +52,9 @@ async def has_rights(cluster: KubeClient) -> bool:
 
 
 def pod_event(pod: Key, uid: str, reason: str, message: str, now: datetime) -> ClusterEvent:
-    """Builds an Event for a pod. Its name is random, because tenants could create an Event with a predictable
+    """Builds an Event for a pod.
+
+    The Event gets a random name. If the name were predictable, a tenant could block the Event by taking that
     name first.
     """
     involved = {"apiVersion": "v1", "kind": "Pod", "uid": uid, **pod._asdict()}

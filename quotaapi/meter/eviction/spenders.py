@@ -1,4 +1,4 @@
-"""Finds the running pods that spend a metric, either themselves or through the ResourceClaims reserved for them."""
+"""Finds the running pods that spend a budget. A pod's spending includes the ResourceClaims that it uses."""
 
 from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping

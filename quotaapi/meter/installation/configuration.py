@@ -17,14 +17,17 @@ from quotaapi.meter.service import MeteredResource
 
 NAME: Final = "quotaapi-meter"
 SHOOT_NAME: Final = "quotaapi-shoot-meter"
-"""The name that is used with --shoot, so that the cluster's administrator can run their own meter under `NAME`."""
+"""The name of the webhook configuration when the meter runs with --shoot.
+
+It differs from `NAME`, so that the cluster's administrator can also run a meter of their own.
+"""
 
 CONFIGURATIONS: Final = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
 
 CLUSTER_ANNOTATION: Final = "quota.garden.sapcloud.io/cluster"
-"""The annotation that records which cluster the webhook configuration and the Secret belong to.
+"""The annotation that records which cluster name the webhook configuration and the Secret were installed for.
 
-It prevents them from being removed when the meter of another cluster is uninstalled.
+Uninstalling the meter of a different cluster leaves these objects alone.
 """
 
 TIMEOUT_SECONDS: Final = 10
@@ -89,8 +92,9 @@ class Installation:
 def meter_webhooks(
     resources: Iterable[MeteredResource], installation: Installation
 ) -> dict[str, list[Object]]:
-    """Returns the webhooks for each Meter that needs any, keyed by the Meter's name. They have no
-    `clientConfig` yet.
+    """Returns the webhooks of each Meter, keyed by the Meter's name. The webhooks have no `clientConfig` yet.
+
+    Meters whose action is `Observe` need no webhooks, and are left out.
     """
     return {
         resource.name: _webhooks_of(resource, installation)
@@ -126,8 +130,8 @@ def token_in(stored: Sequence[Object]) -> str:
 def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[Object]:
     """Returns a Meter's webhooks: one for creates, and another for updates if an update can change the price.
 
-    They are separate because only updates need a match condition, and any condition makes kube-apiserver
-    convert the whole object for CEL.
+    Only updates need a match condition. Any condition makes kube-apiserver convert the whole object for CEL,
+    so a separate webhook saves that work for creates.
     """
     paths = [
         resource.plural,

@@ -49,12 +49,12 @@ class WebhookSecret:
         return {name: b64encode(v).decode() for name, v in zip(_FIELDS, values, strict=True)}
 
     def renewed(self, host: str, now: datetime) -> "WebhookSecret":
-        """Returns these credentials, replacing the key or the certificate if it is missing, unusable or about
-        to expire.
+        """Returns a copy of the credentials with a usable signing key, and a valid certificate for `host`.
 
-        The new CA bundle includes the old CAs, because replicas keep serving the old certificate for a few
-        seconds. The new certificate includes the old host names, because replicas with different addresses
-        would otherwise keep replacing each other's certificates.
+        Each of them is only replaced if it is missing, unusable or about to expire. The new CA bundle
+        includes the old CAs, because replicas keep serving the old certificate for a few seconds. The new
+        certificate includes the old host names, because replicas with different addresses would otherwise
+        keep replacing each other's certificates.
         """
         key = self.key if len(self.key) >= _KEY_BYTES else secrets.token_bytes(_KEY_BYTES)
         old = self.certificate
@@ -65,9 +65,9 @@ class WebhookSecret:
         return WebhookSecret(replace(made, ca_bundle=bundle), key)
 
     def trusts(self, certificate: ServiceCertificate) -> bool:
-        """Reports whether this CA bundle includes the issuer of an earlier certificate.
+        """Reports whether this Secret's CA bundle includes the CA that issued `certificate`.
 
-        The issuer of a certificate comes first in that certificate's own bundle.
+        That CA is the first entry in `certificate.ca_bundle`.
         """
         return certificate.ca_bundle.partition(b"-----END")[0] in self.certificate.ca_bundle
 

@@ -39,10 +39,16 @@ _log = logging.getLogger(__name__)
 
 _CHECK_SECONDS: Final = 30.0
 _SETTLE_SECONDS: Final = 1.0
-"""The time to wait for all kube-apiservers to load a new configuration, because a probe only reaches one of them."""
+"""The time to wait for all kube-apiservers to load a new configuration.
+
+A successful probe isn't enough, because it only reaches one of them.
+"""
 
 _PAUSE_SECONDS: Final = 0.2
-"""The pause before reconciling, which limits the write rate when replicas disagree, as in a rolling update."""
+"""The pause before each reconciliation.
+
+During a rolling update, replicas may keep overwriting each other's configuration. The pause limits how often.
+"""
 
 _FAULT_LENGTH: Final = 500
 
@@ -243,7 +249,10 @@ class WebhookReconciler:
         )
 
     async def _probe(self) -> None:
-        """Checks that kube-apiserver calls the meter, with a dry run. Raises InstallationError or KubeError if not."""
+        """Sends a dry-run request to check that kube-apiserver calls the meter.
+
+        Raises InstallationError or KubeError if the check fails.
+        """
         path = self._installation.secret_path
         dry_run = {"dryRun": "All"}
         response = await self._client.request(

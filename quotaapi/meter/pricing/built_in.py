@@ -20,22 +20,27 @@ from apis.meta.values import Object
 _VPN_SERVICE: Final = "vpn-shoot"
 _NGINX_SERVICE: Final = "addons-nginx-ingress-controller"
 _LONGEST_GRACE_SECONDS: Final = 2**63 // NANOS
-"""A longer grace period overflows in kube-apiserver, which then sets a deletionTimestamp centuries ago."""
+"""The longest termination grace period that kube-apiserver handles correctly.
+
+A longer one overflows, and results in a deletionTimestamp that is centuries in the past.
+"""
 
 LARGE_POD_BYTES: Final = 128 * 1024
-"""The size as JSON, without managedFields, above which the meter doesn't rely on a pod's status.
+"""The pod size above which the meter doesn't rely on the pod's status, in bytes of JSON without
+managedFields.
 
-A tenant can pad a pod until it only just fits into the cluster's etcd, which takes 1.5 MiB by default. The kubelet then
-runs the containers, but can't store a status that says so. The margin is wide because the status repeats parts of the
-spec, such as the names of images, several times. Refusing large pods wouldn't help, since most updates skip the webhook.
+A tenant can pad a pod until it only just fits into the cluster's etcd, whose default limit is 1.5 MiB. The
+kubelet then runs the containers, but can't store a status that says so, and the pod would run for free. The
+threshold is far below etcd's limit, because the status repeats parts of the spec several times, such as image
+names. Refusing large pods wouldn't help, since most updates skip the webhook.
 """
 
 
 class Amounts(NamedTuple):
-    """The built-in amounts of an object.
+    """The amounts that an object uses according to the meter's built-in rules, without a Meter's expressions.
 
-    `charged` counts against limits. `running` is the part that is running, or None if the object isn't
-    running. `changes_at` is the Unix time at which these amounts stop applying, if there is one.
+    `charged` counts against limits. `running` counts against budgets, and is None if the object isn't
+    running. `changes_at` is the Unix time at which these amounts expire, or None if they don't.
     """
 
     charged: Usage
@@ -53,7 +58,7 @@ def has_finished(pod: Object) -> bool:
 
 
 def terminating_on(pod: Object) -> str:
-    """Returns the node of a pod that is being deleted and hasn't finished, or an empty string."""
+    """Returns the name of a pod's node if the pod is terminating and hasn't finished, and otherwise an empty string."""
     if not pod["metadata"].get("deletionTimestamp") or has_finished(pod):
         return ""
     return text_at(pod, "spec", "nodeName")
@@ -62,14 +67,14 @@ def terminating_on(pod: Object) -> str:
 def pod_usage(
     pod: Object, now_seconds: float, weights: GpuWeights, *, node_is_lost: bool
 ) -> Amounts:
-    """Returns the built-in amounts of a pod. A pod counts as running once its kubelet sets
-    `status.startTime`.
+    """Returns the resources that a pod uses, both for limits and for budgets.
 
-    A pod that is larger than `LARGE_POD_BYTES` counts as running as soon as it has a node, and spends its
-    whole charge.
+    A pod counts as running once its kubelet sets `status.startTime`. A pod that is larger than
+    `LARGE_POD_BYTES` counts as running as soon as it has a node, and is billed for everything that it is
+    charged.
 
-    The end of the grace period only matters if the pod has no node, or its node is lost.
-    `quotaapi.meter.nodes` explains why.
+    A terminating pod normally counts until it has finished or is gone. If it has no node, or its node is
+    lost, it stops counting at the end of its grace period. `quotaapi.meter.nodes` explains why.
     """
     spec = pod.get("spec") or {}
     status = pod.get("status") or {}
@@ -93,7 +98,8 @@ def _is_large(pod: Object) -> bool:
 
 
 def _end_of_grace(metadata: Object) -> float | None:
-    """Returns the Unix time at which a deleted pod on a lost node stops counting.
+    """Returns the Unix time at which a deleted pod on a lost node stops counting, or None if there is no such
+    time.
 
     deletionTimestamp already includes the grace period, but Kubernetes adds it a second time, and so does the
     meter. The timestamp is ignored if the pod isn't stored yet, because a client that creates a pod with

@@ -51,16 +51,16 @@ _NO_KEYS: Final[frozenset[ObjectKey]] = frozenset()
 class Price:
     """The amounts that an object is charged and billed for.
 
-    `usage` maps canonical metric names to amounts in nanos (billionths of a unit), and contains no zeros. It
-    counts against limits, and assumes the worst case. `running` counts against budgets. It is empty unless
+    `usage` counts against limits, and assumes the worst case. It maps canonical metric names to amounts in
+    nanos (billionths of a unit), and contains no zeros. `running` counts against budgets. It is empty unless
     the object is running, and omits any amounts that were capped at `LARGEST`.
 
-    `dynamic` contains the metrics whose names the object's author can choose. `read` contains the referenced
-    objects that the price depends on, even if they are missing. `changes_at` is the Unix time after which the
-    price changes even if no object does.
+    `dynamic` contains the metrics whose names the object's author can choose, such as extended resources.
+    `read` contains the keys of the other objects that the price depends on, including missing ones.
+    `changes_at` is the Unix time at which the price expires, if there is one.
 
-    `node` is the node of a running pod, if its labels matter for `Pricer.on_node`. `own_cost` is the portion
-    of `cost` that comes from the Meter's expressions.
+    `node` is the name of a running pod's node. It is only set if the Meter's prices depend on node labels.
+    `own_cost` is the portion of the metric `cost` that comes from the Meter's expressions.
     """
 
     usage: Usage
@@ -72,10 +72,11 @@ class Price:
     own_cost: int = 0
 
     def charged(self, limited: Container[str]) -> Usage:
-        """Returns the amounts to charge, which are `usage` without the dynamic metrics that no quota limits.
-
-        `limited` contains canonical metric names. Raises Unpriceable if there are too many metrics for one
+        """Returns the amounts that count against limits. Raises Unpriceable if there are too many for one
         claim.
+
+        A metric whose name the object's author chose is only included if a quota limits it. `limited`
+        contains the canonical names of the metrics that quotas limit.
         """
         usage = self.counted(limited)
         if len(usage) > MAX_CLAIMED_METRICS:
@@ -88,15 +89,19 @@ class Price:
         return {m: n for m, n in self.usage.items() if m not in self.dynamic or m in limited}
 
     def spends(self, limited: Container[str]) -> Usage:
-        """Returns the amounts to bill, which are `running` without the dynamic metrics that no quota limits."""
+        """Returns the amounts that count against budgets.
+
+        As in `charged`, a metric whose name the object's author chose is only included if it is in `limited`.
+        """
         return {m: n for m, n in self.running.items() if m not in self.dynamic or m in limited}
 
 
 class Pricer:
-    """Prices the objects of a Meter's resource. `resources` are the resources that the Meter refers to.
+    """Prices the objects of one Meter. `resources` lists the other resources that the Meter's expressions
+    read.
 
-    `shoot` is the Shoot that the cluster belongs to, if the meter runs with --shoot. Pods and nodes have no `cost`
-    there, because the Shoot's own cost already includes the machines that they run on.
+    `shoot` is the Shoot that the cluster belongs to, if the meter runs with --shoot. Pods and nodes have no
+    `cost` there, because the Shoot's own cost already includes the machines that they run on.
     """
 
     def __init__(
@@ -152,9 +157,9 @@ class Pricer:
         *,
         node_is_lost: bool = False,
     ) -> Price:
-        """Returns the minimum charge for an object that can't be priced: its count and its built-in amounts.
+        """Returns a fallback price for an object that can't be priced: its count and its built-in amounts.
 
-        If the object has too many metrics, the metrics that are not in `limited` are dropped first.
+        If that price would have too many metrics, the metrics that no quota limits are dropped first.
         """
         amounts = Amounts({}, None)
         with suppress(Unpriceable):
@@ -172,7 +177,10 @@ class Pricer:
         return self._is_built_in_pods and built_in.has_finished(obj)
 
     def terminating_on(self, obj: Object) -> str:
-        """Returns the node of an unfinished pod that is being deleted, or an empty string for any other object."""
+        """Returns the name of a pod's node if the pod is terminating and hasn't finished.
+
+        Returns an empty string for all other objects.
+        """
         return built_in.terminating_on(obj) if self._name == meters.PODS else ""
 
     def reserved_for(self, obj: Object) -> tuple[str, ...]:
@@ -182,10 +190,11 @@ class Pricer:
         return tuple(text_at(user, "uid") for user in list_at(obj, "status", "reservedFor"))
 
     def needs_limit(self, metric: str) -> bool:
-        """Reports whether a metric is an extended resource or a device class that only a quota's limit can
-        restrict.
+        """Reports whether anyone could use a device without restriction unless a quota limits its metric.
 
-        That isn't the case if the metric has a price, or if it's a GPU slice that counts towards the GPUs.
+        This applies to extended resources and device classes. It doesn't apply to a metric that has a price,
+        or to a GPU slice that counts towards the GPUs, because these can be restricted through those other
+        metrics.
         """
         is_extended = metric.startswith("requests.") and "/" in metric
         if not (is_extended or metric.endswith(DEVICES_OF_CLASS)):
