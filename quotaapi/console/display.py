@@ -10,6 +10,7 @@ from apis.garden.v1beta1.common import NO_LIMITS, enforced_condition, quota_of
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import quotas_of
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -23,7 +24,7 @@ _HARMLESS: Final = "\n\t\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 _SPANS: Final = (("years", 365 * 86400), ("days", 86400), ("hours", 3600), ("minutes", 60))
 
 
-def why_not_enforced(quota: Object) -> str:
+def why_not_enforced(quota: RawAnyQuota) -> str:
     """Explains why a Quota or AppliedQuota isn't enforced, or might not be, in a clause such as "is not
     enforced: ...".
 
@@ -38,7 +39,7 @@ def why_not_enforced(quota: Object) -> str:
     return f"{verb} enforced: {condition['message']}"
 
 
-def unenforced(quotas: Iterable[Object]) -> list[tuple[str, str]]:
+def unenforced(quotas: Iterable[RawAnyQuota]) -> list[tuple[str, str]]:
     """Finds the Quotas and AppliedQuotas that might not be enforced, and returns the `namespace/name` and the
     reason for each.
     """
@@ -50,7 +51,9 @@ def unenforced(quotas: Iterable[Object]) -> list[tuple[str, str]]:
     return list(dict.fromkeys(found))
 
 
-def missing_quotas(bindings: Iterable[Object], applied: Iterable[Object]) -> list[tuple[str, str]]:
+def missing_quotas(
+    bindings: Iterable[Object], applied: Iterable[RawAppliedQuota]
+) -> list[tuple[str, str]]:
     """Finds bindings that refer to a quota that doesn't exist, and returns (binding, quota) pairs in the form
     `namespace/name`.
 

@@ -15,9 +15,10 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
 from apis.garden.v1beta1.usagereport import DESCENDANTS
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.garden.v1beta1.wire.usagereport import RawDescendant, RawSum, RawUsageReport
 from apis.meta.types.quantity import Quantity, nanos_of
-from apis.meta.values import Object
+from apis.meta.values import ReadOnlyObject
 from quotaapi.console import reader
 from quotaapi.console.names import namespace_and_name
 
@@ -71,7 +72,7 @@ class Branch:
 
     key: reader.QuotaKey
     depth: int
-    quota: Object | None
+    quota: ReadOnlyObject | None
     namespaces: int
     warn_at_percent: int
     limits: Sequence[DividedLimit]
@@ -105,7 +106,7 @@ class Tree:
         return list(found.values())
 
 
-async def read_trees(asker: reader.Asker, quotas: Sequence[Object]) -> list[Tree]:
+async def read_trees(asker: reader.Asker, quotas: Sequence[RawQuota]) -> list[Tree]:
     """Returns the quota trees of the given Quotas and of their parents, as far as the user may read them.
     Raises KubeError.
     """
@@ -136,7 +137,7 @@ async def _reports(asker: reader.Asker, keys: Sequence[reader.QuotaKey]) -> list
     return cast("list[RawUsageReport]", await reader.reports(asker, keys, include=DESCENDANTS))
 
 
-def _tree(report: RawUsageReport, quota: Object | None) -> Tree:
+def _tree(report: RawUsageReport, quota: RawQuota | None) -> Tree:
     root = _branch(quota_of(report), 0, quota, report)
     return Tree([root, *_below(root, report.get(DESCENDANTS, ()))], currency_of(report))
 
@@ -158,7 +159,7 @@ def _below(parent: Branch, descendants: Sequence[RawDescendant]) -> Iterator[Bra
 def _branch(
     key: reader.QuotaKey,
     depth: int,
-    quota: Object | None,
+    quota: ReadOnlyObject | None,
     reported: RawUsageReport | RawDescendant,
     namespaces: int = 0,
 ) -> Branch:

@@ -11,10 +11,10 @@ from typing import Final, cast
 
 from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.garden.v1beta1.wire.usagereport import RawChargedObject, RawUsageReport
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import own_namespace
-from apis.meta.values import Object
 from quotaapi.console.names import namespace_and_name
 from quotaapi.console.reader import Asker, QuotaKey
 from quotaapi.console.reads import ReportsRead
@@ -47,7 +47,7 @@ class Evictions:
     complete: bool
 
 
-async def read_evictions(asker: Asker, quotas: Iterable[Object]) -> Evictions:
+async def read_evictions(asker: Asker, quotas: Iterable[RawAnyQuota]) -> Evictions:
     """Returns the upcoming evictions that the given quotas cause. Raises KubeError.
 
     Pass a Quota to get the pods in all of its namespaces, or an AppliedQuota to get the pods in its own
@@ -72,7 +72,7 @@ async def read_evictions(asker: Asker, quotas: Iterable[Object]) -> Evictions:
     return Evictions(sorted(pods), complete)
 
 
-def _report_of(quota: Object) -> tuple[QuotaKey, str]:
+def _report_of(quota: RawAnyQuota) -> tuple[QuotaKey, str]:
     if "quotaRef" in quota["spec"]:
         return quota_of(quota), usage_path(*quota_of(quota), member_of=own_namespace(quota))
     return namespace_and_name(quota), usage_path(*namespace_and_name(quota))

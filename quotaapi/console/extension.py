@@ -9,6 +9,7 @@ from admission.shoots.budget_expiration import annotations_of, deadlines_of
 from admission.shoots.lifetimes import end_of_life
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.shoot import CREATION_TIME
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -28,7 +29,7 @@ class Bound:
     days: int = 0
 
 
-def bounds_of(shoot: Object, applied: Iterable[Object]) -> list[Bound]:
+def bounds_of(shoot: Object, applied: Iterable[RawAppliedQuota]) -> list[Bound]:
     """Returns the upper bounds on a Shoot's expiration time, earliest first. `applied` are its namespace's
     AppliedQuotas.
     """

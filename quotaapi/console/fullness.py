@@ -3,12 +3,18 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final
+from typing import Final, cast
 
 from admission.charged_kinds import CHARGED_KINDS
 from apis.garden.v1beta1.appliedquota import currency_of, with_currency
+from apis.garden.v1beta1.wire.quota import (
+    RawAnyQuota,
+    RawAppliedQuota,
+    RawAppliedQuotaStatus,
+    RawBudget,
+    RawQuota,
+)
 from apis.meta.unstructured import own_namespace, text_at
-from apis.meta.values import Object
 from quotaapi.console.limits import (
     AppliedBudget,
     AppliedLimit,
@@ -31,7 +37,7 @@ class Fullness:
     """
 
     name: str
-    source: Object
+    source: RawAnyQuota
     limits: Sequence[AppliedLimit]
     budgets: Sequence[AppliedBudget]
     measured: bool = True
@@ -55,8 +61,8 @@ class Fullness:
 
 
 def of_quota(
-    quota: Object,
-    in_namespaces: Sequence[Object] | None,
+    quota: RawQuota,
+    in_namespaces: Sequence[RawAppliedQuota] | None,
     now: datetime | None = None,
     currency: str = "",
 ) -> Fullness:
@@ -67,7 +73,7 @@ def of_quota(
     first.
     """
     currency = currency or currency_of(*in_namespaces or ())
-    ledgers = [with_currency(quota, currency), *(in_namespaces or ())]
+    ledgers: list[RawAnyQuota] = [with_currency(quota, currency), *(in_namespaces or ())]
     if is_shared(quota):
         # These objects all report the same usage, but were read at different times.
         limits = applied_limits(ledgers[:1])
@@ -81,18 +87,24 @@ def of_quota(
     return Fullness(full_name(quota), with_currency(quota, currency), limits, budgets, measured)
 
 
-def of_namespace(applied: Object, now: datetime) -> Fullness:
+def of_namespace(applied: RawAppliedQuota, now: datetime) -> Fullness:
     """Returns one namespace's usage of a quota, compared with either the shared limits or the namespace's own
     limits.
     """
     if is_shared(applied):
-        status = {"hard": applied["status"]["hard"], "used": applied["status"]["usedHere"]}
-        applied = applied | {"spec": applied["spec"] | {"budget": {}}, "status": status}
+        status: RawAppliedQuotaStatus = {
+            "hard": applied["status"]["hard"],
+            "used": applied["status"]["usedHere"],
+        }
+        applied = applied | {
+            "spec": applied["spec"] | {"budget": cast("RawBudget", {})},
+            "status": status,
+        }
     budgets = first_to_run_out(applied_budgets([applied], now))
     return Fullness(own_namespace(applied), applied, applied_limits([applied]), budgets)
 
 
-def in_use(in_namespaces: Sequence[Object]) -> list[Object]:
+def in_use(in_namespaces: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
     """Returns the AppliedQuotas whose namespace has at least one object that counts against the quota."""
     return [
         applied

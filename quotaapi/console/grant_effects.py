@@ -20,6 +20,7 @@ from apis.garden.v1beta1.budget import budget_metrics, unit_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.quantity import NANOS, Quantity, nanos_of
 from apis.meta.unstructured import dict_at
@@ -54,7 +55,9 @@ class Increase:
         return all(other.enough for other in self.other_limits)
 
 
-def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[Object]) -> list[Increase]:
+def increases(
+    request: RawQuotaRequest, terms: Object, applied: Sequence[RawAppliedQuota]
+) -> list[Increase]:
     """Returns the effects of granting `terms` for a quota request, replacing any earlier grant for the same
     request.
 
@@ -92,7 +95,7 @@ def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[Object]
     return found
 
 
-def companions(quota: Object, applied: Sequence[Object]) -> list[Object]:
+def companions(quota: RawAppliedQuota, applied: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
     """Returns the other AppliedQuotas that can refuse a cluster or claim that counts against `quota`."""
     own = bindings_of(quota)
     return [
@@ -140,7 +143,7 @@ def halved(terms: ReadOnlyObject) -> Object:
     return half
 
 
-def _budgets_as_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
+def _budgets_as_limits(quotas: Iterable[RawAppliedQuota]) -> list[AppliedLimit]:
     """Converts the quotas' budgets to AppliedLimits, treating the amount spent as the usage."""
     return [
         AppliedLimit(quota, name, Quantity.parse(entry["hard"]), nanos_of(entry["spent"]))
@@ -176,7 +179,7 @@ def _other_limit(other: AppliedLimit, added_nanos: int) -> OtherLimit:
     return OtherLimit(text, enough=False)
 
 
-def _shorter_lifetimes(others: Sequence[Object], days: int) -> Iterator[OtherLimit]:
+def _shorter_lifetimes(others: Sequence[RawAppliedQuota], days: int) -> Iterator[OtherLimit]:
     for quota in others:
         if (most := quota["status"].get("clusterLifetimeDays", days)) < days:
             name = quota_name_of(quota)

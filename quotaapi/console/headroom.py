@@ -13,6 +13,7 @@ from apis.garden.v1beta1.common import Action, action_of, quota_of
 from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.secretbindings import quotas_of
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object
 from quotaapi.console.limits import (
@@ -35,7 +36,7 @@ class Headroom:
     """
 
     bindings: Sequence[str]
-    quotas: Sequence[Object]
+    quotas: Sequence[RawAppliedQuota]
     limits: Sequence[AppliedLimit]
     closed: bool = False
 
@@ -67,7 +68,7 @@ class Headroom:
         return sorted(set.intersection(*allowed)) if allowed else None
 
 
-def bindings_of(quota: Object) -> set[str]:
+def bindings_of(quota: RawAppliedQuota) -> set[str]:
     """Returns the names of the bindings through which an AppliedQuota applies. The set is empty if it applies
     by selector.
     """
@@ -75,7 +76,7 @@ def bindings_of(quota: Object) -> set[str]:
 
 
 def headroom_of(
-    applied: Sequence[Object], binding: str = "", bindings: Iterable[Object] = ()
+    applied: Sequence[RawAppliedQuota], binding: str = "", bindings: Iterable[Object] = ()
 ) -> Headroom:
     """Returns a namespace's remaining quota when it uses the named binding, or no binding if the name is
     empty.
@@ -104,7 +105,7 @@ def headroom_of(
 
 
 def headroom_by_binding(
-    applied: Sequence[Object], bindings: Sequence[Object] = ()
+    applied: Sequence[RawAppliedQuota], bindings: Sequence[Object] = ()
 ) -> list[Headroom]:
     """Returns a namespace's remaining quota for all of its bindings, in as few entries as possible.
 
@@ -121,7 +122,8 @@ def headroom_by_binding(
     ]
     if not applied or (len(found) == 1 and not found[0].closed):
         return found if applied else []
-    bound = {limit.metric for limit in applied_limits(filter(bindings_of, applied))}
+    with_bindings = filter(bindings_of, applied)
+    bound = {limit.metric for limit in applied_limits(with_bindings)}
     found = [
         replace(one, limits=[limit for limit in one.limits if limit.metric in bound])
         for one in found

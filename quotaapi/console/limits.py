@@ -22,10 +22,10 @@ from apis.garden.v1beta1.common import Action, action_of
 from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of_limit
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
-from apis.meta.values import Object
 from quotaapi.console.display import day_text
 from quotaapi.console.names import full_name, quota_name_of
 
@@ -38,7 +38,7 @@ _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 class _Restriction:
     """The base class for a limit or a budget that the AppliedQuota `quota` sets on the metric called `name`."""
 
-    quota: Object
+    quota: RawAnyQuota
     name: str
 
     @property
@@ -220,7 +220,7 @@ class AppliedBudget(_Restriction):
         return self.use.unit.text(self._floor(nanos))
 
 
-def when_spent_text(quota: Object) -> str:
+def when_spent_text(quota: RawAnyQuota) -> str:
     """Returns a sentence about what happens once the budget of a Quota or an AppliedQuota is spent."""
     if action_of(quota) is Action.WARN:
         return "Once the budget is spent, new workloads get a warning, but nothing is refused."
@@ -234,17 +234,17 @@ def when_spent_text(quota: Object) -> str:
             return f"Once the budget is spent, the pods that spend it are evicted after a notice of {grace}."
 
 
-def is_shared(quota: Object) -> bool:
+def is_shared(quota: RawAnyQuota) -> bool:
     """Reports whether all namespaces of a Quota or AppliedQuota count against the same limits."""
     return bool(quota["spec"]["scope"] != Scope.PROJECT)
 
 
-def is_requestable(quota: Object) -> bool:
+def is_requestable(quota: RawAnyQuota) -> bool:
     """Reports whether a QuotaRequest can raise a Quota or AppliedQuota."""
     return Scope(quota["spec"]["scope"]).is_requestable
 
 
-def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
+def applied_limits(quotas: Iterable[RawAnyQuota]) -> list[AppliedLimit]:
     """Returns all limits of the given AppliedQuotas. Each quota's limits are sorted by name."""
     return [
         AppliedLimit(
@@ -258,18 +258,20 @@ def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
     ]
 
 
-def hard_limits(quota: Object) -> Mapping[str, str]:
+def hard_limits(quota: RawAnyQuota) -> Mapping[str, str]:
     """Returns a quota's limits, including grants. A Quota with `scope: project` has none in its status, so
     its spec is used.
     """
     return dict_at(quota, "status", "hard") or dict_at(quota, "spec", "metrics")
 
 
-def _is_applied(quota: Object) -> bool:
+def _is_applied(quota: RawAnyQuota) -> bool:
     return "quotaRef" in quota["spec"]
 
 
-def applied_budgets(quotas: Iterable[Object], now: datetime | None = None) -> list[AppliedBudget]:
+def applied_budgets(
+    quotas: Iterable[RawAnyQuota], now: datetime | None = None
+) -> list[AppliedBudget]:
     """Returns all budgets of the given AppliedQuotas.
 
     Spending is as the server last reported it or, if `now` is given, extrapolated to that time.
@@ -284,7 +286,7 @@ def applied_budgets(quotas: Iterable[Object], now: datetime | None = None) -> li
     return found
 
 
-def declared_budgets(quota: Object, now: datetime) -> list[AppliedBudget]:
+def declared_budgets(quota: RawAnyQuota, now: datetime) -> list[AppliedBudget]:
     """Returns the budgets in the spec of a Quota or AppliedQuota, with nothing spent."""
     currency = currency_of(quota)
     uses = (

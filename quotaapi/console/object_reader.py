@@ -17,7 +17,7 @@ from apis.garden.v1beta1.usagereport import MAX_LIMIT
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.unstructured import dict_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.charged import ChargedObject, of_report_item, once_each
 from quotaapi.console.names import namespace_and_name
@@ -88,7 +88,7 @@ async def charged(
     queries: Sequence[ObjectQuery] = EVERYTHING,
     *,
     namespace: str = "",
-    quotas: Sequence[Object] | None = None,
+    quotas: Sequence[ReadOnlyObject] | None = None,
     until: date | None = None,
     amounts: bool = True,
     largest_by: str = "",
@@ -132,7 +132,7 @@ async def findable(
     queries: Sequence[ObjectQuery] = EVERYTHING,
     *,
     namespace: str = "",
-    quotas: Sequence[Object] | None = None,
+    quotas: Sequence[ReadOnlyObject] | None = None,
     largest_by: str = "",
 ) -> ChargedObjects:
     """Reads the charged objects for a search. All objects called `name` are included, even if the result is
@@ -173,7 +173,7 @@ async def listing(asker: Asker, query: ObjectQuery, namespace: str) -> Listing |
 async def _reported(
     asker: Asker,
     query: ObjectQuery,
-    quotas: Sequence[Object] | None,
+    quotas: Sequence[ReadOnlyObject] | None,
     parameters: Mapping[str, str],
     after: str,
 ) -> Listing:

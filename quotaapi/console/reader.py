@@ -16,6 +16,7 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.register import DIVISIBLE_QUOTA, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of
 from apis.garden.v1beta1.usagereport import APPLIED_QUOTAS, OWN_QUOTA
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object, ReadOnlyObject
@@ -57,7 +58,7 @@ class Asker(Protocol):
 class NamespaceQuotas:
     """The AppliedQuotas of one namespace. If `complete` is false, quotas that the user can't see may apply too."""
 
-    applied: Sequence[Object]
+    applied: Sequence[RawAppliedQuota]
     complete: bool
 
     @property
@@ -83,13 +84,19 @@ async def has_profiles(asker: Asker) -> bool:
     return bool(found.items if found else await bindings(asker, asker.home))
 
 
-async def own_quotas(asker: Asker, namespace: str = "") -> list[Object]:
+async def own_quotas(asker: Asker, namespace: str = "") -> list[RawQuota]:
     """Returns the Quotas in a namespace or, by default, in all namespaces or the user's home namespace.
     Returns [] if forbidden.
     """
     if not (namespace or asker.everywhere or asker.home):
         return []
-    return await if_allowed(asker.items("quotas", namespace or asker.home)) or []
+    return (
+        cast(
+            "list[RawQuota] | None",
+            await if_allowed(asker.items("quotas", namespace or asker.home)),
+        )
+        or []
+    )
 
 
 async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
@@ -113,7 +120,7 @@ async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -
     return (await asker.fetch(read)).items
 
 
-async def quota_in_report(asker: Asker, quota: QuotaKey) -> Object | None:
+async def quota_in_report(asker: Asker, quota: QuotaKey) -> RawQuota | None:
     """Reads a Quota from its UsageReport, for a user who may only read the report. Returns None if they may
     not read that either.
     """
@@ -121,7 +128,7 @@ async def quota_in_report(asker: Asker, quota: QuotaKey) -> Object | None:
     return next((report[OWN_QUOTA] for report in found), None)
 
 
-def _applied_quotas(usage_reports: Iterable[Object]) -> list[Object]:
+def _applied_quotas(usage_reports: Iterable[Object]) -> list[RawAppliedQuota]:
     return [applied for report in usage_reports for applied in report[APPLIED_QUOTAS]]
 
 
@@ -152,7 +159,7 @@ async def report_paths(asker: Asker, namespace: str = "") -> tuple[str, ...]:
 
 
 async def currency(
-    asker: Asker, namespace: str = "", quotas: Sequence[Object] | None = None
+    asker: Asker, namespace: str = "", quotas: Sequence[RawQuota] | None = None
 ) -> str:
     """Returns the installation's currency, or "" if it has none.
 
@@ -172,7 +179,10 @@ async def currency(
 async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
     """Returns a namespace's AppliedQuotas. Raises Forbidden if the user may not see any."""
     try:
-        return NamespaceQuotas(await asker.items("appliedquotas", namespace), complete=True)
+        return NamespaceQuotas(
+            cast("list[RawAppliedQuota]", await asker.items("appliedquotas", namespace)),
+            complete=True,
+        )
     except Forbidden:
         own = map(namespace_and_name, await own_quotas(asker))
         found = await reports(asker, own, include=APPLIED_QUOTAS, project=namespace)
@@ -190,7 +200,7 @@ async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> Namespa
     namespace = own_namespace(request)
     asked = quota_of(request)
     if (listed := await if_allowed(asker.items("appliedquotas", namespace))) is not None:
-        return NamespaceQuotas(listed, complete=True)
+        return NamespaceQuotas(cast("list[RawAppliedQuota]", listed), complete=True)
     named = await reports(asker, [asked], include="bindings", project=namespace)
     others = {
         key for report in named for binding in report["bindings"] for key in quotas_of(binding)
@@ -201,11 +211,15 @@ async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> Namespa
     return NamespaceQuotas(_applied_quotas(found), complete=False)
 
 
-async def namespaces_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey, list[Object]]:
+async def namespaces_of(
+    asker: Asker, quotas: Sequence[RawQuota]
+) -> dict[QuotaKey, list[RawAppliedQuota]]:
     """Returns each Quota's AppliedQuotas from all namespaces. A Quota is left out if the user may not read
     its usage.
     """
-    found: dict[QuotaKey, list[Object]] = {namespace_and_name(quota): [] for quota in quotas}
+    found: dict[QuotaKey, list[RawAppliedQuota]] = {
+        namespace_and_name(quota): [] for quota in quotas
+    }
     read = ListRead(
         asker.visitor, "appliedquotas", "", _referring_to(found), follows=QUOTA_USAGE.plural
     )
@@ -214,7 +228,7 @@ async def namespaces_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey
     if (listed := await if_allowed(asker.fetch(read))) is None:
         reported = await reports(asker, found, include=APPLIED_QUOTAS)
         return {quota_of(report): report[APPLIED_QUOTAS] for report in reported}
-    for applied in listed.items:
+    for applied in cast("list[RawAppliedQuota]", listed.items):
         found.get(quota_of(applied), []).append(applied)
     return found
 
@@ -228,14 +242,14 @@ async def listed_requests(
 
 
 async def _reported_requests(
-    asker: Asker, quotas: Sequence[Object], namespace: str = ""
+    asker: Asker, quotas: Sequence[RawQuota], namespace: str = ""
 ) -> list[RawQuotaRequest] | None:
     return cast(
         "list[RawQuotaRequest] | None", await _reported(asker, quotas, "requests", namespace)
     )
 
 
-async def requests_for(asker: Asker, quotas: Sequence[Object]) -> list[RawQuotaRequest] | None:
+async def requests_for(asker: Asker, quotas: Sequence[RawQuota]) -> list[RawQuotaRequest] | None:
     """Returns the QuotaRequests that ask to raise the given Quotas, or None if the user may not see any."""
     if not (keys := set(map(namespace_and_name, quotas))):
         return []
@@ -273,7 +287,7 @@ async def bindings(asker: Asker, namespace: str = "") -> list[Object]:
     return await _reported(asker, await own_quotas(asker), "bindings", namespace) or []
 
 
-async def bindings_for(asker: Asker, quota: Object) -> list[Object] | None:
+async def bindings_for(asker: Asker, quota: RawQuota) -> list[Object] | None:
     """Returns the bindings that refer to a Quota, or None if the user may not see them."""
     if (listed := await if_allowed(listed_bindings(asker))) is None:
         return await _reported(asker, [quota], "bindings")
@@ -284,7 +298,7 @@ async def bindings_for(asker: Asker, quota: Object) -> list[Object] | None:
 
 
 async def _reported(
-    asker: Asker, quotas: Sequence[Object], part: str, namespace: str = ""
+    asker: Asker, quotas: Sequence[RawQuota], part: str, namespace: str = ""
 ) -> list[Object] | None:
     """Returns the `requests` or `bindings` from the quotas' usage reports, without duplicates, or None if no
     report may be read.

@@ -20,6 +20,7 @@ from apis.garden.v1beta1.bill import BY_NAMESPACE, LABEL_PREFIX
 from apis.garden.v1beta1.common import Action, some_names
 from apis.garden.v1beta1.metric_names import counts_as, is_fixed_name
 from apis.garden.v1beta1.quota import QUOTA, selector_of
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.encoding import codec
 from apis.meta.types.names import dns1123_label
 from apis.meta.types.quantity import NANOS
@@ -79,7 +80,7 @@ def suggest(
     query: SuggestionQuery,
     usage: Sequence[InUse],
     labels: Mapping[str, Mapping[str, str]],
-    existing: Sequence[Object],
+    existing: Sequence[RawQuota],
 ) -> Suggestions:
     """Suggests quotas, given each namespace's `usage` and `labels`, and the `existing` Quotas."""
     usage = [row for row in usage if row.name != _NEVER_METERED]
@@ -193,7 +194,7 @@ def _name_for(value: str) -> str:
     return f"{re.sub('[^a-z0-9]', '-', value.lower())[:54]}-{crc32(value.encode()):08x}"
 
 
-def _is_same_quota(suggested: Object, stored: Object) -> bool:
+def _is_same_quota(suggested: Object, stored: RawQuota) -> bool:
     """Reports whether a stored quota has the name or the selector of a suggested one."""
     return namespace_and_name(stored) == namespace_and_name(suggested) or selector_of(
         stored

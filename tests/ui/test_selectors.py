@@ -2,12 +2,14 @@
 
 import re
 from collections.abc import Iterator
+from typing import cast
 from uuid import uuid4
 
 import pytest
 
 from admission.quota.selection import MAX_QUOTAS
 from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
+from apis.garden.v1beta1.wire.quota import RawQuota
 from quotaapi.console.page.models.attention import Rank, unenforced_items
 from quotaapi.console.page.models.object_columns import enforcement
 from tests.builders import a_claim, a_meter, a_quota, a_request
@@ -306,7 +308,7 @@ def test_a_quota_whose_meter_is_starting_is_not_called_unenforced() -> None:
         "status": "Unknown",
         "message": "the Meter pods is not ready yet",
     }
-    quota = quota_of("blue") | {"status": {"conditions": [starting]}}
+    quota = cast("RawQuota", quota_of("blue") | {"status": {"conditions": [starting]}})
 
     assert enforcement(quota).text == "May not be enforced"
     assert [item.rank for item in unenforced_items([quota])] == [Rank.IN_DOUBT]

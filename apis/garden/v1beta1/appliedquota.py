@@ -3,6 +3,7 @@ never stored.
 """
 
 from dataclasses import replace
+from typing import TypeVar, cast
 
 from apis.garden.v1beta1.budget import BUDGET, budget_status
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN
@@ -28,6 +29,8 @@ from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struc
 from apis.meta.storage.record import Header
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
+
+_ObjectT = TypeVar("_ObjectT", bound=ReadOnlyObject)
 
 MAX_PERCENT = 2**31 - 1
 """The maximum value of `status.percent`.
@@ -129,9 +132,12 @@ _STATUS = Struct(
 )
 
 
-def with_currency(obj: Object, currency: str) -> Object:
+def with_currency(obj: _ObjectT, currency: str) -> _ObjectT:
     """Returns an AppliedQuota or a UsageReport with `spec.currency` set, or unchanged if `currency` is empty."""
-    return obj | {"spec": {**dict_at(obj, "spec"), "currency": currency}} if currency else obj
+    if not currency:
+        return obj
+    spec = {**dict_at(obj, "spec"), "currency": currency}
+    return cast("_ObjectT", cast("Object", obj) | {"spec": spec})
 
 
 def currency_of(*objects: ReadOnlyObject) -> str:

@@ -155,7 +155,7 @@ NO_LIMITS = "NoLimits"
 """The reason for `Enforced: False` on a quota that only tracks usage. This is intentional, so it causes no warning."""
 
 
-def enforced_condition(obj: Object | None) -> Object | None:
+def enforced_condition(obj: ReadOnlyObject | None) -> Object | None:
     """Returns the condition `Enforced` of a Quota or AppliedQuota, or None if it has none."""
     return find_condition(at(obj, "status"), ENFORCED)
 

@@ -17,7 +17,7 @@ from apis.group import GROUP
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError, go_quote
 from apis.meta.unstructured import text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 PRICE_CONFIRMATION: Final = f"confirmation.{GROUP}/prices"
 
@@ -69,7 +69,7 @@ def confirmation_errors(
     return [field_errors.forbidden(path, detail)]
 
 
-def confirmed_entries(obj: Object) -> set[str]:
+def confirmed_entries(obj: ReadOnlyObject) -> set[str]:
     """Returns the entries in the price confirmation annotation of a Meter or CloudProfile."""
     annotation = text_at(obj, "metadata", "annotations", PRICE_CONFIRMATION)
     return {entry.strip() for entry in annotation.split(",")}

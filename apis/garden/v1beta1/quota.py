@@ -208,7 +208,7 @@ _STATUS = Struct(
 )
 
 
-def selector_of(quota: Object | None) -> Object | None:
+def selector_of(quota: ReadOnlyObject | None) -> Object | None:
     selector: Object | None = at(quota, "spec", "namespaceSelector")
     return selector
 

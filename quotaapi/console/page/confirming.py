@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final
 
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.calls import ConsoleError, path_of
 from quotaapi.console.page.visit import Visit, fingerprint
 from quotaapi.kube.kube_api import KubeResponse
@@ -12,12 +12,12 @@ from quotaapi.kube.kube_api import KubeResponse
 DRY_RUN: Final = {"dryRun": "All"}
 
 
-def version(obj: Object) -> dict[str, str]:
+def version(obj: ReadOnlyObject) -> dict[str, str]:
     """Returns a hidden form field with a fingerprint of the object's spec, which is used to detect concurrent edits."""
     return {"version": fingerprint(obj["spec"])}
 
 
-def require_unchanged(visit: Visit, obj: Object) -> None:
+def require_unchanged(visit: Visit, obj: ReadOnlyObject) -> None:
     """Raises ConsoleError if the object's spec has changed since the submitted form was displayed."""
     # The resourceVersion can't be used for this, because it changes whenever the usage does.
     if visit.form.get("version") != version(obj)["version"]:
@@ -28,7 +28,7 @@ def require_unchanged(visit: Visit, obj: Object) -> None:
 
 
 def spec_writer(
-    visit: Visit, plural: str, old: Object, new: Object, *more: Object
+    visit: Visit, plural: str, old: ReadOnlyObject, new: ReadOnlyObject, *more: Object
 ) -> Callable[..., Awaitable[KubeResponse]]:
     """Returns a function that replaces the spec of the object named in the URL with `new`.
 

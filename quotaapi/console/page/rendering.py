@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final, TypeVar, cast
 
 from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
@@ -18,6 +18,7 @@ from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, canonical_name
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.secretbindings import secret_of
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console import reader
@@ -92,7 +93,7 @@ async def _currency(visit: Visit) -> str:
     one = ListRead(visit.visitor, "quotas", visit.home, limit=1, watched=False)
     found = await if_allowed(visit.fetch(one))
     if found and found.items:
-        return await reader.currency(visit, quotas=found.items)
+        return await reader.currency(visit, quotas=cast("list[RawQuota]", found.items))
     if not (visit.everywhere or visit.home):
         return ""
     query = BillQuery(PRESENT, namespace=visit.home or "default")

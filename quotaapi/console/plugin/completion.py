@@ -1,10 +1,12 @@
 """Looks up the names that shell completion offers."""
 
 from collections.abc import Sequence
+from typing import cast
 
 from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import ReadOnlyObject
 from quotaapi.console.bills import BillQuery, read_bill
@@ -28,7 +30,9 @@ async def names(session: Session, metavar: str) -> list[str]:
     quotas = await chosen_quotas(session)
     if metavar == "REQUEST":
         return _spellings(await read_requests(session, quotas, here=True) or (), session.namespace)
-    applied = await if_allowed(session.list("appliedquotas")) or ()
+    applied = (
+        cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()
+    )
     if metavar == "NAMESPACE/NAME":
         return [*map(full_name, quotas or ()), *("/".join(quota_of(quota)) for quota in applied)]
     specs = [quota["spec"] for quota in (*(quotas or ()), *applied)]

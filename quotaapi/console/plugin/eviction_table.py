@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from quotaapi.console.display import time_words
 from quotaapi.console.evictions import read_evictions
 from quotaapi.console.plugin.session import Session
@@ -13,7 +13,7 @@ _MAX_ROWS: Final = 20
 """The maximum number of pods that are listed on a terminal."""
 
 
-async def print_evictions(session: Session, view: View, quotas: Iterable[Object]) -> None:
+async def print_evictions(session: Session, view: View, quotas: Iterable[RawAnyQuota]) -> None:
     """Prints the upcoming evictions under these Quotas and AppliedQuotas, if there are any. Raises KubeError."""
     evictions = await read_evictions(session, quotas)
     if not evictions.pods:

@@ -3,13 +3,14 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, cast
 
 from admission.shoots.lifetimes import end_of_life, expiration_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
@@ -163,7 +164,9 @@ async def extend(
 async def _extend_shoot(
     session: Session, shoot: Object, wish: int | datetime | None
 ) -> tuple[Object, datetime]:
-    applied = await if_allowed(session.list("appliedquotas")) or ()
+    applied = (
+        cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()
+    )
     bound = next(iter(bounds_of(shoot, applied)), None)
     until = extended(full_name(shoot), expiration_of(shoot), bound, wish)
     patch = {"metadata": _unchanged(shoot) | {"annotations": {EXPIRATION: format_rfc3339(until)}}}

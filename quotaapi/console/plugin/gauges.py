@@ -9,9 +9,9 @@ from rich.text import Text
 from apis.garden.v1beta1.amounts import money_text
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import text_at
-from apis.meta.values import Object
 from quotaapi.console.display import day_text
 from quotaapi.console.limits import AppliedBudget, AppliedLimit
 from quotaapi.console.names import metric_word
@@ -58,7 +58,7 @@ def limit_row(limit: AppliedLimit) -> Row:
     }
 
 
-def budget_heading(quota: Object) -> str:
+def budget_heading(quota: RawAnyQuota) -> str:
     """Returns the heading to print above a quota's budgets, which says when they renew."""
     renews = text_at(quota, "status", "budget", "renewsAt").partition("T")[0]
     return f"  Budget ({f'renews on {renews}' if renews else 'never renews'})"

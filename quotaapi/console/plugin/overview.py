@@ -2,12 +2,13 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of, some_names
 from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
@@ -36,7 +37,11 @@ async def show(session: Session, view: View, only: Choice) -> None:
     quotas. Raises KubeError.
     """
     quotas = await chosen_quotas(session, only)
-    applied = None if only else await if_allowed(session.list("appliedquotas"))
+    applied = (
+        None
+        if only
+        else cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas")))
+    )
     if quotas is None and applied is None:
         raise no_access("quotas", session)
     listed = await if_allowed(reader.listed_bindings(session, session.namespace))
@@ -45,7 +50,7 @@ async def show(session: Session, view: View, only: Choice) -> None:
         note(f"Warning: {warning}")
     if not session.namespace and quotas is not None:
         applied = None
-    everything = [*(applied or ()), *(quotas or ())]
+    everything: list[RawAnyQuota] = [*(applied or ()), *(quotas or ())]
     warn_of_unenforced(everything)
     if applied:
         await _print_namespaces(session, view, applied, bindings)
@@ -66,7 +71,7 @@ async def show(session: Session, view: View, only: Choice) -> None:
     _explain_empty_output(session, only, everything)
 
 
-def _explain_empty_output(session: Session, only: Choice, quotas: Sequence[Object]) -> None:
+def _explain_empty_output(session: Session, only: Choice, quotas: Sequence[RawAnyQuota]) -> None:
     if quotas:
         if not any(limited_metrics(quota["spec"]) for quota in quotas):
             note(
@@ -99,7 +104,7 @@ def no_access(what: str, session: Session) -> ConsoleError:
     )
 
 
-def warn_of_unenforced(quotas: Iterable[Object]) -> None:
+def warn_of_unenforced(quotas: Iterable[RawAnyQuota]) -> None:
     """Warns about the Quotas and AppliedQuotas that are not enforced. Quotas with the same reason share a warning."""
     by_reason = defaultdict[str, list[str]](list)
     for name, reason in unenforced(quotas):
@@ -109,7 +114,7 @@ def warn_of_unenforced(quotas: Iterable[Object]) -> None:
         note(f"Warning: {subject} {some_names(names, _NAMED_QUOTAS)} {reason}.")
 
 
-async def read_summaries(session: Session, quotas: Sequence[Object]) -> list[QuotaSummary]:
+async def read_summaries(session: Session, quotas: Sequence[RawQuota]) -> list[QuotaSummary]:
     """Reads the usage and the quota requests of the given Quotas, and warns about any that the user may not
     read. Raises KubeError.
     """
@@ -134,7 +139,7 @@ async def read_summaries(session: Session, quotas: Sequence[Object]) -> list[Quo
 
 
 async def _print_namespaces(
-    session: Session, view: View, applied: Sequence[Object], bindings: Sequence[Object]
+    session: Session, view: View, applied: Sequence[RawAppliedQuota], bindings: Sequence[Object]
 ) -> None:
     requests = await reader.listed_requests(session, session.namespace) or ()
     for number, namespace in enumerate(sorted(set(map(own_namespace, applied)))):

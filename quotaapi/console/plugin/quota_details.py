@@ -1,12 +1,14 @@
 """Shows one quota in full, for `kubectl quota show NAME`."""
 
+from typing import cast
+
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import DEFAULT_GRACE_PERIOD, WhenSpent, when_spent_of
 from apis.garden.v1beta1.common import enforced_condition, quota_of, some_names
 from apis.garden.v1beta1.quota import Scope, parent_of, selector_of
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import own_namespace
-from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.division import read_trees
@@ -24,7 +26,7 @@ from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import suggestion
 from quotaapi.kube.errors import Forbidden
 
-_SCOPES = {
+_SCOPES: dict[str, str] = {
     Scope.PROJECT: "each namespace gets these limits",
     Scope.SHARED: "the selected namespaces share these limits",
     Scope.SECRET: "all namespaces that use the quota share these limits",
@@ -34,13 +36,15 @@ _MAX_NAMESPACES = 30
 """The maximum number of namespaces that are listed on a terminal."""
 
 
-async def find(session: Session, namespace: str, name: str) -> Object:
+async def find(session: Session, namespace: str, name: str) -> RawAnyQuota:
     """Looks up a Quota by name, or returns its AppliedQuota if the user may only read that. Raises KubeError.
 
     If `namespace` is empty, the quota must either be stored in the session's namespace, or be the only quota
     with that name that applies there.
     """
-    listed = await if_allowed(session.list("appliedquotas")) or ()
+    listed = (
+        cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()
+    )
     applied = {quota_of(quota): quota for quota in listed}
     key = (namespace, name)
     if not namespace:
@@ -61,9 +65,10 @@ async def find(session: Session, namespace: str, name: str) -> Object:
         return applied[key]
 
 
-async def describe(session: Session, view: View, quota: Object) -> None:
+async def describe(session: Session, view: View, quota: RawAnyQuota) -> None:
     """Prints a Quota or an AppliedQuota, with its limits, budgets, children and requests. Raises KubeError."""
     if "quotaRef" in quota["spec"]:
+        quota = cast("RawAppliedQuota", quota)
         key = quota_of(quota)
         currency = currency_of(quota)
         listed = await reader.listed_requests(session, session.namespace)
@@ -94,7 +99,7 @@ def _namespaces(view: View, summary: QuotaSummary) -> str:
     return some_names(names, _MAX_NAMESPACES if view.is_terminal else len(names))
 
 
-def _print_facts(view: View, key: tuple[str, str], quota: Object, namespaces: str) -> None:
+def _print_facts(view: View, key: tuple[str, str], quota: RawAnyQuota, namespaces: str) -> None:
     spec = quota["spec"]
     selector = selector_of(quota)
     enforced = enforced_condition(quota)
@@ -114,7 +119,7 @@ def _print_facts(view: View, key: tuple[str, str], quota: Object, namespaces: st
     view.line("")
 
 
-def _eviction_words(quota: Object) -> str:
+def _eviction_words(quota: RawAnyQuota) -> str:
     if when_spent_of(quota) is not WhenSpent.EVICT:
         return ""
     notice = quota["spec"]["budget"].get("gracePeriod", DEFAULT_GRACE_PERIOD)

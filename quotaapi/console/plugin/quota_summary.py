@@ -8,8 +8,8 @@ from apis.garden.v1beta1.amounts import amount_phrase
 from apis.garden.v1beta1.common import some_names
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from apis.meta.values import Object
 from quotaapi.console.display import day_text, terms_words
 from quotaapi.console.fullness import Fullness, of_quota
 from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_limits, is_shared
@@ -23,8 +23,8 @@ from quotaapi.console.plugin.words import counted
 class QuotaSummary:
     """A Quota with its AppliedQuotas and its requests. `applied` is None if the user may not read its usage."""
 
-    quota: Object
-    applied: Sequence[Object] | None
+    quota: RawQuota
+    applied: Sequence[RawAppliedQuota] | None
     requests: Sequence[RawQuotaRequest] = ()
     currency: str = ""
 

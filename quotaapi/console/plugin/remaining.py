@@ -7,6 +7,7 @@ from typing import Final
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
@@ -19,14 +20,14 @@ from quotaapi.console.plugin.gauges import Gauge
 from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import counted
 
-SHARED_BY: Final = {
+SHARED_BY: Final[dict[str, str]] = {
     Scope.PROJECT: "for this namespace",
     Scope.SECRET: "shared by all namespaces that use it",
     Scope.SHARED: "shared by all selected namespaces",
 }
 
 
-def binding_warnings(applied: Sequence[Object], bindings: Sequence[Object]) -> list[str]:
+def binding_warnings(applied: Sequence[RawAppliedQuota], bindings: Sequence[Object]) -> list[str]:
     """Returns a sentence for each binding that refuses all new usage, however much quota remains."""
     terminating = {
         f"{own_namespace(quota)}/{name}"
@@ -47,7 +48,7 @@ def binding_warnings(applied: Sequence[Object], bindings: Sequence[Object]) -> l
 
 def print_remaining(
     view: View,
-    applied: Sequence[Object],
+    applied: Sequence[RawAppliedQuota],
     bindings: Sequence[Object] = (),
     requests: Sequence[RawQuotaRequest] = (),
 ) -> None:
@@ -78,14 +79,16 @@ def print_remaining(
         view.line(sentence, hanging=2)
 
 
-def _hidden_quotas(answers: Sequence[Headroom], applied: Sequence[Object]) -> list[str]:
+def _hidden_quotas(answers: Sequence[Headroom], applied: Sequence[RawAppliedQuota]) -> list[str]:
     """Returns a sentence about the quotas whose limits are not shown, if there are any."""
     shown = {limit.quota_name for answer in answers for limit in answer.limits}
     names = ", ".join(sorted({limit.quota_name for limit in applied_limits(applied)} - shown))
     return [f"Use -o wide to also see the looser limits of {names}."] if names else []
 
 
-def print_each_limit(view: View, limits: Sequence[AppliedLimit], quotas: Sequence[Object]) -> None:
+def print_each_limit(
+    view: View, limits: Sequence[AppliedLimit], quotas: Sequence[RawAppliedQuota]
+) -> None:
     """Prints the given limits and all budgets of some AppliedQuotas, including limits for which another quota
     is stricter.
     """
@@ -96,7 +99,9 @@ def print_each_limit(view: View, limits: Sequence[AppliedLimit], quotas: Sequenc
         _print_rows(view, [everything], quotas)
 
 
-def _print_rows(view: View, answers: Sequence[Headroom], applied: Sequence[Object]) -> None:
+def _print_rows(
+    view: View, answers: Sequence[Headroom], applied: Sequence[RawAppliedQuota]
+) -> None:
     limits = [
         {
             **gauges.limit_row(limit),

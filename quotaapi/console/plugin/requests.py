@@ -12,6 +12,7 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric, canonical_name
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawAppliedQuotaSpec, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
@@ -50,7 +51,7 @@ class Terms:
         }
         return {name: value for name, value in fields.items() if value}
 
-    def can_raise(self, spec: Object) -> bool:
+    def can_raise(self, spec: RawAppliedQuotaSpec) -> bool:
         """Reports whether a quota's spec has every limit and budget that these terms name."""
         return (
             self.metrics.keys() <= set(map(canonical_name, dict_at(spec, "metrics")))
@@ -80,7 +81,7 @@ class Terms:
         return fields
 
 
-def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[Object] | None) -> None:
+def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> None:
     """Checks that a quota request names a quota and metrics that apply to the namespace.
 
     Raises ConsoleError, with a suggestion, if it doesn't. `applied` is None if the user may not read the
@@ -117,7 +118,7 @@ def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[Object] | None)
     _require(terms.budget, budgets, f"{name} has no budget for")
 
 
-def default_quota(terms: Terms, applied: Sequence[Object] | None) -> QuotaKey:
+def default_quota(terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> QuotaKey:
     """Chooses the quota for a quota request when the user hasn't named one, given the namespace's
     AppliedQuotas.
 
@@ -143,7 +144,7 @@ def default_quota(terms: Terms, applied: Sequence[Object] | None) -> QuotaKey:
     return quota_of(candidates[0])
 
 
-def _tightest(terms: Terms, quotas: Sequence[Object]) -> set[QuotaKey]:
+def _tightest(terms: Terms, quotas: Sequence[RawAppliedQuota]) -> set[QuotaKey]:
     """Returns the quotas that have the least headroom for any of the requested limits and budgets."""
     headroom = defaultdict[tuple[str, str], dict[QuotaKey, int]](dict)
     for limit in applied_limits(quotas):
@@ -174,7 +175,7 @@ async def ask(
         raise ConsoleError(f'The name "{name}" {NAME_RULE}.')
     if terms.until and terms.until <= session.clock():
         raise ConsoleError("--until is in the past, so the request would expire immediately.")
-    applied = await if_allowed(session.list("appliedquotas"))
+    applied = cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas")))
     quota = quota or default_quota(terms, applied)
     check_names(quota, terms, applied)
     spec = {"quotaRef": {"namespace": quota[0], "name": quota[1]}, "reason": reason}
@@ -183,7 +184,7 @@ async def ask(
 
 
 async def read_requests(
-    session: Session, quotas: Sequence[Object] | None, *, here: bool
+    session: Session, quotas: Sequence[RawQuota] | None, *, here: bool
 ) -> list[RawQuotaRequest] | None:
     """Reads the QuotaRequests that ask to raise `quotas` and, if `here` is true, the ones in the session's
     namespace.

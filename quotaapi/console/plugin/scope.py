@@ -2,12 +2,12 @@
 
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.quota import parent_of
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at
-from apis.meta.values import Object
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bill, read_quota_bills
 from quotaapi.console.calls import ConsoleError, if_allowed
@@ -35,23 +35,23 @@ def choice_words(only: QuotaKey | LabelSelector) -> str:
     return "/".join(only) if isinstance(only, tuple) else f"a quota with the labels {only}"
 
 
-async def chosen_quotas(session: Session, only: Choice = None) -> list[Object] | None:
+async def chosen_quotas(session: Session, only: Choice = None) -> list[RawQuota] | None:
     """Returns the Quotas that `only` selects or, by default, all Quotas in the session's namespace.
 
     Returns None if `only` isn't given and the user may not list quotas. Raises KubeError if the selected
     quotas can't be read. For a single quota, permission to read its usage is enough.
     """
     if only is None:
-        return await if_allowed(session.list("quotas"))
+        return cast("list[RawQuota] | None", await if_allowed(session.list("quotas")))
     if isinstance(only, LabelSelector):
         return [
             quota
-            for quota in await session.list("quotas")
+            for quota in cast("list[RawQuota]", await session.list("quotas"))
             if only.matches(dict_at(quota, "metadata", "labels"))
         ]
     home = session.within(only[0])
     try:
-        found = await home.find("quotas", only[1])
+        found = cast("RawQuota | None", await home.find("quotas", only[1]))
     except Forbidden:
         if (found := await quota_in_report(session, only)) is None:
             raise
@@ -82,7 +82,7 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
     return await read_quota_bills(session, query)
 
 
-def warn_of_unread(quotas: Iterable[Object], read: Container[QuotaKey]) -> None:
+def warn_of_unread(quotas: Iterable[RawQuota], read: Container[QuotaKey]) -> None:
     """Warns about each of the quotas that is not in `read`, because the user may not read its usage."""
     for quota in quotas:
         if namespace_and_name(quota) not in read:

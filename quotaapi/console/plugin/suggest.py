@@ -1,8 +1,10 @@
 """Reads the usage, labels and quotas on which `kubectl quota suggest` and `quotaapi observe` base their suggestions."""
 
 from collections.abc import Mapping
+from typing import cast
 
 from apis.garden.v1beta1.bill import BY_NAMESPACE
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.unstructured import dict_at
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import PRESENT, BillQuery, read_bill
@@ -20,7 +22,7 @@ async def read_suggestions(
     for example if the user may not list bills and quotas in all namespaces.
     """
     bill = await read_bill(server.within(""), BillQuery(PRESENT))
-    existing = await server.items("quotas")
+    existing = cast("list[RawQuota]", await server.items("quotas"))
     return suggest(query, bill.in_use, await _labels(cluster, bill, query), existing)
 
 

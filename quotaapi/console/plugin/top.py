@@ -8,10 +8,11 @@ quotas.
 
 from collections import Counter
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.bill import BY_NAMESPACE, LABEL_PREFIX
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.console.bill_values import Bill, InUse
@@ -87,9 +88,12 @@ async def _present_bills(session: Session, only: Choice) -> list[Bill]:
 
 
 async def _warn_of_unenforced(session: Session, only: Choice) -> None:
-    quotas = await if_allowed(chosen_quotas(session, only)) or []
+    quotas = cast("list[RawAnyQuota] | None", await if_allowed(chosen_quotas(session, only))) or []
     if session.namespace and not only:
-        quotas += await if_allowed(session.list("appliedquotas")) or ()
+        quotas += (
+            cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas")))
+            or ()
+        )
     warn_of_unenforced(quotas)
 
 

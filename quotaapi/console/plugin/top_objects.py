@@ -1,9 +1,11 @@
 """Ranks single objects for `kubectl quota top`, with a table for each kind and another for those that aren't running."""
 
 from collections.abc import Sequence
+from typing import cast
 
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, measured
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from quotaapi.console.bill_values import Amounts, Bill
 from quotaapi.console.bills import scope_of
 from quotaapi.console.calls import if_allowed
@@ -39,7 +41,13 @@ async def _report_path(session: Session, bill: Bill) -> str:
     if quota := scope_of(bill).quota:
         return usage_path(*quota, member_of=bill.namespace)
     if bill.namespace:
-        for applied in await if_allowed(session.items("appliedquotas", bill.namespace)) or ():
+        for applied in (
+            cast(
+                "list[RawAppliedQuota] | None",
+                await if_allowed(session.items("appliedquotas", bill.namespace)),
+            )
+            or ()
+        ):
             if not bindings_of(applied):
                 return usage_path(*quota_of(applied), member_of=bill.namespace)
     return ""

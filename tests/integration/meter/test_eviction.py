@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from typing import cast
 from unittest.mock import AsyncMock
 
 import pytest
@@ -18,6 +19,7 @@ from prometheus_client import REGISTRY
 
 from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.times import format_rfc3339
 from quotaapi.console.evictions import read_evictions
 from quotaapi.console.plugin import overview
@@ -102,7 +104,9 @@ class Scene:
 
     async def shown(self, kind: str = "Quota") -> list[tuple[str, datetime]]:
         """Returns the evictions that the plugin and the web UI show."""
-        found = await read_evictions(self.session, await self.api.items(kind, self.team))
+        found = await read_evictions(
+            self.session, cast("list[RawAnyQuota]", await self.api.items(kind, self.team))
+        )
         return [(eviction.pod, eviction.time) for eviction in found.pods]
 
     async def until_claim(self, condition: Callable[[Object], object]) -> None:

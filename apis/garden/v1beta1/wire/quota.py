@@ -91,3 +91,9 @@ class RawAppliedQuotaStatus(TypedDict, total=False):
 class RawAppliedQuota(RawObject, total=False):
     spec: RawAppliedQuotaSpec
     status: RawAppliedQuotaStatus
+
+
+RawAnyQuota = RawQuota | RawAppliedQuota
+"""A Quota or an AppliedQuota, for code that reads only the fields that both have."""
+
+RawAnyQuotaSpec = RawQuotaSpec | RawAppliedQuotaSpec

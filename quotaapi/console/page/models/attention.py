@@ -19,6 +19,8 @@ from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.secretbindings import quotas_of, secret_of
+from apis.garden.v1beta1.wire.meter import RawMeter
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import own_namespace
@@ -112,7 +114,9 @@ def shortlist(items: Sequence[Item]) -> list[Item]:
     return [items[index] for index in sorted(list(candidates)[:SHORTLIST_SIZE])]
 
 
-def shortages(applied: Iterable[Object], now: datetime, *, of_one: bool = False) -> Iterator[Item]:
+def shortages(
+    applied: Iterable[RawAnyQuota], now: datetime, *, of_one: bool = False
+) -> Iterator[Item]:
     """Yields items for limits that are nearly reached and for budgets that are running out.
 
     For each Quota or AppliedQuota, only the limit with the highest usage is reported. Set `of_one` if all
@@ -158,7 +162,7 @@ def expiring_items(objects: Iterable[ChargedObject], now: datetime) -> Iterator[
 
 
 def missing_totals(
-    bindings: Iterable[Object], quotas: Sequence[Object], *, may_bind: bool
+    bindings: Iterable[Object], quotas: Sequence[RawQuota], *, may_bind: bool
 ) -> Iterator[Item]:
     """Yields an item for each binding that lets a namespace use a cloud account without counting against the
     account's total.
@@ -193,7 +197,7 @@ def missing_totals(
             )
 
 
-def unenforced_items(quotas: Iterable[Object]) -> Iterator[Item]:
+def unenforced_items(quotas: Iterable[RawAnyQuota]) -> Iterator[Item]:
     """Yields the Quotas or AppliedQuotas that are not enforced, or may not be."""
     by_cause = defaultdict[tuple[Rank, str, str], list[str]](list)
     for quota in quotas:
@@ -208,7 +212,7 @@ def unenforced_items(quotas: Iterable[Object]) -> Iterator[Item]:
             yield Item(Topic.ENFORCEMENT, rank, badge, subject, link, message)
 
 
-def meter_items(meters: Iterable[Object]) -> Iterator[Item]:
+def meter_items(meters: Iterable[RawMeter]) -> Iterator[Item]:
     """Yields each Meter that is not ready in a cluster."""
     for meter in meters:
         name = meter["metadata"]["name"]

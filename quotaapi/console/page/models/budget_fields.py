@@ -6,7 +6,7 @@ from typing import Final
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of
 from apis.meta.unstructured import dict_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.calls import ConsoleError
 
 _AMOUNTS: Final = "spec.budget.metrics["
@@ -15,7 +15,7 @@ OTHER_BUDGET: Final = ("spec.budget.other.metric", "spec.budget.other.amount")
 """The pair of fields for a metric that has no field of its own."""
 
 
-def budget_form(spec: Object) -> dict[str, str]:
+def budget_form(spec: ReadOnlyObject) -> dict[str, str]:
     """Returns the form field values that represent the budget in a quota's spec."""
     amounts = {f"{_AMOUNTS}{name}]": amount for name, amount in budget_metrics(spec).items()}
     return amounts | {f"spec.budget.{name}": text_at(spec, "budget", name) for name in _SETTINGS}
@@ -46,7 +46,7 @@ def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
     return rest | {"budget": budget} if amounts else rest
 
 
-def budget_hints(spec: Object, *, selects: bool) -> dict[str, str]:
+def budget_hints(spec: ReadOnlyObject, *, selects: bool) -> dict[str, str]:
     """Returns the metrics that get a budget field in the form, each with a hint about its unit.
 
     These are the commonly used metrics, and any others that the budget already contains.

@@ -8,13 +8,16 @@ from collections.abc import Iterator, Sequence
 
 from apis.garden.v1beta1.budget import WhenSpent, period_of, when_spent_of
 from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota, RawQuotaSpec
 from apis.meta.unstructured import own_namespace
-from apis.meta.values import Object
+from apis.meta.values import ReadOnlyObject
 from quotaapi.console.limits import when_spent_text
 from quotaapi.console.page.models.form_fields import selector_text
 
 
-def consequences(old: Object, new: Object, usages: Sequence[Object] | None) -> Iterator[str]:
+def consequences(
+    old: RawQuota, new: RawQuota, usages: Sequence[RawAppliedQuota] | None
+) -> Iterator[str]:
     """Yields a sentence for each way in which the Quota `new`, which must be valid, is stricter than `old`.
 
     `usages` are the AppliedQuotas of the namespaces that use the quota, or None if the user may not read
@@ -36,13 +39,15 @@ def consequences(old: Object, new: Object, usages: Sequence[Object] | None) -> I
     yield from when_spent_consequences(old, new)
 
 
-def when_spent_consequences(old: Object, new: Object) -> Iterator[str]:
+def when_spent_consequences(old: ReadOnlyObject, new: RawQuota) -> Iterator[str]:
     """Yields a sentence if the new quota starts to stop workloads, for example because it is switched to Deny."""
     if when_spent_of(new) not in (WhenSpent.REFUSE, when_spent_of(old)):
         yield when_spent_text(new)
 
 
-def _for_clusters(old: Object, new: Object, usages: Sequence[Object] | None) -> Iterator[str]:
+def _for_clusters(
+    old: RawQuotaSpec, new: RawQuotaSpec, usages: Sequence[RawAppliedQuota] | None
+) -> Iterator[str]:
     days = new.get("clusterLifetimeDays")
     before = old.get("clusterLifetimeDays")
     if days and (before is None or days < before):

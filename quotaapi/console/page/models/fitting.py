@@ -5,13 +5,14 @@ types might fit.
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Any, Final, cast
 
 from apis.garden.v1beta1.amounts import exact_text, in_one_unit
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message, shortages_of
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of
 from apis.meta.values import Object
 from quotaapi.console.headroom import Headroom
@@ -45,7 +46,7 @@ class Need:
         return exact_text(Quantity(self.missing, self.of.limit.format)) if "~" in text else text
 
 
-def lacking(quota: Object, now: datetime) -> Object:
+def lacking(quota: RawAppliedQuota, now: datetime) -> Object:
     """Returns suggested terms for a quota request that covers an AppliedQuota's known shortfall.
 
     The terms include the amount by which each limit is exceeded, and the amount that each budget needs in
@@ -70,12 +71,12 @@ def lacking(quota: Object, now: datetime) -> Object:
     return {"metrics": metrics, "budget": {"metrics": budgets}, **end}
 
 
-def needs_of_review(review: Object, applied: Sequence[Object]) -> list[Need]:
+def needs_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> list[Need]:
     """Returns the amount that the reviewed object needs of each limit, according to a QuotaReview's status.
 
     The AppliedQuotas are only used to add each quota's contact.
     """
-    specs = {quota_of(quota): quota["spec"] for quota in applied}
+    specs: dict[tuple[str, str], Any] = {quota_of(quota): quota["spec"] for quota in applied}
     found = []
     for reviewed in review.get("quotas", ()):
         reference = {"namespace": reviewed["namespace"], "name": reviewed["name"]}
@@ -85,12 +86,12 @@ def needs_of_review(review: Object, applied: Sequence[Object]) -> list[Need]:
         status = {key: {name: metrics[name][key] for name in metrics} for key in ("hard", "used")}
         found += [
             Need(limit, nanos_of(metrics[limit.name]["requested"]))
-            for limit in applied_limits([quota | {"status": status}])
+            for limit in applied_limits([cast("RawAppliedQuota", quota | {"status": status})])
         ]
     return found
 
 
-def headroom_of_review(review: Object, applied: Sequence[Object]) -> Headroom:
+def headroom_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> Headroom:
     """Returns a Headroom that contains only the AppliedQuotas that the reviewed cluster would count against."""
     charged = {(quota["namespace"], quota["name"]) for quota in review.get("quotas", ())}
     return Headroom((), [quota for quota in applied if quota_of(quota) in charged], ())

@@ -17,7 +17,7 @@ from apis.garden.v1beta1.metric_names import COST, METRICS, canonical_name
 from apis.meta.types.names import MAX_SUBDOMAIN, dns1123_subdomain
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.selectors import LabelSelector, label_selector_object
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.calls import NAME_RULE, ConsoleError
 from quotaapi.console.page.models.budget_fields import budget_form, with_budget
 
@@ -50,7 +50,7 @@ def integer(text: str) -> int | str:
     return int(text) if text.isdecimal() and len(text) <= _MAX_DIGITS else text
 
 
-def quota_spec(form: Form, stored: Object) -> Object:
+def quota_spec(form: Form, stored: ReadOnlyObject) -> Object:
     """Builds a quota's spec from a submitted form. Raises ConsoleError for invalid input.
 
     Fields of the `stored` spec that aren't part of the form are kept. The stored selector is also kept if its
@@ -91,7 +91,7 @@ def parent_in(form: Form) -> tuple[str, str] | None:
     return None if dns1123_subdomain(namespace) or dns1123_subdomain(name) else (namespace, name)
 
 
-def selector_text(spec: Object) -> str:
+def selector_text(spec: ReadOnlyObject) -> str:
     """Formats a quota's namespace selector in the syntax of `kubectl -l`. Returns "" if it has none."""
     if "namespaceSelector" not in spec:
         return ""
@@ -124,7 +124,7 @@ def _quota_metrics(form: Form) -> dict[str, str]:
     return metrics
 
 
-def quota_form(spec: Object, offered: Container[str] = ()) -> dict[str, str]:
+def quota_form(spec: ReadOnlyObject, offered: Container[str] = ()) -> dict[str, str]:
     """Returns the form field values for a quota's spec. Machine types in `offered` are represented by checkboxes."""
     names = ("scope", "action", "contact", *_QUOTA_NUMBERS)
     form = {f"spec.{name}": str(spec.get(name, "")) for name in names}

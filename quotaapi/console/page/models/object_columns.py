@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.common import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition
 from apis.garden.v1beta1.secretbindings import secret_of
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -49,7 +50,7 @@ def _exported(title: str, *path: str) -> TableColumn[Any]:
     return TableColumn(path[-1], title, lambda row: Cell(text_at(row, *path)), shown=False)
 
 
-def enforcement(quota: Object) -> Cell:
+def enforcement(quota: RawAnyQuota) -> Cell:
     """Returns the badge for the condition `Enforced`. It is empty for a quota without a selector."""
     condition = enforced_condition(quota)
     if condition and condition.get("reason") == NO_LIMITS:

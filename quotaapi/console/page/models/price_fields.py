@@ -12,9 +12,10 @@ from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS
 from apis.garden.v1beta1.meter_prices import price_text
 from apis.garden.v1beta1.metric_names import COST, canonical_name
 from apis.garden.v1beta1.price_confirmation import confirmation_entry
+from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.field_errors import ErrorType
 from apis.meta.unstructured import dict_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.names import metric_word
 
@@ -32,7 +33,7 @@ _USUAL: Final[Mapping[str, Sequence[PriceRow]]] = {
 }
 
 
-def stored_rows(meter: Object) -> Sequence[PriceRow]:
+def stored_rows(meter: RawMeter) -> Sequence[PriceRow]:
     """Returns the form rows for a Meter's prices. If it has no prices yet, the rows list its usual metrics
     with empty prices.
     """
@@ -42,7 +43,7 @@ def stored_rows(meter: Object) -> Sequence[PriceRow]:
     ] or _USUAL.get(meter["metadata"]["name"], ())
 
 
-def labels_text(price: Object) -> str:
+def labels_text(price: ReadOnlyObject) -> str:
     return ", ".join(f"{key}={value}" for key, value in dict_at(price, "nodeLabels").items())
 
 

@@ -10,7 +10,7 @@ from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.bill_outlook import MEASURES
 from apis.garden.v1beta1.metric_names import counts_as
 from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.quota import RawQuota
 from quotaapi.console.fullness import Fullness
 from quotaapi.console.limits import is_shared
 from quotaapi.console.names import namespace_and_name
@@ -97,11 +97,11 @@ def quota_columns(currency: str) -> list[TableColumn[Fullness]]:
     ]
 
 
-def in_tree_order(quotas: Sequence[Object]) -> list[Object]:
+def in_tree_order(quotas: Sequence[RawQuota]) -> list[RawQuota]:
     """Sorts Quotas by name, with each parent quota followed by its descendants."""
     parents = {namespace_and_name(quota): parent_of(quota) for quota in quotas}
 
-    def path(quota: Object) -> list[QuotaKey]:
+    def path(quota: RawQuota) -> list[QuotaKey]:
         keys = [namespace_and_name(quota)]
         # Parent references aren't validated, so they can form a cycle.
         while len(keys) < MAX_DEPTH and (parent := parents.get(keys[0])):

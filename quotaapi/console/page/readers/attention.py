@@ -7,9 +7,11 @@ of one topic instead.
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import cast
 
 from apis.garden.v1beta1.appliedquota import with_currency
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.meter import RawMeter
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from quotaapi.console import object_reader, reader
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.limits import is_shared
@@ -43,7 +45,7 @@ class Attention:
 
 
 async def for_administrator(
-    visit: Visit, quotas: Sequence[Object], *, everything: bool
+    visit: Visit, quotas: Sequence[RawQuota], *, everything: bool
 ) -> Attention:
     """Returns the issues with the given Quotas that need attention. Set `everything` if these are all Quotas
     that exist.
@@ -52,7 +54,9 @@ async def for_administrator(
     in_namespaces = await reader.namespaces_of(
         visit, [quota for quota in quotas if not is_shared(quota)]
     )
-    ledgers = [with_currency(quota, visit.currency) for quota in quotas if is_shared(quota)]
+    ledgers: list[RawAnyQuota] = [
+        with_currency(quota, visit.currency) for quota in quotas if is_shared(quota)
+    ]
     ledgers += (applied for of_quota in in_namespaces.values() for applied in of_quota)
     requests = await reader.requests_for(visit, quotas) or []
     expiring = await _expiring(visit, None if everything else quotas)
@@ -63,12 +67,14 @@ async def for_administrator(
         *attention.expiring_items(expiring.objects, now),
         *attention.missing_totals(await reader.bindings(visit), quotas, may_bind=may_bind),
         *attention.unenforced_items(quotas),
-        *attention.meter_items(await if_allowed(visit.items("meters")) or ()),
+        *attention.meter_items(
+            cast("list[RawMeter] | None", await if_allowed(visit.items("meters"))) or ()
+        ),
     )
     return _chosen(visit, items, expiring.cut_off)
 
 
-async def for_user(visit: Visit, applied: Sequence[Object]) -> Attention:
+async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attention:
     """Returns the issues that need attention in the user's own namespace, given its AppliedQuotas."""
     now = visit.clock()
     expiring = await _expiring(visit, namespace=visit.home)
@@ -82,7 +88,7 @@ async def for_user(visit: Visit, applied: Sequence[Object]) -> Attention:
 
 
 async def _expiring(
-    visit: Visit, quotas: Sequence[Object] | None = None, namespace: str = ""
+    visit: Visit, quotas: Sequence[RawQuota] | None = None, namespace: str = ""
 ) -> ChargedObjects:
     """Returns the objects that expire within a week, and possibly others. Metered objects are skipped, as
     they never expire.

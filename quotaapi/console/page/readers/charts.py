@@ -21,9 +21,9 @@ from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.budget import period_of as budget_period
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, canonical_metric, canonical_name
 from apis.garden.v1beta1.quota import Scope
+from apis.garden.v1beta1.wire.quota import RawAnyQuotaSpec, RawAppliedQuota, RawQuota
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at
-from apis.meta.values import Object
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import PRESENT, BillQuery, later_pages, read_bill, scope_of
 from quotaapi.console.calls import if_readable
@@ -77,7 +77,7 @@ class HistoryPanel:
         return _trend(self.recent, namespace, shared=shared)
 
 
-async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
+async def of_quota(visit: Visit, quota: RawQuota) -> HistoryPanel | None:
     """Returns the usage history of all of a quota's namespaces, or None if the user may not read it."""
     spec = quota["spec"]
     query = BillQuery(PRESENT, quota=namespace_and_name(quota), metrics=(COST,))
@@ -97,7 +97,7 @@ async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
 
 
 async def of_namespace(
-    visit: Visit, namespace: str, applied: Sequence[Object]
+    visit: Visit, namespace: str, applied: Sequence[RawAppliedQuota]
 ) -> HistoryPanel | None:
     """Returns the usage history of a namespace, or None if the user may not read it or it has neither quotas
     nor history.
@@ -154,14 +154,16 @@ def _chosen_days(visit: Visit, today: date) -> DayRange:
     return _recent_days(today, RANGES.get(visit.query.get("range", ""), RANGES["month"]))
 
 
-def _restricted(specs: Sequence[Object]) -> list[str]:
+def _restricted(specs: Sequence[RawAnyQuotaSpec]) -> list[str]:
     """Returns the metrics that have a budget in any of the quota specs, followed by the metrics that have a limit."""
     budgeted = sorted(canonical_name(name) for spec in specs for name in budget_metrics(spec))
     limited = sorted(canonical_name(name) for spec in specs for name in dict_at(spec, "metrics"))
     return list(dict.fromkeys((*budgeted, *limited)))
 
 
-def _metrics(visit: Visit, specs: Sequence[Object], recent: History) -> tuple[list[str], str]:
+def _metrics(
+    visit: Visit, specs: Sequence[RawAnyQuotaSpec], recent: History
+) -> tuple[list[str], str]:
     """Returns the metrics that the chart offers, and the selected one. The default is the first metric with
     any usage.
     """
@@ -174,7 +176,11 @@ def _metrics(visit: Visit, specs: Sequence[Object], recent: History) -> tuple[li
 
 
 def _levels(
-    metric: str, spec: Object, limits: Mapping[str, str], budgets: Mapping[str, str], whose: str
+    metric: str,
+    spec: RawAnyQuotaSpec,
+    limits: Mapping[str, str],
+    budgets: Mapping[str, str],
+    whose: str,
 ) -> list[ChartLine]:
     """Returns the chart's horizontal lines: the current limit, and the steady usage at which the budget lasts
     an average period.
@@ -192,7 +198,7 @@ def _levels(
     ]
 
 
-def _covering(bill: Bill, applied: Sequence[Object]) -> list[Object]:
+def _covering(bill: Bill, applied: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
     """Returns the AppliedQuotas that cover everything in a namespace's bill, so that their limits can be
     drawn in its chart.
     """
@@ -202,7 +208,7 @@ def _covering(bill: Bill, applied: Sequence[Object]) -> list[Object]:
     return [quota for quota in applied if bindings_of(quota) in (set(), bindings)]
 
 
-def _lowest_levels(metric: str, applied: Sequence[Object]) -> list[ChartLine]:
+def _lowest_levels(metric: str, applied: Sequence[RawAppliedQuota]) -> list[ChartLine]:
     """Returns the horizontal chart lines for whichever AppliedQuota restricts a metric the most."""
     choices = []
     for quota in applied:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from quotaapi.console.calls import if_readable
 from quotaapi.console.evictions import MAX_PODS, Eviction, read_evictions
 from quotaapi.console.page.models.detail_columns import eviction_columns, refusal_columns
@@ -30,7 +30,9 @@ async def refusals(visit: Visit, query: RefusalQuery) -> Table[Refusal] | None:
     )
 
 
-async def evictions(visit: Visit, quotas: Iterable[Object], *, namespace: bool) -> Table[Eviction]:
+async def evictions(
+    visit: Visit, quotas: Iterable[RawAnyQuota], *, namespace: bool
+) -> Table[Eviction]:
     """Returns a table of the pods that the given Quotas or AppliedQuotas will evict, earliest first.
 
     The table has a namespace column if `namespace` is true.

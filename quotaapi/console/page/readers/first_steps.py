@@ -2,11 +2,12 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.meter import PODS
+from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at, list_at
-from apis.meta.values import Object
+from apis.meta.values import ReadOnlyObject
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.page.models.selections import selected
 from quotaapi.console.page.readers import pickers
@@ -45,10 +46,12 @@ class FirstSteps:
 
 async def read_first_steps(visit: Visit, *, has_usage: bool) -> FirstSteps | None:
     """Returns the setup progress of the installation, or None if the user may not list Meters."""
-    meters = await if_allowed(visit.items("meters"))
+    meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters")))
     if meters is None:
         return None
-    meter: Object = max(meters, key=lambda meter: meter["metadata"]["name"] == PODS, default={})
+    meter: ReadOnlyObject = max(
+        meters, key=lambda meter: meter["metadata"]["name"] == PODS, default={}
+    )
     selector = dict(dict_at(meter, "spec", "namespaceSelector")) if meter else _USUAL_SELECTOR
     namespaces = await pickers.namespaces(visit)
     return FirstSteps(

@@ -8,7 +8,7 @@ from functools import partial
 from urllib.parse import urlencode
 
 from apis.garden.v1beta1.bill import BY_TEAM
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.quota import RawQuota
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bills, scope_of
 from quotaapi.console.calls import if_allowed
@@ -34,7 +34,7 @@ class TeamsOverview:
     table: Table[TeamRow]
 
 
-async def read_teams(visit: Visit, quotas: Sequence[Object]) -> TeamsOverview | None:
+async def read_teams(visit: Visit, quotas: Sequence[RawQuota]) -> TeamsOverview | None:
     """Reads the overview of teams, or returns None if the user may not read any bill.
 
     `quotas` are the quotas whose detail views the user can open.

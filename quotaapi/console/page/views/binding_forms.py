@@ -5,14 +5,16 @@ ending the access.
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from typing import cast
 
 from aiohttp import web
 
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of, secret_of
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import own_namespace
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.names import full_name, namespace_and_name
@@ -33,21 +35,21 @@ class OwnedAccounts:
 
     secrets: Sequence[str]
     bindings: Sequence[Object]
-    totals: dict[str, Object]
+    totals: dict[str, RawQuota]
 
     @property
     def in_use(self) -> list[str]:
         return sorted({secret_of(binding)[1] for binding in self.bindings})
 
     @property
-    def spare_total(self) -> Object | None:
+    def spare_total(self) -> RawQuota | None:
         """The account total that no binding refers to yet, if there is exactly one. It's assumed to be meant
         for the next account.
         """
         unused = set(self.totals).difference(*map(self.totals_in, self.bindings))
         return self.totals[unused.pop()] if len(unused) == 1 else None
 
-    def total_of(self, secret: str) -> Object | None:
+    def total_of(self, secret: str) -> RawQuota | None:
         """Returns the quota with `scope: secret` that most of the account's bindings refer to, or None if
         there is none.
         """
@@ -63,21 +65,25 @@ class OwnedAccounts:
 async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
     bindings = await if_allowed(reader.listed_bindings(visit)) or ()
     bindings = [binding for binding in bindings if secret_of(binding)[0] == namespace]
-    quotas: list[Object] = []
+    quotas: list[RawQuota] = []
     if namespace and not dns1123_subdomain(namespace):
         quotas = (
-            await if_allowed(visit.items("quotas", namespace, f"spec.scope={Scope.SECRET}")) or []
+            cast(
+                "list[RawQuota] | None",
+                await if_allowed(visit.items("quotas", namespace, f"spec.scope={Scope.SECRET}")),
+            )
+            or []
         )
     totals = {quota["metadata"]["name"]: quota for quota in quotas if not _is_terminating(quota)}
     return OwnedAccounts(await pickers.secrets(visit, namespace), bindings, totals)
 
 
-async def bind(visit: Visit, created: Object | None = None) -> Screen:
+async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
     """Shows and handles the form that binds a quota to a namespace. `created` is the quota if the same form
     has just created it.
     """
     await visit.require("create", "secretbindings")
-    quota = created or await visit.named("quotas")
+    quota = created or cast("RawQuota", await visit.named("quotas"))
     effects = None
     known = await accounts(visit, own_namespace(quota))
     if visit.posted:
@@ -106,7 +112,7 @@ async def bind(visit: Visit, created: Object | None = None) -> Screen:
     )
 
 
-async def _bind(visit: Visit, quota: Object, known: OwnedAccounts) -> list[str]:
+async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str]:
     """Binds the quota and redirects, or returns the effects that the user must confirm first.
 
     If the namespace already has bindings for the account, the quota is added to them, because an additional
@@ -120,7 +126,7 @@ async def _bind(visit: Visit, quota: Object, known: OwnedAccounts) -> list[str]:
     spare = known.spare_total if visit.name and secret not in known.in_use else None
     total = (known.total_of(secret) or spare) if wants_total else None
 
-    def lacking(binding: Object) -> list[Object]:
+    def lacking(binding: Object) -> list[RawQuota]:
         wanted = [quota, total] if total and not known.totals_in(binding) else [quota]
         return [
             candidate
@@ -158,7 +164,7 @@ def _confirmation(visit: Visit) -> str:
     return fingerprint([visit.form.get(name) for name in ("project", "secretRef.name", "total")])
 
 
-def _effects(binding: Object, quotas: Sequence[Object]) -> Iterator[str]:
+def _effects(binding: Object, quotas: Sequence[RawQuota]) -> Iterator[str]:
     name = full_name(binding)
     added = " and ".join(full_name(quota) for quota in quotas)
     yield f"The binding {name} uses this account. Its clusters and claims will count against {added}."
@@ -167,7 +173,7 @@ def _effects(binding: Object, quotas: Sequence[Object]) -> Iterator[str]:
         yield f"These clusters will be deleted once they are {days} days old."
 
 
-def _is_terminating(obj: Object) -> bool:
+def _is_terminating(obj: ReadOnlyObject) -> bool:
     return "deletionTimestamp" in obj["metadata"]
 
 

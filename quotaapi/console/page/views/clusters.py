@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, cast
 
 from aiohttp import web
 
@@ -13,6 +13,7 @@ from admission.shoots.lifetimes import end_of_life, expiration_of
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.workers import workers_of
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339
@@ -136,7 +137,7 @@ async def extend(visit: Visit) -> Screen:
     here = visit.namespace, visit.name
     await visit.require("patch", "shoots", *here)
     shoot = await visit.named("shoots")
-    applied = await visit.items("appliedquotas", here[0])
+    applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", here[0]))
     expires = expiration_of(shoot)
     bounds = bounds_of(shoot, applied)
     binding = [

@@ -4,13 +4,14 @@ QuotaReview.
 
 import asyncio
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, cast
 
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.quota.usage import Usage, encode
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.workers import OWN_VOLUMES, provider_of, workers_of
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
@@ -57,7 +58,13 @@ async def cluster(visit: Visit) -> Screen:
 async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dict[str, object]:
     """Sends a QuotaReview for the cluster, and returns the template variables that display the result."""
     review = await _review(visit, {"shoot": shoot})
-    applied = await if_allowed(visit.items("appliedquotas", visit.namespace)) or []
+    applied = (
+        cast(
+            "list[RawAppliedQuota] | None",
+            await if_allowed(visit.items("appliedquotas", visit.namespace)),
+        )
+        or []
+    )
     needs = fitting.needs_of_review(review, applied)
     headroom = fitting.headroom_of_review(review, applied)
     other_types = {}
@@ -81,7 +88,7 @@ async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dic
 
 async def plain_amounts(visit: Visit) -> Screen:
     await visit.require("create", "quotareviews", visit.namespace)
-    applied = await visit.items("appliedquotas", visit.namespace)
+    applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", visit.namespace))
     bindings = await if_allowed(reader.listed_bindings(visit, visit.namespace)) or ()
     names = sorted(set[str]().union(*map(bindings_of, applied)))
     binding = visit.form.setdefault("binding", next(iter(names), ""))

@@ -1,11 +1,13 @@
 """The list and detail views for Meters, and the form that edits their prices."""
 
 from collections.abc import Sequence
+from typing import cast
 
 from aiohttp import web
 
 from apis.garden.v1beta1.meter_prices import MAX_PRICES
 from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION, confirmed_entries
+from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
 from quotaapi.console.calls import path_of
@@ -43,7 +45,7 @@ async def detail(visit: Visit) -> Screen:
 
 async def prices(visit: Visit) -> Screen:
     await visit.require("patch", "meters", name=visit.name)
-    meter = await visit.named("meters")
+    meter = cast("RawMeter", await visit.named("meters"))
     effects = None
     cost = None
     rows = posted_rows(visit.form) if visit.posted else stored_rows(meter)
@@ -69,7 +71,7 @@ async def prices(visit: Visit) -> Screen:
 
 
 async def _save(
-    visit: Visit, meter: Object, rows: Sequence[PriceRow]
+    visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]
 ) -> tuple[list[str], CostEstimate | None]:
     """Saves the prices and redirects, or returns the warnings and the new cost that must be confirmed first."""
     confirming.require_unchanged(visit, meter)
@@ -99,7 +101,7 @@ async def _save(
     return effects, cost
 
 
-async def _confirming_operation(visit: Visit, meter: Object, steep: Sequence[Object]) -> Object:
+async def _confirming_operation(visit: Visit, meter: RawMeter, steep: Sequence[Object]) -> Object:
     """Returns the JSON patch operation that confirms steep price increases through an annotation on the
     Meter.
 

@@ -7,14 +7,16 @@ warning.
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
+from typing import cast
 
 from aiohttp import web
 
 from apis.garden.v1beta1.budget import DEFAULT_GRACE_PERIOD, EVICT
 from apis.garden.v1beta1.common import Action, action_of
 from apis.garden.v1beta1.quota import Scope, parent_of, selector_of
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.unstructured import own_namespace
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console import reader
 from quotaapi.console.calls import new_object, path_of
 from quotaapi.console.division import read_tree
@@ -103,7 +105,7 @@ async def _create(visit: Visit, *, selects: bool) -> Screen:
 
 async def edit(visit: Visit) -> Screen:
     await visit.require("patch", "quotas", visit.namespace, visit.name)
-    quota = await visit.named("quotas")
+    quota = cast("RawQuota", await visit.named("quotas"))
     effects = None
     if visit.posted:
         with visit.attempt():
@@ -114,7 +116,7 @@ async def edit(visit: Visit) -> Screen:
     return await _screen(visit, quota["spec"], effects, selects=selector_of(quota) is not None)
 
 
-async def _change(visit: Visit, quota: Object) -> list[str]:
+async def _change(visit: Visit, quota: RawQuota) -> list[str]:
     """Saves the quota and redirects, or returns the effects that must be confirmed first."""
     confirming.require_unchanged(visit, quota)
     spec = quota_spec(visit.form, quota["spec"])
@@ -133,7 +135,7 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
     return effects
 
 
-async def _selection(visit: Visit, old: Object, new: Object) -> list[str]:
+async def _selection(visit: Visit, old: ReadOnlyObject, new: RawQuota) -> list[str]:
     """Returns sentences about which namespaces the quota would select, if its selector changed or the user
     asked for a preview.
     """
@@ -147,7 +149,7 @@ async def _selection(visit: Visit, old: Object, new: Object) -> list[str]:
 
 
 async def _screen(
-    visit: Visit, stored: Object, effects: list[str] | None, *, selects: bool
+    visit: Visit, stored: ReadOnlyObject, effects: list[str] | None, *, selects: bool
 ) -> Screen:
     offers = await pickers.offers(visit)
     namespaces = await pickers.namespaces(visit) or {}
@@ -200,7 +202,7 @@ async def _screen(
 
 async def _spending(visit: Visit) -> Sequence[AppliedBudget]:
     """Returns the budgets of the quota named in the URL, with their spending so far."""
-    quota = await visit.named("quotas")
+    quota = cast("RawQuota", await visit.named("quotas"))
     usages = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     return of_quota(quota, usages, visit.clock(), visit.currency).budgets
 
@@ -216,7 +218,7 @@ async def switch_action(visit: Visit) -> Screen:
     confirms.
     """
     await visit.require("patch", "quotas", visit.namespace, visit.name)
-    quota = await visit.named("quotas")
+    quota = cast("RawQuota", await visit.named("quotas"))
     action = Action.DENY if action_of(quota) is Action.WARN else Action.WARN
     spec = quota["spec"] | {"action": action.value}
     write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
@@ -235,7 +237,7 @@ async def switch_action(visit: Visit) -> Screen:
 async def delete(visit: Visit) -> Screen:
     """Shows the server's warnings from a dry run, and deletes the quota once the user confirms."""
     await visit.require("delete", "quotas", visit.namespace, visit.name)
-    quota = await visit.named("quotas")
+    quota = cast("RawQuota", await visit.named("quotas"))
     path = path_of("quotas", visit.namespace, visit.name)
     warnings: list[str] = []
     with visit.attempt():

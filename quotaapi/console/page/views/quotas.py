@@ -1,14 +1,15 @@
 """The quota list view, and helpers for quota trees and Meters that are shared with the detail view."""
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, cast
 
 from admission.meter_pricing.charged_metrics import meter_for
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import Scope
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.meter import RawMeter
+from apis.garden.v1beta1.wire.quota import RawQuota
 from quotaapi.console import reader
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.division import Tree, read_tree
@@ -36,7 +37,7 @@ async def index(visit: Visit) -> Screen:
     )
 
 
-async def quota_table(visit: Visit, quotas: Sequence[Object]) -> Table[Fullness]:
+async def quota_table(visit: Visit, quotas: Sequence[RawQuota]) -> Table[Fullness]:
     """Returns the table of Quotas with their limits and usage."""
     in_namespaces = await reader.namespaces_of(
         visit, [quota for quota in quotas if not is_shared(quota)]
@@ -49,7 +50,7 @@ async def quota_table(visit: Visit, quotas: Sequence[Object]) -> Table[Fullness]
     return table("quotas", quota_columns(visit.currency), rows, visit.query, page_size=LONG_PAGE)
 
 
-async def read_departments(visit: Visit, quotas: Sequence[Object]) -> dict[str, Tree | None]:
+async def read_departments(visit: Visit, quotas: Sequence[RawQuota]) -> dict[str, Tree | None]:
     """Returns the quotas that the user may divide into child quotas but can't list, which is typical of a
     department admin.
 
@@ -65,16 +66,16 @@ async def shown(visit: Visit, tree: Tree) -> tuple[Tree, bool]:
     return tree, await visit.may("divide", "quotas", *tree.root.key)
 
 
-async def may_divide(visit: Visit, quota: Object) -> bool:
+async def may_divide(visit: Visit, quota: RawQuota) -> bool:
     is_divisible = quota["spec"]["scope"] == Scope.SHARED
     return is_divisible and await visit.may("divide", "quotas", *namespace_and_name(quota))
 
 
-async def meters_of(visit: Visit, quota: Object) -> list[Object] | None:
+async def meters_of(visit: Visit, quota: RawQuota) -> list[RawMeter] | None:
     """Returns the existing Meters that measure a quota's metrics, judging by their names, or None if the user
     may not list Meters.
     """
-    meters = await if_allowed(visit.items("meters"))
+    meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters")))
     needed = {
         PODS if metric == COST else meter_for(metric) for metric in limited_metrics(quota["spec"])
     }

@@ -11,6 +11,7 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quotadecision import GRANT
 from apis.garden.v1beta1.quotarequest import is_granted, terms_text
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
@@ -44,7 +45,7 @@ async def ask(visit: Visit) -> Screen:
     await visit.require("create", "quotarequests", visit.namespace)
     name = visit.query.get("quota", "")
     form = visit.form
-    applied = await visit.items("appliedquotas", visit.namespace)
+    applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", visit.namespace))
     if (
         quota := next(
             (candidate for candidate in applied if quota_name_of(candidate) == name), None
@@ -71,7 +72,7 @@ async def ask(visit: Visit) -> Screen:
     )
 
 
-def _request(visit: Visit, quota: Object) -> Object:
+def _request(visit: Visit, quota: RawAppliedQuota) -> Object:
     """Returns the QuotaRequest that the form describes. Raises ConsoleError."""
     asked = terms(form := visit.form, "spec.")
     if not form.get("spec.reason"):

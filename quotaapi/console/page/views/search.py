@@ -3,11 +3,12 @@
 from collections import Counter
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import TypeVar
+from typing import TypeVar, cast
 from urllib.parse import urlencode
 
+from apis.garden.v1beta1.wire.common import RawQuotaRef
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import own_namespace, text_at
-from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
 from quotaapi.console.bills import PRESENT, BillQuery, read_bills
 from quotaapi.console.calls import if_allowed
@@ -72,10 +73,17 @@ async def _namespaces(visit: Visit) -> list[str]:
 
 async def _quotas(visit: Visit) -> list[Cell]:
     """Returns a cell for each of the user's own quotas, and for each quota that applies to their namespace."""
-    applied = await if_allowed(visit.items("appliedquotas", visit.home)) if visit.home else None
+    applied = (
+        cast(
+            "list[RawAppliedQuota] | None",
+            await if_allowed(visit.items("appliedquotas", visit.home)),
+        )
+        if visit.home
+        else None
+    )
     cells = {}
     for quota in (*(applied or ()), *await reader.own_quotas(visit)):
-        reference: Object = quota["spec"].get("quotaRef")
+        reference = cast("RawQuotaRef | None", quota["spec"].get("quotaRef"))
         name = "{namespace}/{name}".format_map(reference or quota["metadata"])
         link = f"/namespaces/{visit.home}" if reference else f"/quotas/{name}"
         cells[name] = Cell(name, link=link, note=text_at(quota, "spec", "contact"))

@@ -3,13 +3,14 @@ namespace.
 """
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.quota import selector_of
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.meter import RawMeter
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from quotaapi.console import reader
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.page.home import has_rights
@@ -38,14 +39,17 @@ async def start(visit: Visit) -> Screen:
     quotas = await reader.own_quotas(visit, namespace)
     may_create = await visit.may("create", "quotas", namespace)
     if not visit.everywhere and not may_create:
-        applied = await if_allowed(visit.items("appliedquotas", namespace))
+        applied = cast(
+            "list[RawAppliedQuota] | None",
+            await if_allowed(visit.items("appliedquotas", namespace)),
+        )
         if applied or (applied is not None and not quotas):
             return await _for_user(visit, applied)
     return await _overview(visit, namespace, quotas, may_create=may_create)
 
 
 async def _overview(
-    visit: Visit, namespace: str, quotas: Sequence[Object], *, may_create: bool
+    visit: Visit, namespace: str, quotas: Sequence[RawQuota], *, may_create: bool
 ) -> Screen:
     """Shows the overview of all quotas, or of the quotas that are stored in `namespace`."""
     # Don't show the whole company's bill here, where it would be mistaken for the bill of one namespace's
@@ -67,18 +71,18 @@ async def _overview(
     )
 
 
-def _only_counts(quota: Object) -> bool:
+def _only_counts(quota: RawQuota) -> bool:
     return selector_of(quota) is not None and not limited_metrics(quota["spec"])
 
 
 async def _may_price(visit: Visit) -> bool:
     if not await visit.may("patch", "meters", name=PODS):
         return False
-    meters = await if_allowed(visit.items("meters")) or ()
+    meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters"))) or ()
     return any(meter["metadata"]["name"] == PODS for meter in meters)
 
 
-async def _for_user(visit: Visit, applied: Sequence[Object]) -> Screen:
+async def _for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Screen:
     found = await attention.for_user(visit, applied)
     detail = await usage.namespace_detail(visit, visit.home)
     summary = await consumers.summary(visit, await consumers.this_month(visit, visit.home))

@@ -1,12 +1,14 @@
 """The detail views for a quota and for a namespace."""
 
 from collections.abc import Sequence
+from typing import cast
 
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.quota import parent_of, selector_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
@@ -39,7 +41,7 @@ from quotaapi.console.refusals import RefusalQuery
 
 
 async def quota_detail(visit: Visit) -> Screen:
-    quota = await visit.named("quotas")
+    quota = cast("RawQuota", await visit.named("quotas"))
     now = visit.clock()
     usages = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     selects = selector_of(quota) is not None
@@ -84,7 +86,7 @@ async def quota_detail(visit: Visit) -> Screen:
 
 
 def _namespaces(
-    visit: Visit, quota: Fullness, applied: Sequence[Object], present: Bill | None
+    visit: Visit, quota: Fullness, applied: Sequence[RawAppliedQuota], present: Bill | None
 ) -> Table[Fullness]:
     """Returns the table of the namespaces that use a quota, with the highest usage first."""
     rows = [of_namespace(usage, visit.clock()) for usage in in_use(applied)]
@@ -147,7 +149,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
 
 
 async def _observed(
-    visit: Visit, namespace: str, applied: Sequence[Object]
+    visit: Visit, namespace: str, applied: Sequence[RawAppliedQuota]
 ) -> consumers.Summary | None:
     """Returns a usage summary to show instead of the remaining quota, if the namespace has no limits or budgets."""
     if any(limited_metrics(quota["spec"]) for quota in applied):
@@ -159,7 +161,7 @@ async def _observed(
 
 
 def _selected(
-    quota: Object, namespaces: Namespaces | None, usages: Sequence[Object] | None
+    quota: RawQuota, namespaces: Namespaces | None, usages: Sequence[RawAppliedQuota] | None
 ) -> list[str] | None:
     """Returns the namespaces that a quota selects, or None if they are not known."""
     # A child's own selector may match namespaces that its ancestors leave out.

@@ -1,7 +1,10 @@
 """Checks whether a QuotaClaim fits, by creating or updating it in a dry run."""
 
+from typing import cast
+
 from apis.garden.v1beta1.quotaclaim import binding_of
 from apis.garden.v1beta1.refusal_causes import shortages_of
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.headroom import headroom_of
@@ -30,7 +33,11 @@ async def review_claim(session: Session, claim: Object) -> Object:
     return {"allowed": True}
 
 
-async def quotas_of_claim(session: Session, claim: Object) -> list[Object]:
+async def quotas_of_claim(session: Session, claim: Object) -> list[RawAppliedQuota]:
     """Returns the AppliedQuotas that a claim counts against, either through its namespace or through its binding."""
     _, binding = binding_of(claim) or ("", "")
-    return list(headroom_of(await session.list("appliedquotas"), binding).quotas)
+    return list(
+        headroom_of(
+            cast("list[RawAppliedQuota]", await session.list("appliedquotas")), binding
+        ).quotas
+    )

@@ -19,6 +19,7 @@ from admission.quota.usage import Usage, encode
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.refusal_causes import ExceededLimit, shortages_of
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -135,7 +136,7 @@ class _Review:
         workload: Object,
         templates: dict[str, Template],
         before: dict[str, Template],
-        applied: Sequence[Object],
+        applied: Sequence[RawAppliedQuota],
     ) -> None:
         self._verdict.notes += _what_is_checked(workload, templates[""], before.get(""))
         new_usage = Counter[str]()

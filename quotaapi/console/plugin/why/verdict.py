@@ -7,6 +7,7 @@ from typing import Final
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.values import Object
 from quotaapi.console.calls import path_of
 from quotaapi.console.display import unenforced
@@ -55,10 +56,10 @@ class ObjectVerdict:
         }
         return {"allowed": not self.reason} | {key: value for key, value in more.items() if value}
 
-    async def read_quotas(self, session: Session) -> Sequence[Object]:
+    async def read_quotas(self, session: Session) -> Sequence[RawAppliedQuota]:
         """Returns the AppliedQuotas of the session's namespace, and warns about those that are not enforced."""
         quotas = await session.read_if_possible(path_of("appliedquotas", session.namespace))
-        applied: Sequence[Object] = quotas["items"] if quotas else ()
+        applied: Sequence[RawAppliedQuota] = quotas["items"] if quotas else ()
         self.currency = currency_of(*applied)
         self.warnings += (f"the quota {name} {why}." for name, why in unenforced(applied))
         if quotas and not applied:
@@ -77,7 +78,7 @@ class ObjectVerdict:
         self.warnings += (prefix + warning for warning in warnings if EXCEEDED_QUOTA in warning)
 
 
-def priced_by_meters(applied: Sequence[Object]) -> list[str]:
+def priced_by_meters(applied: Sequence[RawAppliedQuota]) -> list[str]:
     """Returns the limited metrics that only a Meter's prices or expressions can compute: `cost`, and custom
     names with a domain.
     """

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import cast
 
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object
 
@@ -14,7 +15,7 @@ def applied(
     scope: str = "project",
     days: int | None = None,
     **amounts: str,
-) -> Object:
+) -> RawAppliedQuota:
     """Returns an AppliedQuota. Its amounts are given as "USED/LIMIT"."""
     status: Object = {
         "used": {metric: text.split("/")[0] for metric, text in amounts.items()},
@@ -24,7 +25,7 @@ def applied(
     if days:
         status["clusterLifetimeDays"] = days
     spec = {"quotaRef": {"namespace": "garden-trial", "name": name}, "scope": scope}
-    return {"spec": spec, "status": status}
+    return cast("RawAppliedQuota", {"spec": spec, "status": status})
 
 
 def decided(request: Object, granted: Object | None = None) -> RawQuotaRequest:

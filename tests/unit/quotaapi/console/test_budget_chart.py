@@ -1,12 +1,14 @@
 """The layout of a budget's chart, for every period."""
 
 from datetime import UTC, datetime, timedelta
+from typing import cast
 
 from hypothesis import given
 from hypothesis import strategies as st
 
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.limits import AppliedBudget
 from quotaapi.console.page.models.budget_chart import budget_chart
@@ -29,7 +31,7 @@ def test_the_lines_climb_from_zero_and_stay_inside_the_chart(
     namespace: str,
 ) -> None:
     hard, spent, rate = amounts
-    quota = {"spec": {"budget": {"period": period.value}}}
+    quota = cast("RawQuota", {"spec": {"budget": {"period": period.value}}})
     budget = AppliedBudget(quota, "cost", BudgetUse("cost", False, hard, spent, rate, None), now)
     by_day = {now.date() - timedelta(ago): nanos for ago, nanos in enumerate(days or ())}
 

@@ -1,5 +1,8 @@
 """The remaining quota is reported as a single answer, in a single unit."""
 
+from typing import cast
+
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from quotaapi.console.headroom import Headroom, grants_of, headroom_by_binding
 from tests.builders import a_binding, a_request
 from tests.unit.quotaapi.console.applied import applied, decided
@@ -11,7 +14,7 @@ TEAM = applied("team", (), scope="shared", gpu="7/10", pods="1/10")
 
 def left(headroom: Headroom) -> dict[str, tuple[str, str]]:
     return {
-        limit.metric: (limit.left, limit.quota["spec"]["quotaRef"]["name"])
+        limit.metric: (limit.left, cast("RawAppliedQuota", limit.quota)["spec"]["quotaRef"]["name"])
         for limit in headroom.limits
     }
 

@@ -1,10 +1,12 @@
 """The numbers and shapes of charts, and the forecasts of budgets."""
 
 from datetime import UTC, datetime
+from typing import cast
 from xml.etree.ElementTree import fromstring
 
 import pytest
 
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.values import Object
 from quotaapi.console.bill_values import parse_bill
 from quotaapi.console.limits import applied_budgets, tightest_budgets
@@ -84,7 +86,9 @@ def test_a_forecast_says_when_a_budget_ends_and_renews(period, spent, runs_out, 
         "budget": {"asOf": "2026-12-20T06:00:00Z", "period": "Month", "metrics": {"gpu": entry}}
     }
 
-    (budget,) = applied_budgets([{"spec": {"budget": {"period": period}}, "status": status}], NOW)
+    (budget,) = applied_budgets(
+        [cast("RawQuota", {"spec": {"budget": {"period": period}}, "status": status})], NOW
+    )
 
     assert budget.forecast == forecast
 
@@ -95,9 +99,11 @@ def test_a_forecast_says_when_a_budget_ends_and_renews(period, spent, runs_out, 
 def test_a_team_sees_its_own_budget_unless_the_fuller_one_of_its_department_runs_out(
     department_ends, hard
 ) -> None:
-    def quota(entry: Object) -> Object:
+    def quota(entry: Object) -> RawQuota:
         budget = {"asOf": "2026-12-20T06:00:00Z", "period": "Month", "metrics": {"gpu": entry}}
-        return {"spec": {"budget": {"period": "Month"}}, "status": {"budget": budget}}
+        return cast(
+            "RawQuota", {"spec": {"budget": {"period": "Month"}}, "status": {"budget": budget}}
+        )
 
     department = quota({"hard": "500", "spent": "300", "rate": "0.5", **department_ends})
     team = quota({"hard": "100", "spent": "10", "rate": "0.1"})

@@ -1,10 +1,11 @@
 """What the plugin makes of its arguments."""
 
 from datetime import UTC, datetime
+from typing import Any
 
 import pytest
 
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from quotaapi.cli.kubectl_quota_completion import main as complete
 from quotaapi.cli.kubectl_quota_flags import parse
 from quotaapi.console.calls import ConsoleError
@@ -79,7 +80,7 @@ def test_a_request_that_cannot_work_says_what_would(quota: str, metric: str, sai
 
 
 def test_a_request_without_a_quota_goes_to_the_one_that_is_in_the_way() -> None:
-    def quota(name: str, scope: str = "shared", **amounts: str) -> Object:
+    def quota(name: str, scope: str = "shared", **amounts: str) -> RawAppliedQuota:
         made = applied(name, (), scope=scope, days=None, **amounts)
         made["spec"]["metrics"] = made["status"]["hard"]
         return made
@@ -88,7 +89,9 @@ def test_a_request_without_a_quota_goes_to_the_one_that_is_in_the_way() -> None:
     department = quota("department", cpu="7/100", memory="8/9", gpu="0/1")
     account = quota("account", "secret", cpu="8/8")
 
-    def chosen(*metrics: str, among: tuple[Object, ...] = (team, department, account)) -> str:
+    def chosen(
+        *metrics: str, among: tuple[RawAppliedQuota, ...] = (team, department, account)
+    ) -> str:
         return default_quota(Terms(dict.fromkeys(metrics, "1")), among)[1]
 
     assert chosen("pods", among=(team, account)) == "team"
@@ -102,7 +105,7 @@ def test_a_request_without_a_quota_goes_to_the_one_that_is_in_the_way() -> None:
 
 
 def test_a_user_who_asks_for_a_limit_learns_of_the_budget(capsys) -> None:
-    share = applied("share")
+    share: Any = applied("share")
     quota = ("garden-trial", "share")
     share["spec"] |= {"metrics": {"cost": "10"}, "budget": {"metrics": {"cost": "9", "gpus": "5"}}}
 

@@ -4,11 +4,13 @@ import io
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
+from typing import cast
 
 import pytest
 from rich.console import Console
 
 from admission.charged_items import charged_item
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
@@ -95,7 +97,7 @@ def test_each_binding_has_its_own_answer_and_one_that_is_being_deleted_has_nothi
 
 def test_nothing_is_said_to_be_left_of_a_metric_whose_budget_is_spent() -> None:
     quota = applied("share", gpu="1/4")
-    spent = {"gpu": {"hard": "50", "spent": "60", "rate": "1"}}
+    spent: Object = {"gpu": {"hard": "50", "spent": "60", "rate": "1"}}
     quota["status"]["budget"] = {
         "asOf": "2026-11-02T00:00:00Z",
         "period": "Month",
@@ -118,9 +120,11 @@ def test_the_long_name_of_a_metric_stays_whole(width: int) -> None:
 
 
 def test_an_administrator_reads_a_quota_once_with_the_fullest_namespace_of_each_metric() -> None:
-    quota = a_quota(name="share", scope="project", metrics={"cpu": "20", "gpu": "2"})
+    quota = cast(
+        "RawQuota", a_quota(name="share", scope="project", metrics={"cpu": "20", "gpu": "2"})
+    )
     usage = {"blue": ("24/20", "0/2"), "green": ("21/20", "0/2"), "red": ("30/40", "1/2")}
-    projects = [
+    projects: list[RawAppliedQuota] = [
         applied("share", cpu=cpu, gpu=gpu) | {"metadata": {"namespace": name}}
         for name, (cpu, gpu) in usage.items()
     ]
@@ -136,7 +140,7 @@ def test_an_administrator_reads_a_quota_once_with_the_fullest_namespace_of_each_
 
 
 def test_usage_that_may_not_be_read_is_not_shown_as_zero() -> None:
-    quota = QuotaSummary(a_quota(scope="project"), None)
+    quota = QuotaSummary(cast("RawQuota", a_quota(scope="project")), None)
 
     assert shown(lambda view: print_quota(view, quota))[1:] == ["Limits: cpu: 20"]
     assert shown(lambda view: print_quota_list(view, [quota]))[1].endswith(" - <unknown>")
@@ -154,7 +158,7 @@ def test_a_list_of_quotas_is_one_table_with_the_fullest_limit_or_budget_first() 
                 "metrics": {"cost": cost},
             },
         }
-        return QuotaSummary(quota, [], currency="EUR")
+        return QuotaSummary(cast("RawQuota", quota), [], currency="EUR")
 
     quotas = [shared("a", "2", "1"), shared("b", "1", "1200.5"), shared("c", "6", "500")]
 

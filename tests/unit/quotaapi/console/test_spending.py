@@ -3,10 +3,12 @@
 import csv
 import io
 from datetime import date
+from typing import cast
 
 import pytest
 from rich.console import Console
 
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.csv_export import csv_text
 from quotaapi.console.periods import period_of
@@ -66,7 +68,9 @@ def test_budgets_are_a_table_of_their_own_in_a_pipe() -> None:
     }
     printed = io.StringIO()
 
-    print_remaining(View(Console(file=printed, force_terminal=False)), [quota])
+    print_remaining(
+        View(Console(file=printed, force_terminal=False)), [cast("RawAppliedQuota", quota)]
+    )
 
     assert printed.getvalue().splitlines() == [
         "QUOTA       BUDGET   SPENT         PERCENT   RUNS OUT               RENEWS",

@@ -2,12 +2,14 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import cast
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.quota.usage import decode
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.encoding.codec import decode_yaml_stream
 from apis.meta.types.names import dns1123_label
 from apis.meta.types.quantity import NANOS, nanos_of
@@ -30,7 +32,7 @@ def for_teams(
 ) -> Suggestions:
     """Returns the suggestions, given the team of each namespace."""
     labels = {namespace: {"team": team} for namespace, team in teams.items()}
-    return suggest(BY_TEAM, usage, labels, existing)
+    return suggest(BY_TEAM, usage, labels, cast("Sequence[RawQuota]", existing))
 
 
 def limits(suggestions: Suggestions) -> dict[str, Object]:

@@ -1,11 +1,13 @@
 """What the pages compute without the API."""
 
 from datetime import UTC, datetime
+from typing import cast
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.types.quantity import canonical_quantity, nanos_of
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, path_of
@@ -17,14 +19,16 @@ from quotaapi.console.page.models.paging import excerpt
 from quotaapi.console.page.views.binding_forms import OwnedAccounts
 from tests.builders import a_binding, a_quota
 
-SHARE = a_quota(scope="project", metrics={"cpu": "20"}, days=14)
+SHARE = cast("RawQuota", a_quota(scope="project", metrics={"cpu": "20"}, days=14))
 AMOUNTS = st.from_regex(r"[0-9]{1,7}(\.[0-9])?(k|G|Mi|Gi)?", fullmatch=True).map(canonical_quantity)
 
 
-def usage(project: str, used: int, hard: int = 20) -> Object:
+def usage(project: str, used: int, hard: int = 20) -> RawAppliedQuota:
     status = {"used": {"cpu": str(used)}, "hard": {"cpu": str(hard)}}
-    spec = SHARE["spec"] | {"quotaRef": SHARE["metadata"]}
-    return {"metadata": {"namespace": project}, "spec": spec, "status": status}
+    spec = cast("Object", SHARE["spec"]) | {"quotaRef": SHARE["metadata"]}
+    return cast(
+        "RawAppliedQuota", {"metadata": {"namespace": project}, "spec": spec, "status": status}
+    )
 
 
 @given(
@@ -150,7 +154,7 @@ def test_a_dot_in_a_metric_does_not_make_it_a_volume_class() -> None:
 
 
 def test_a_quota_of_another_namespace_is_not_taken_for_the_total_of_that_name() -> None:
-    total = a_quota(name="total", namespace="sponsor")
+    total = cast("RawQuota", a_quota(name="total", namespace="sponsor"))
     foreign, own = (
         a_binding(quotas=["total"], quota_namespace=namespace)
         for namespace in ("finance", "sponsor")
