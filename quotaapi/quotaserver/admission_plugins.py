@@ -62,7 +62,10 @@ _log = logging.getLogger(__name__)
 
 _MAX_CONTROLLERS: Final = 100
 _QUIET_SECONDS: Final = 60.0
-"""The minimum time between two warnings about the same controller, which may be retrying thousands of objects."""
+"""The minimum time between two warnings about the same controller.
+
+Without it, a controller that retries thousands of objects would flood the log.
+"""
 
 _REFUSALS = metrics.counter(
     "quotaapi_controller_admission_refusals_total",
@@ -72,7 +75,10 @@ _REFUSALS = metrics.counter(
 
 
 class ControllerRefusals:
-    """Logs and counts the controllers' changes that admission refuses, because there is no client that would notice."""
+    """Logs and counts the cases in which admission refuses a change by a built-in controller.
+
+    No client receives these errors, so they would otherwise go unnoticed.
+    """
 
     def __init__(self) -> None:
         self._warned: TTLCache[str, None] = TTLCache(_MAX_CONTROLLERS, _QUIET_SECONDS)

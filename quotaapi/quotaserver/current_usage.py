@@ -1,4 +1,4 @@
-"""Finds the current usage that a new or changed quota's limits would apply to, before the quota is stored."""
+"""Finds the current usage under a quota that is being created or updated, before the quota is stored."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -65,9 +65,10 @@ class CurrentUsageReader:
         ]
 
     async def _selected(self, quota: QuotaView, obj: Object) -> Collection[str]:
-        """Returns the namespaces that one version of a quota selects.
+        """Returns the namespaces that are selected by `obj`, which is the old or the new version of a quota.
 
-        It matches the namespaces' labels if they are known, and otherwise relies on the ledgers.
+        It matches the selector against the namespaces' labels. If those are unknown, it returns the
+        namespaces whose ledgers list the quota.
         """
         if (by_labels := await self.clusters.selected_by(obj)) is not None:
             return by_labels.keys()

@@ -42,11 +42,13 @@ _SAMPLED_BINDINGS = 100
 
 
 class NewestRecords:
-    """Implements the protocols in `admission.plugins.lookups`, using the newest records that this replica
-    knows.
+    """Looks up objects for the admission plugins, using the newest records that this replica knows.
 
-    If an object is missing from the cache, its absence is confirmed with etcd. Otherwise, a binding that
-    another replica has just created would be treated as if its quotas set no lifetime.
+    It implements the protocols in `admission.plugins.lookups`.
+
+    If an object is missing from the cache, its absence is confirmed with etcd. Otherwise, this replica could
+    overlook a binding that another replica has just created, and ignore the lifetime that the binding's
+    quotas set.
 
     Limit ranges are listed from the watch cache, once it has caught up with this replica's own writes. So a
     limit range applies to the very next request after its creation.

@@ -26,11 +26,17 @@ if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library
     from quotaapi.kube.api_client import KubeClient
 
 _DISCOVERY_SECONDS: Final = 2.0
-"""The maximum time that an API request waits for discovery, which is only needed for a warning."""
+"""The maximum time that an API request waits for API discovery. It is short, because the result only feeds a
+warning.
+"""
 
 
 class MeteredClusterReader:
-    """Implements `admission.plugins.lookups.MeteredClusters`. `cluster` is None on a stand-alone server."""
+    """Tells the admission plugins about the Meters, and about the namespaces and resources that they can
+    meter.
+
+    It implements `admission.plugins.lookups.MeteredClusters`. `cluster` is None on a stand-alone server.
+    """
 
     def __init__(
         self,
@@ -48,8 +54,9 @@ class MeteredClusterReader:
         self.known_namespaces = namespaces.known_namespaces
 
     async def metering(self, *, cached: bool = False) -> Metering:
-        """Returns the state of all Meters, from the watch cache if `cached` is set. The reader's errors pass
-        through.
+        """Returns the state of all Meters. If `cached` is set, the watch cache is used, even if it lags.
+
+        Storage errors are left to the caller.
         """
         page = await self._reader.list(
             resource_prefix(METER.plural), ListOptions(0 if cached else None)

@@ -21,7 +21,10 @@ from storage.interface import Facts, ListOptions, Reader, StorageError
 
 
 class SelectionResolver:
-    """Implements `admission.quota.dependencies.NamespaceResolver`. Raises StatusError and Unavailable."""
+    """Finds the quotas that select a namespace. Its methods raise StatusError and Unavailable.
+
+    It implements `admission.quota.dependencies.NamespaceResolver`.
+    """
 
     def __init__(
         self,
@@ -56,7 +59,10 @@ class SelectionResolver:
         return await self._resolve(namespace, await self._stored(namespace))
 
     async def expected(self, namespace: str) -> Selection:
-        """Returns the quotas that would select a namespace when its first object is created, based on cached labels."""
+        """Returns the quotas that would apply to the first object in a namespace.
+
+        It uses the namespace's cached labels, so it also works for a namespace that has no ledger yet.
+        """
         selectors = await self.selectors()
         found = await self._namespaces.namespace(namespace) if selectors.quotas else None
         return selectors.select(namespace, found, None)

@@ -112,8 +112,10 @@ def quota_metrics(
 ) -> Iterator[Metric]:
     """Returns the Prometheus metrics for the quotas that are currently cached.
 
-    The iterator decodes the quotas lazily, and may be consumed in another thread. Among the quotas with
-    `scope: project`, only the first `max_project_quotas` report their usage, in order of namespace and name.
+    The iterator decodes the quotas lazily, and may be consumed in another thread.
+
+    A quota with `scope: project` has separate series for every namespace. So only the first
+    `max_project_quotas` of these quotas report their usage, in order of namespace and name.
     """
     quotas = reader.cached(resource_prefix(QUOTA.plural)) or ()
     usages = reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ()

@@ -41,10 +41,13 @@ PAUSE_SECONDS: Final = 2.0
 """The pause after each round of writes."""
 
 MAX_PENDING_RECORDS: Final = 2000
-"""The maximum number of namespaces whose refusals are kept in memory until they can be stored, as when etcd is full."""
+"""The maximum number of namespaces whose refusals wait in memory to be stored.
+
+This bounds the memory use while nothing can be stored, for example because etcd is full.
+"""
 
 _ATTEMPTS: Final = 3
-"""The number of attempts per round to write a record that other replicas are also writing."""
+"""How often a round tries to write a record before it gives up because of conflicts with other replicas."""
 
 _KINDS: Final = {
     "pods": "Pod",
@@ -52,9 +55,9 @@ _KINDS: Final = {
     "resourceclaims": "ResourceClaim",
     "services": "Service",
 }
-"""Maps resources to kinds, because a claim only names its object's resource.
+"""Maps resources to kinds for display, because a claim only names its object's resource.
 
-Other resources are shown unchanged, which is a form that kubectl accepts too.
+For all other resources, the resource name is shown instead. kubectl accepts that too.
 """
 
 _REFUSALS = metrics.sampled(
@@ -119,7 +122,7 @@ class RefusalRecorder:
         self._has_work.set()
 
     async def run(self) -> None:
-        """Stores the refusals until `close` is called, and then stores the last ones."""
+        """Stores the counted refusals in the background. After `close` is called, it stores the rest and returns."""
         while not self._closed.is_set():
             await self._has_work.wait()
             await self.flush()
@@ -200,10 +203,10 @@ def _object_ref(attributes: Attributes) -> Object:
 
 
 def _workload(attributes: Attributes) -> str:
-    """Returns the workload under which to count a refusal.
+    """Returns the workload under which to count a refusal, such as `Deployment/web`.
 
-    For a claim, this is its workload or, failing that, the object that it is for. Otherwise it's the refused
-    object itself.
+    If a claim was refused, this is the claim's workload, or the claim's object if it has no workload. If any
+    other object was refused, it is that object itself.
     """
     ref = _object_ref(attributes)
     if workload := text_at(ref, "workload"):

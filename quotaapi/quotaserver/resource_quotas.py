@@ -16,8 +16,8 @@ RESOURCE_QUOTAS: Final = "/api/v1/resourcequotas"
 class ClusterResourceQuotas:
     """Provides the object count limits of the cluster's ResourceQuotas to the ResourceQuota plugin.
 
-    `cluster_fault` returns the reason why other requests to kube-apiserver are failing, if they are. It is
-    needed because a watch is slow to notice an outage.
+    A watch is slow to notice that kube-apiserver is down. So this also calls `cluster_fault`, which returns
+    an error message while other requests to kube-apiserver are failing.
     """
 
     def __init__(self, quotas: "ClusterCollection", cluster_fault: Callable[[], str]) -> None:

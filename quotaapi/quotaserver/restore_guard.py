@@ -1,13 +1,14 @@
 """Keeps meters from reserving quota just after etcd was restored, while full quotas look empty.
 
-A restore loses the claims of the pods that were created after the backup, but the pods keep running. A meter refuses
-new pods until it has charged those again (`quotaapi.meter.backlog`), but it learns of the restore only when its watch
-expires. That happens a few seconds later, because the replica that serves the watch must first notice the restore
-itself, and it may not be the replica that receives the meter's writes.
+A restore loses the claims of the pods that were created after the backup, but the pods keep running. A meter
+refuses new pods until it has charged the running ones again (`quotaapi.meter.backlog`). However, it only
+learns of the restore when its watch expires, a few seconds later. The delay arises because the replica that
+serves the watch must first notice the restore itself, and the meter's writes may go to a different replica.
 
-So after it has reloaded its cache, a replica refuses reservations for long enough that every watch has expired. It
-still accepts `status.observed`, with which the meters charge what exists. No reservation can slip through earlier,
-because a replica notices the restore as soon as it tries to commit anything to the restored ledgers.
+So after a replica has reloaded its cache, it refuses reservations until every watch must have expired. It
+still accepts `status.observed`, which the meters use to charge existing objects. No reservation can slip
+through before the reload, because a replica notices the restore as soon as it tries to commit anything to the
+restored ledgers.
 """
 
 from collections.abc import Callable, Sequence
@@ -26,8 +27,8 @@ from apis.meta.values import Object
 GUARD_SECONDS: Final = 15.0
 """How long a replica refuses reservations after it has reloaded its cache.
 
-The other replicas try to reach etcd every two seconds, but an attempt that is in progress may have to time
-out first.
+This must be long enough for all other replicas to notice the restore. They try to reach etcd every two
+seconds, but an attempt that is in progress may have to time out first.
 """
 
 

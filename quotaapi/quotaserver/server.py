@@ -64,10 +64,10 @@ from quotaapi.quotaserver.subresources.approval import approval
 from quotaapi.quotaserver.subresources.usage import own_usage, quota_usage
 
 _VIEWS_PER_QUOTA = 10
-"""The number of decoded bindings and charge targets that are cached for each cached quota."""
+"""The size of the cache for decoded bindings and charge targets, as a multiple of the quota cache's size."""
 
 _REPORT_VIEWS = 10_000
-"""The number of decoded quotas and selections to cache for reports. This is twice as many as a large cluster has."""
+"""The size of the reports' cache for decoded quotas and namespace ledgers. A large cluster fills half of it."""
 
 _QUEUE_DEPTH = metrics.sampled(
     "workqueue_depth",
@@ -86,16 +86,20 @@ class QuotaServer:
     evaluator: QuotaEvaluator
     resolver: SelectionResolver
     for_controllers: Mapping[str, StoreOptions]
-    """The store options for the controllers, keyed by plural.
+    """The options for the controllers' stores, keyed by the resource's plural name.
 
-    The controllers add their fencing token to these, and create their own stores.
+    The controllers create the stores themselves, after adding the fencing token that proves they are the
+    leader.
     """
     resource_quotas: ClusterResourceQuotas | None
     """The cluster's ResourceQuotas, or None if there is no cluster or the ResourceQuota plugin is disabled."""
 
 
 PostStartHook = Callable[[QuotaServer, int], Coroutine[Any, Any, None]]
-"""A task that starts once the server is listening, and receives the port number. It is cancelled first on shutdown."""
+"""A task that starts once the server is listening, and receives the port number.
+
+On shutdown, it is cancelled before anything else stops.
+"""
 
 
 async def serve(
@@ -242,9 +246,10 @@ def computed_kinds(
     max_object_bytes: int,
     limit_ranges: bool = True,
 ) -> Mapping[str, Rest]:
-    """Returns the REST handlers for the computed kinds, keyed by plural.
+    """Returns the REST handlers for the computed kinds, keyed by the resource's plural name.
 
-    Pass the same objects and settings that are used for writing Shoots.
+    Pass the same objects and settings that are used for writing Shoots, so that a QuotaReview gets the same
+    answer as the real request.
     """
     reviewer = ShootReviewer(
         shoots.transactor, dependencies, views, max_object_bytes=max_object_bytes

@@ -1,9 +1,8 @@
-"""Answers a QuotaReview that has `spec.metrics`, using the same code that would check a new claim for those
-amounts.
+"""Answers a QuotaReview that asks whether given amounts (`spec.metrics`) would fit within the quotas.
 
-The kubectl plugin and the web UI use this instead of comparing amounts with limits themselves, so that they
-can't overlook a rule, such as a spent budget. Admission plugins aren't run, because the amounts could belong
-to objects of any kind.
+It runs the same code that would check a new claim for those amounts. The kubectl plugin and the web UI use
+this instead of comparing amounts with limits themselves, so that they can't overlook a rule, such as a spent
+budget. Admission plugins aren't run, because the amounts could belong to objects of any kind.
 """
 
 from admission.attributes import Attributes, CreateAttributes
@@ -18,7 +17,7 @@ from apis.meta.values import Object
 from quotaapi.quotaserver.computed.shoot_review import review_status
 
 _UNUSED_NAME = "~review"
-"""No real claim can have this name, so the review is always treated as a create."""
+"""The name of the imaginary claim that is reviewed. No real claim can have it, so it always counts as new."""
 
 
 class _AmountsKind(ClaimKind):

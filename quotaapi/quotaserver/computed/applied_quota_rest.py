@@ -1,7 +1,9 @@
-"""Serves AppliedQuotas, which are computed from the bindings, ledgers and quotas at a single resourceVersion.
+"""Serves AppliedQuotas, which show a namespace the quotas that apply to it, and its usage of them.
 
-The first of these lists is read with the client's options, which determines the version. The others are read
-at exactly that version. Usually the watch cache serves all of them, and no other task runs in between.
+They are computed from the bindings, the ledgers (which record usage) and the quotas, all at one
+resourceVersion. The first list is read with the client's options, which determines that version. The other
+lists are then read at exactly the same version. Usually the watch cache serves all of them, and no other task
+runs in between.
 
 A quota can select a namespace that has no ledger yet, either because the leader hasn't processed the
 namespace, or because a stand-alone server has never seen it. A request for such a namespace shows the quotas
@@ -53,8 +55,8 @@ class _State:
     """A snapshot of the stored objects from which AppliedQuotas are computed.
 
     `records` contains the bindings and ledgers, ordered by namespace. If the requested namespace has no
-    ledger, `expected` contains the quotas that would select it. Unlike the stored objects, `metering` and
-    `namespaces` are current rather than taken at `version`.
+    ledger, `expected` contains the quotas that would select it. The stored objects are read at `version`,
+    whereas `metering` and `namespaces` are always the latest state.
     """
 
     version: int
@@ -123,7 +125,10 @@ class AppliedQuotaRest(ComputedRest):
         return Page(found, state.version)
 
     async def _read(self, namespace: str, options: ListOptions) -> _State:
-        """Reads a snapshot of one namespace, or of all if `namespace` is empty. The reader's errors pass through."""
+        """Reads the stored objects of one namespace, or of all namespaces if `namespace` is empty.
+
+        Storage errors are left to the caller.
+        """
         pages = {}
         plurals = (*BINDING_PLURALS.values(), QUOTA_USAGE.plural)
         prefixes = [resource_prefix(plural, namespace) for plural in plurals]
@@ -147,7 +152,11 @@ class AppliedQuotaRest(ComputedRest):
         )
 
     async def _objects(self, state: _State, start_after: str = "") -> AsyncIterator[Object]:
-        """Yields the AppliedQuotas in key order, starting at the namespace that the key `start_after` belongs to."""
+        """Yields the AppliedQuotas in key order.
+
+        Namespaces before the one in the key `start_after` are skipped, because earlier pages have covered
+        them.
+        """
         first = start_after[: start_after.rfind("/") + 1]
         steps = count(1)
         groups: Iterable[tuple[str, Iterable[Record]]] = groupby(state.records, key=_namespace_of)

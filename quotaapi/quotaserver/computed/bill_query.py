@@ -69,9 +69,9 @@ class ParsedBillQuery:
     """The parsed request for one page of a bill, which covers the days from `first` to `last` inclusive.
 
     `namespace`, `quota`, `quota_uid` and `metrics` are filters, and are ignored if they are empty. `quota`
-    has the form `namespace/name`. If `quota_uid` is set, other quotas that once had the same name are
-    excluded. `label` filters by the key and value of a billing label. `teams` is not a query parameter: the
-    biller fills it in when grouping by team.
+    has the form `namespace/name`. Setting `quota_uid` as well excludes deleted quotas that had the same name.
+    `label` filters by the key and value of a billing label. `teams` is not a query parameter: the biller
+    fills it in when grouping by team.
     """
 
     now: datetime
@@ -134,7 +134,7 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> ParsedB
 
 
 def _check_outlook(asked: ParsedBillQuery) -> None:
-    """Raises a 400 error unless the requested bill contains the sums that the forecast needs."""
+    """Raises a 400 error if the `outlook` parameter is combined with parameters that rule out a forecast."""
     today = asked.now.date()
     if (asked.first, asked.last) != (today.replace(day=1), today):
         raise invalid("outlook", "true", "omitted unless from and to have their defaults")
@@ -144,7 +144,10 @@ def _check_outlook(asked: ParsedBillQuery) -> None:
 
 
 def refuse_unknown(given: Iterable[str], known: Collection[str]) -> None:
-    """Raises a 400 error if a parameter isn't in `known`. Ignoring a typo would return a plausible but wrong bill."""
+    """Raises a 400 error if a query parameter isn't in `known`.
+
+    If a misspelled parameter were ignored, the client would get a bill that looks plausible but is wrong.
+    """
     if unknown := set(given).difference(known, _STANDARD_PARAMETERS):
         name = go_quote(min(unknown)[:64])
         raise errors.bad_request(f"unknown parameter {name}: use {', '.join(known)}")
@@ -168,8 +171,10 @@ def metric_parameter(parameter: str, name: str) -> str:
 
 
 def within_parameter(given: Query) -> str:
-    """Returns the group of objects named by the `within` parameter, or an empty string. Raises a 400 error if
-    invalid.
+    """Returns the `within` parameter, which restricts a report to one group of objects, such as
+    `label:owner=ada`.
+
+    Returns an empty string if the parameter is absent, and raises a 400 error if it's invalid.
     """
     group = query.first(given, "within")
     if group and not is_group(group):

@@ -2,11 +2,12 @@
 
 An *account* is the unit for which spending is recorded (see `admission.quota.books`). Each namespace has one,
 which covers everything that is charged in it. A quota that is applied through bindings has an additional
-account in each namespace, which covers only the objects that are charged through those bindings. This second
-kind duplicates part of the first, so it only counts if the bill is about that quota or has a row for it.
+account in each namespace, which covers only the objects that are charged through those bindings. That
+spending is also in the namespace's account. So the additional account is only used if the bill is filtered or
+grouped by quota.
 
-On a day when a quota with bindings is replaced by a quota of the same name with a selector, or the other way
-round, both accounts can belong to that name. In that case, only the namespace's own account counts.
+A quota with bindings can be replaced by a quota of the same name with a selector, or the other way round. On
+that day, both accounts can belong to that name, and only the namespace's own account counts.
 
 Each day is recorded with its *owners*: the quotas and billing labels that applied at the time. All decisions
 are based on these owners, and never on the current quotas. That is why deleting, renaming or moving a quota
@@ -26,10 +27,10 @@ from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
 
 @valueclass
 class BilledAccount:
-    """An account that is included in a bill.
+    """An account that is included in a bill, such as the spending of one namespace.
 
-    `groups` contains the names of the rows that it contributes to. `quotas` contains the account's quotas
-    that the bill is allowed to name.
+    `groups` contains the names of the bill's rows that it is added to. `quotas` contains the quotas that
+    applied to the account, as far as the bill is allowed to show them.
     """
 
     account: str
@@ -39,7 +40,10 @@ class BilledAccount:
 
 
 def shares(query: ParsedBillQuery, owners: Mapping[str, Owners]) -> Iterator[BilledAccount]:
-    """Yields the accounts that a bill includes on one day, given the `owners` of each account on that day."""
+    """Yields the accounts that a bill includes on one day.
+
+    `owners` maps each account to the quotas and billing labels that applied to it on that day.
+    """
     for account, recorded in owners.items():
         namespace, _, usage = account.partition("/")
         if query.namespace not in ("", namespace):
@@ -60,15 +64,17 @@ def shares(query: ParsedBillQuery, owners: Mapping[str, Owners]) -> Iterator[Bil
 
 
 def is_about_quotas(query: ParsedBillQuery) -> bool:
-    """Reports whether a bill is filtered or grouped by quota. Only then do accounts of quotas with bindings count."""
+    """Reports whether a bill is filtered or grouped by quota.
+
+    Only such bills use the separate accounts that are kept for quotas with bindings.
+    """
     return bool(query.quota) or query.group_by == BY_QUOTA
 
 
 def visible_quotas(query: ParsedBillQuery, owners: Owners) -> Sequence[OwningQuota]:
-    """Returns the quotas in `owners` that a bill may name.
+    """Returns the quotas in `owners` that a bill is allowed to show.
 
-    If the bill is for one quota, these are only that quota and its descendants. Otherwise, it may name all of
-    them.
+    A bill for one quota may show only that quota and its descendants. Any other bill may show all quotas.
     """
     if not query.quota:
         return owners.quotas

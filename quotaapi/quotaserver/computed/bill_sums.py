@@ -147,10 +147,11 @@ class BillSums:
 
 
 class PresentUsage:
-    """Computes a bill's `inUse` field from each account's current owners and stored charge.
+    """Computes a bill's `inUse` field, which shows the current usage.
 
-    `inside_shoots` contains the amounts to subtract from each charge, because they run on Shoot machines that
-    are already counted.
+    All three mappings are keyed by account. `owners` contains the current quotas and billing labels, and
+    `charges` contains the stored usage. `inside_shoots` contains the resource requests of pods that run
+    inside Shoots. These are subtracted, because the Shoots' machines are already counted.
     """
 
     def __init__(
@@ -197,12 +198,16 @@ class PresentUsage:
             yield {"name": name} | _in_use(charge) | self._owners.get(name, {})
 
     def totals(self) -> Object:
-        """Returns the bill's `inUse.total` field, which is omitted if the bill is grouped by quota."""
+        """Returns the bill's `inUse.total` field. A bill grouped by quota has no total, so the result is then empty."""
         return {} if self._query.group_by == BY_QUOTA else {"total": _in_use(self._total)}
 
 
 def round_to_cents(amounts: Sequence[int]) -> list[int]:
-    """Rounds signed amounts in nanos to whole cents, so that their sum equals the exact sum rounded half up."""
+    """Rounds amounts in nanos to whole cents, in such a way that the rounded amounts add up to the rounded
+    total.
+
+    The amounts may be negative. The total is rounded half up.
+    """
     return rounded_parts(amounts, _CENT)
 
 

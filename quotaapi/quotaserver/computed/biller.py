@@ -69,7 +69,8 @@ class BillPage:
 class Biller:
     """Computes pages of bills. Its methods raise storage errors and StatusError.
 
-    If a bill is split by day, a page ends after the date on which it reaches `page_rows` rows.
+    Only a bill that is split by day can have several pages. A page ends once it has `page_rows` rows, but
+    never in the middle of a day.
     """
 
     reader: Reader
@@ -94,8 +95,8 @@ class Biller:
         """Returns a page of the bill for a user who only has permission in `query.namespace`.
 
         An earlier namespace with the same name may have belonged to another team. So the days before the
-        current namespace was created are left out. The ledger is left out too, as long as it still has the
-        earlier namespace's uid.
+        current namespace was created are left out. The ledger, which holds the most recent spending, is also
+        ignored while it still belongs to the earlier namespace.
         """
         name = query.namespace
         days = DaysReader(self.reader, self.backend, query)
@@ -161,8 +162,9 @@ class Biller:
     async def _previous_month(
         self, query: ParsedBillQuery, days: DaysReader, books: Mapping[str, Books], since: date
     ) -> Mapping[date, int]:
-        """Returns the daily costs of the month before the bill. Without caching, an overview would take twice
-        as long.
+        """Returns the total cost of each day in the month before the bill.
+
+        The result is cached, because computing it would double the time that an overview takes.
         """
         last = query.first - timedelta(1)
         month = [last.replace(day=day) for day in range(1, last.day + 1)]
@@ -191,7 +193,7 @@ class Biller:
         return PresentUsage(query, owners, charges, inside)
 
     def _charged_objects(self, namespace: str) -> list[Record]:
-        """Returns the Shoots and claims of a namespace, or of all namespaces if it is empty."""
+        """Returns the Shoots and claims in a namespace, or in all namespaces if `namespace` is empty."""
         prefixes = (resource_prefix(plural, namespace) for plural in CHARGED_KINDS)
         return [record for prefix in prefixes for record in self.reader.cached(prefix) or ()]
 
@@ -240,7 +242,10 @@ class Biller:
         return found
 
     async def _quotas(self, query: ParsedBillQuery, books: Mapping[str, Books]) -> list[QuotaView]:
-        """Returns the existing quotas that own the bill's accounts, leaving out any that the bill may not name."""
+        """Returns the quotas that apply to the accounts in `books`.
+
+        Quotas that have been deleted, or that the bill isn't allowed to show, are left out.
+        """
         quotas = {
             (quota.name, quota.uid)
             for of_account in books.values()
@@ -276,7 +281,10 @@ class Biller:
         }
 
     def _warnings(self, query: ParsedBillQuery) -> Iterator[str]:
-        """Yields warnings about the query. They don't depend on any spending, so they can't leak it."""
+        """Yields warnings about the query's parameters.
+
+        The warnings don't depend on recorded spending, so they reveal nothing about it.
+        """
         oldest = query.now.date() - timedelta(KEPT_DAYS)
         if query.first < oldest:
             yield f"the days before {oldest} are no longer stored"
@@ -289,8 +297,9 @@ class Biller:
             )
 
     async def _meter_warnings(self, query: ParsedBillQuery) -> list[str]:
-        """Returns a warning for each Meter that isn't ready, unless it only became unready after the bill's
-        last day.
+        """Returns a warning for each Meter that isn't ready, because the bill may then be wrong.
+
+        A Meter that only became unready after the bill's last day is left out.
         """
         metering = await self.metered.metering(cached=True)
         return [
@@ -309,12 +318,13 @@ def _limits(quota: QuotaView) -> tuple[QuotaLimit, ...]:
 
 
 def _declared_sizes(query: ParsedBillQuery, quotas: Iterable[QuotaView]) -> set[str]:
-    """Returns the custom metrics, such as example.com/disk, that are sizes because a limit has a suffix such
-    as Gi.
+    """Returns the custom metrics, such as example.com/disk, that should be displayed as sizes in bytes.
 
-    Clients divide a size by 2^30, so a wrong unit makes a whole column of the bill look like zero. In a bill
-    for several namespaces, only the bill's own quota and the top-level quotas are considered, because
-    department admins control the others.
+    A metric counts as a size if a quota's limit for it has a binary suffix, such as Gi. Clients divide sizes
+    by 2^30, so a wrong unit makes a whole column of the bill look like zero.
+
+    Department admins must not be able to cause that in a bill for several namespaces. Such a bill therefore
+    only considers its own quota and the top-level quotas.
     """
     return {
         limit.metric
@@ -328,7 +338,10 @@ def _declared_sizes(query: ParsedBillQuery, quotas: Iterable[QuotaView]) -> set[
 
 
 def _present_accounts(books: Mapping[str, Books]) -> dict[str, Books]:
-    """Returns the accounts that have something in use, and the idle namespaces that a quota selects."""
+    """Returns the accounts to list under a bill's current usage.
+
+    These are the accounts that have something in use, plus idle namespaces that are selected by a quota.
+    """
     return {
         account: of_account
         for account, of_account in books.items()

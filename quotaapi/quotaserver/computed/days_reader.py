@@ -51,7 +51,7 @@ from storage.interface import Backend, Reader
 from storage.paging import read_pages
 
 _KEYS_PER_READ: Final = 500
-"""Decoding this many records takes about ten milliseconds, during which no other task runs."""
+"""The number of records to read at once. Decoding them blocks other tasks for about ten milliseconds."""
 
 DaysOfDate = tuple[date, dict[str, Day]]
 """A date, and the spending of each account that has spent anything on that date."""
@@ -92,8 +92,9 @@ class DaysReader:
         ]
 
     async def books(self, ledgers: Sequence[Record]) -> dict[str, Books]:
-        """Returns the spending records (`Books`) in the ledgers, keyed by account and advanced to the time of
-        the bill.
+        """Returns the spending that each ledger has recorded, keyed by account.
+
+        The amounts are brought up to date, so that they include everything spent until `query.now`.
         """
         now_millis = millis_of(self._query.now)
         found = {}
@@ -126,7 +127,10 @@ class DaysReader:
                 await asyncio.sleep(0)
 
     async def _accounts(self, books: Mapping[str, Books], month: date) -> set[str] | None:
-        """Returns the accounts to read for a month, or None if they are unknown and a range of keys must be read."""
+        """Returns the accounts to read for a month.
+
+        Returns None if they aren't known in advance. The caller then has to scan a range of keys.
+        """
         namespace = self._query.namespace
         quota = self._query.quota
         if namespace and quota:
@@ -140,7 +144,10 @@ class DaysReader:
         return accounts
 
     async def _ranges(self, dates: Sequence[date]) -> AsyncGenerator[DaysOfDate, None]:
-        """Yields the recorded days of all accounts, or only of the accounts in the bill's namespace if it has one."""
+        """Yields the recorded spending for each date by scanning key ranges.
+
+        It reads all accounts, unless the bill is restricted to one namespace.
+        """
         namespace = self._query.namespace
         for when in dates:
             prefix = days_prefix(when)
@@ -179,8 +186,10 @@ class DaysReader:
         return found
 
     def _namespace_ledgers(self, accounts: Iterable[str]) -> list[Record]:
-        """Returns the namespace ledger for each account that belongs to a quota with bindings, ignoring other
-        accounts.
+        """Returns the ledgers of the namespaces in which the given accounts are kept.
+
+        Only the accounts of quotas with bindings, whose names have the form `namespace/quota`, are
+        considered.
         """
         if self._query.namespace:
             return []  # `ledgers` has already returned it.

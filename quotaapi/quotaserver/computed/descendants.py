@@ -14,11 +14,10 @@ from storage.interface import Reader
 
 
 class Descendants:
-    """The descendants of the quota `root`, and their usage in one namespace (`project`), or in all if that is
-    empty.
+    """The descendants of the quota `root`, together with their usage.
 
-    `records` contains each descendant once, and never contains `root`, even if the parent references form a
-    cycle.
+    The usage covers the namespace `project`, or all namespaces if `project` is empty. `records` contains each
+    descendant once, and never contains `root`, even if the parent references form a cycle.
     """
 
     def __init__(self, reader: Reader, views: ViewCache, root: Record, project: str) -> None:

@@ -1,8 +1,8 @@
 """Lists DivisibleQuotas, which are the quotas under which the user may create child quotas.
 
 It asks the authorizer about each quota that can have children. One list can therefore cost kube-apiserver
-hundreds of access reviews, and the web UI requests the list for every user. So a single review comes first: a
-user who may not create quotas in the request's namespace can't create child quotas there either.
+hundreds of access reviews, and the web UI requests the list for every user. To avoid most of these, it first
+checks whether the user may create quotas in the request's namespace at all. If not, the list is empty.
 """
 
 import asyncio
@@ -82,9 +82,10 @@ class DivisibleQuotaRest(ComputedRest):
 
 
 def _possible_parents(quotas: Sequence[QuotaView]) -> list[QuotaView]:
-    """Returns the quotas that can have children, level by level from the top.
+    """Returns the quotas that can have children, with the top-level quotas first.
 
-    Department admins create the lower levels, and must not be able to push the higher levels off the list.
+    The order matters because the caller truncates the list. Department admins can create many quotas at the
+    lower levels, and these must not displace the higher ones.
     """
     shared = [quota for quota in quotas if quota.scope is Scope.SHARED]
     found: list[QuotaView] = []

@@ -26,7 +26,10 @@ MACHINE_METRICS: Final = ("cpu", "memory", "gpu")
 async def requests_inside_shoots(
     reader: Reader, views: ViewCache, charges: Mapping[str, Usage]
 ) -> dict[str, Usage]:
-    """Returns, for each account, the amounts in `charges` that are requests of pods running on a Shoot's machines."""
+    """Returns the CPUs, memory and GPUs that pods inside Shoots request, keyed by account.
+
+    `charges` contains each account's current usage, which includes these amounts.
+    """
     namespaces = {
         account.partition("/")[0]
         for account, charge in charges.items()
@@ -54,7 +57,7 @@ async def _requests_in(reader: Reader, shoot: Object) -> Usage:
 
 
 def hardware_requests(names: Iterable[str]) -> Collection[str]:
-    """Returns the names in a stored charge that are pods' resource requests for CPUs, memory or GPUs."""
+    """Picks the metrics that stand for pods' CPU, memory or GPU requests from the names in a stored charge."""
     return [
         name
         for name in names

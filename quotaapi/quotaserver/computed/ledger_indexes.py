@@ -26,14 +26,19 @@ def _owning_quotas(ledger: Record) -> set[str]:
 LEDGERS_BY_QUOTA: Final = HiddenIndex(
     NAMESPACE_LEDGERS, lambda ledger: (ledger.body, _ended_days(ledger)), _owning_quotas
 )
-"""Indexes namespace ledgers by the `namespace/name` of each quota that selects the namespace, or that applied
-on a day that the ledger still contains.
+"""An index of the namespaces' ledgers, keyed by the `namespace/name` of a quota.
+
+A ledger is listed under each quota that currently selects its namespace. It is also listed under the quotas
+that applied on earlier days, as long as it still contains the spending of those days.
 """
 
 IDLE_BY_USAGE: Final = HiddenIndex(
     IDLE_SPENDING, lambda _record: None, lambda record: (record.key.rpartition("/")[2],)
 )
-"""Indexes the records of idle spending by the name of their QuotaUsage."""
+"""An index of the records that keep a namespace's spending while it has nothing in use under a quota.
+
+It is keyed by the name of the corresponding QuotaUsage.
+"""
 
 
 def selected_ledgers(

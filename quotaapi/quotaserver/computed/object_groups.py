@@ -36,12 +36,15 @@ from quotaapi.quotaserver.computed.inside_shoots import MACHINE_METRICS, hardwar
 from quotaapi.quotaserver.computed.usage_query import Position
 
 _RANK_DIGITS: Final = 48
-"""Enough digits for any sum in nanos."""
+"""The number of digits in a sort key. It is enough for any sum of amounts in nanos."""
 
 
 @dataclass(slots=True)
 class _Sum:
-    """The combined count and charge of several objects. `charge` is in its stored form, which includes adjustments."""
+    """The number of objects in a group, and the sum of their charges.
+
+    `charge` is in its stored form, from which both the running and the pending amounts can be derived.
+    """
 
     count: int = 0
     running_count: int = 0
@@ -87,7 +90,11 @@ class RankedGroups:
         return {GROUPS: groups} | self.summary(listed[-1][0] if listed else ())
 
     def summary(self, last_listed: Position | None) -> Object:
-        """Returns the total, and the sum of the groups after `last_listed`. None means that all groups are listed."""
+        """Returns the response fields for the total of all groups, and for the sum of the groups that aren't
+        listed.
+
+        `last_listed` is the position of the last listed group, or None if all groups are listed.
+        """
         fields = {GROUPS_TOTAL: self._sum_of(list(self._sums))}
         if last_listed is not None:
             unlisted = [name for position, name in self._ranked if position > last_listed]
@@ -108,7 +115,10 @@ async def ranked_groups(
     group_by: str,
     sort_by: str,
 ) -> RankedGroups:
-    """Groups and ranks the records for which `item_of` returns a report item, regularly yielding to other tasks."""
+    """Groups the objects in `records` by `group_by`, and ranks the groups by the metric `sort_by`.
+
+    `item_of` converts a record to a report item, or returns None to skip it. Other tasks can run in between.
+    """
     sums = defaultdict[str, _Sum](_Sum)
     shoots: list[tuple[str, str, _Sum]] = []
     shoots_with_pods: set[str] = set()
@@ -134,10 +144,10 @@ async def ranked_groups(
 
 
 def rank(charge: Usage, sort_by: str) -> Position:
-    """Returns a sort key that puts the largest running amount of a metric first, and breaks ties by the
-    pending amount.
+    """Returns a sort key that puts the charges with the most usage of the metric `sort_by` first.
 
-    `charge` is a stored charge. If `sort_by` is empty, so is the key.
+    It compares the amounts that are running, and breaks ties by the amounts that are pending. `charge` is in
+    its stored form. If `sort_by` is empty, the key is empty too.
     """
     if not sort_by:
         return ()

@@ -24,9 +24,9 @@ PAGE_ROWS: Final = 5000
 class RefusalQuery:
     """The parsed request for one page of refusals, which covers the days from `first` to `last` inclusive.
 
-    The page ends after the day on which it reaches `limit` rows. With `group_by`, the sums always fit on one
-    page. `namespace` and `quota` are filters, and are ignored if they are empty. If their uids are set, other
-    namespaces and quotas that once had the same name are excluded.
+    A page ends once it has `limit` rows, but never in the middle of a day. With `group_by`, the sums always
+    fit on one page. `namespace` and `quota` are filters, and are ignored if they are empty. Setting their
+    uids as well excludes deleted namespaces and quotas that had the same name.
     """
 
     now: datetime

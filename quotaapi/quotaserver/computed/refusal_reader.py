@@ -1,9 +1,8 @@
-"""Reads the recorded refusals (`admission.quota.refusal_records`) from etcd, and decides which of them a list
-may show.
+"""Reads the recorded refusals (`admission.quota.refusal_records`) from etcd, and filters them for the client.
 
-The rules are the same as for bills. Permission in a namespace reveals nothing about an earlier namespace with
-the same name. A list for one quota names only that quota and the quotas that were below it when the request
-was refused.
+The rules are the same as for bills. A user with permission in a namespace sees nothing about an earlier
+namespace with the same name. A list for one quota names only that quota and its descendants, as they were
+when the request was refused.
 
 Days are read one at a time, from newest to oldest. A list for one namespace reads one key per day. Any other
 list scans the records of all namespaces that had refusals on that day.
@@ -31,7 +30,7 @@ from storage.interface import Backend
 from storage.paging import read_pages
 
 _RECORDS_PER_READ: Final = 50
-"""Decoding this many full records takes about ten milliseconds, during which no other task runs."""
+"""The number of records to read at once. Decoding them blocks other tasks for up to about ten milliseconds."""
 
 _NO_CAUSE: Final = {"quota": "", "metric": "", "reason": ""}
 
@@ -45,7 +44,10 @@ class RefusalPage:
 
 
 class _Row(NamedTuple):
-    """One recorded row of refusals. Its `subject` contains only the causes that the list is allowed to show."""
+    """The count of similar refusals in one namespace on one day.
+
+    `subject` says what was refused and why. It only names the quotas that the client is allowed to see.
+    """
 
     namespace: str
     subject: Subject
@@ -124,7 +126,10 @@ def _days(query: RefusalQuery) -> list[date]:
 
 
 def _visible(query: RefusalQuery, subject: Subject) -> Subject | None:
-    """Returns a row's subject without the causes that the list may not show, or None to leave the row out."""
+    """Removes the quotas that the client may not see from the description of a refusal.
+
+    Returns None if the refusal doesn't belong in the list at all.
+    """
     if query.namespace_uid and subject.namespace_uid not in ("", query.namespace_uid):
         return None
     if not query.quota:

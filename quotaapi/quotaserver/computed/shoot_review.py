@@ -36,12 +36,12 @@ from quotaapi.apiserver.registry.store_options import ATTEMPTS, StoreOptions
 from storage.versioner import list_version
 
 Bounds = Callable[[Attributes, Object], Awaitable[ShootBounds | None]]
-"""Returns the ShootLimitRanges that apply to a shoot, like `LimitRanger.bounds`."""
+"""A function that returns the bounds that ShootLimitRanges set for a Shoot, such as `LimitRanger.bounds`."""
 
 _MAX_PRICED: Final = 10_000
-"""The maximum number of worker groups that one review prices, which takes about a tenth of a second.
+"""The maximum number of times that one review prices a worker group. That takes about a tenth of a second.
 
-Each candidate size that the review tries prices all worker groups of the Shoot.
+To find a group's maximum size, the review tries several sizes, and each try prices all of the Shoot's groups.
 """
 
 _STEP: Final = 100
@@ -77,8 +77,8 @@ class ShootReview:
     async def answer(self, question: Question) -> Object:
         """Reviews a Shoot, and returns the status of the QuotaReview.
 
-        Raises StatusError if the real request would fail with 429 or 5xx rather than be refused. Also raises
-        the transactor's errors.
+        A refusal is reported in the status. If the real request would fail with 429 or 5xx, that error is
+        raised as a StatusError instead. The transactor's errors are raised too.
         """
         store = self._store
         name = question.name
@@ -198,8 +198,11 @@ class ShootReview:
 
 
 def review_status(refusal: StatusError | None, revision: int) -> Object:
-    """Builds a review's status from its refusal, if any. Raises `refusal` if it's really a server or storage
-    failure.
+    """Builds a QuotaReview's status. `refusal` is the error that the request would get, or None if it is
+    allowed.
+
+    An error with the code 429 or 5xx is a failure of the server rather than an answer, so it is raised
+    instead.
     """
     version = str(list_version(revision))
     if refusal is None:
@@ -216,11 +219,12 @@ async def _largest_groups(
     reviewed: ReviewedShoot,
     allows: Callable[[Object], Awaitable[bool]] | None,
 ) -> list[Object]:
-    """Returns the maximum size that each worker group could have. With hundreds of groups, the last are left
-    out.
+    """Returns the maximum size that each of a Shoot's worker groups could have.
 
-    `allows` reports whether validating admission accepts a Shoot. It is None if the reviewed Shoot was
-    accepted, because in that case only the ShootLimitRanges can refuse a different number of machines.
+    If the Shoot has hundreds of groups, the last ones are left out to limit the work.
+
+    `allows` runs validating admission on a resized Shoot. Pass None if admission accepted the original Shoot.
+    Only ShootLimitRanges can then refuse another size, and those are checked directly.
     """
     count = len(workers_of(reviewed.shoot))
     priced = 0

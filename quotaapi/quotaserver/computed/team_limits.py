@@ -35,7 +35,11 @@ _TEAMS_PER_STEP: Final = 25
 def present_teams(
     query: ParsedBillQuery, present: Mapping[str, Books], quotas: Sequence[QuotaView]
 ) -> Teams:
-    """Groups the `present` accounts into teams. `quotas` contains the existing quotas that the bill may name."""
+    """Groups a bill's current namespaces into teams.
+
+    `present` contains the accounts that are listed under the bill's current usage. `quotas` contains the
+    existing quotas that the bill is allowed to show.
+    """
     by_uid = {quota.uid: quota for quota in quotas}
     owners = {account: books.owners for account, books in present.items()}
     applying: dict[str, list[QuotaView]] = {
@@ -85,7 +89,7 @@ class TeamLimits:
         return item | {"budget": budget} if budget else item
 
     async def _account(self, quota: QuotaView, namespace: str) -> QuotaAccount | None:
-        """Returns a quota's account for a namespace, or None if the quota has just been deleted."""
+        """Returns a quota's limits and usage as they apply to a namespace, or None if the quota was just deleted."""
         usage = charge_target(quota, namespace).usage
         keys = (quota.key, usage, idle_spending_key(usage))
         found = {key: await self.reader.get(key, resource_version=0) for key in keys}
@@ -110,10 +114,11 @@ def _counted_by(quota: QuotaView, team: Team, present: Mapping[str, Books]) -> U
 def _lowest_limit(
     counted: Sequence[tuple[QuotaAccount, Usage]], measure: str, charged: Usage
 ) -> Object | None:
-    """Returns the lowest limit that covers all of a team's `charged` usage of a measure, such as GPUs.
+    """Returns the lowest limit on a team's usage of a measure, such as GPUs, or None if no limit applies.
 
-    A limit on one vendor's GPUs, for example, says nothing about a team that also uses another vendor's.
-    `counted` pairs each quota's account with the usage that counts against it.
+    A limit only applies if it covers all of the team's usage in `charged`. For example, a limit on one
+    vendor's GPUs is ignored if the team also uses another vendor's. `counted` pairs each quota with the usage
+    that counts against it.
     """
     amount = measured(charged, measure)
     candidates = [
@@ -133,8 +138,10 @@ def _lowest_limit(
 
 
 def _first_budget(accounts: Sequence[QuotaAccount]) -> Object | None:
-    """Returns the most urgent budget: an exhausted one, else the first to run out, else the highest
-    percentage spent.
+    """Returns the most urgent budget of the given quotas, or None if they have no budgets.
+
+    An exhausted budget is the most urgent. Next comes the budget that will run out first, and then the one
+    with the highest percentage spent.
     """
     candidates = [
         (use, budget.period, account.quota)

@@ -31,8 +31,8 @@ from apis.meta.values import valueclass
 class Team:
     """A group of namespaces that forms one row in a bill by team.
 
-    `quotas` contains all quotas that restrict any part of the team, narrowest first. `own` contains the
-    quotas whose limits the team doesn't share with any other team.
+    `quotas` contains the quotas that restrict the team, starting with the one that selects the fewest
+    namespaces. `own` contains those whose limits apply to this team alone.
     """
 
     name: str
@@ -49,7 +49,10 @@ class Teams:
     of_namespace: Mapping[str, str] = field(default_factory=dict)
 
     def of_day(self, namespace: str, quotas: Sequence[OwningQuota]) -> str:
-        """Returns the team to bill for one day of a namespace, given the quotas that were recorded for that day."""
+        """Returns the team that is billed for a namespace's spending on one day.
+
+        `quotas` are the quotas that applied to the namespace on that day.
+        """
         present = self.of_namespace.get(namespace, namespace)
         recorded = [quota.name for quota in quotas if quota.name in self.by_name]
         return recorded[-1] if recorded and present not in recorded else present
@@ -64,8 +67,8 @@ def form_teams(quotas: Mapping[str, Sequence[QuotaView]], *, complete: bool) -> 
     """Groups namespaces into teams. `quotas` lists the quotas of each namespace, with parents before their
     children.
 
-    If `complete` is false, `quotas` may not contain all namespaces of a shared quota. Shared quotas are then
-    not treated as any team's own.
+    Set `complete` to false if `quotas` covers only some of the namespaces. A shared quota may then have other
+    namespaces that are unknown here, so it can't form a team or count as a team's own quota.
     """
     selected = defaultdict[str, list[str]](list)
     for namespace, applying in sorted(quotas.items()):
@@ -102,7 +105,10 @@ def form_teams(quotas: Mapping[str, Sequence[QuotaView]], *, complete: bool) -> 
 def _narrowest_first(
     quotas: Iterable[QuotaView], selected: Mapping[str, Sequence[str]]
 ) -> list[QuotaView]:
-    """Sorts a namespace's quotas from narrowest to widest, leaving out quotas that have neither limits nor a budget."""
+    """Sorts a namespace's quotas so that the one that selects the fewest namespaces comes first.
+
+    Quotas that have neither limits nor a budget are left out.
+    """
     depths: dict[tuple[str, str] | None, int] = {}
     ranks = []
     for quota in quotas:

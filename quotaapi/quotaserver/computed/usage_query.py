@@ -11,9 +11,9 @@ from quotaapi.quotaserver.computed.refusal_query import RefusalQuery
 Position = tuple[str, ...]
 """The sort key of an item within its list, which is also used for pagination.
 
-It consists of the item's namespace, resource and name, or only the namespace if the item is a namespace. For
-a group, it consists of the parts of the group's name. In a sorted list, the rank of the item's amount comes
-first.
+For an object, it consists of the namespace, the resource and the name. For a namespace, it is just the name.
+For a group, it consists of the parts of the group's name. If the list is sorted by a metric, the key begins
+with a value that is derived from the item's amount.
 """
 
 
@@ -24,8 +24,8 @@ class UsageQuery:
     `expires_before` is None if that filter isn't used, and `bill` is None if no bill was requested.
     `group_by`, `within` and `sort_by` are empty if they weren't given.
 
-    The page begins in the list named `start`, after the position `after`. If `start` names the bill, earlier
-    pages have already returned all the lists.
+    A report consists of several lists, followed by the bill. This page begins in the list named `start`,
+    after the position `after`. Once all lists have been returned, `start` names the bill.
     """
 
     now: datetime

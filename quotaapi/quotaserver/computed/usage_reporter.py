@@ -1,8 +1,8 @@
 """Computes the pages of a UsageReport from the watch cache.
 
 For pagination, all lists in a report are treated as one sequence of items. A page ends after `limit` items,
-or once it contains `MAX_AMOUNTS` amounts. If a bill is requested, it starts on the last of those pages, and
-may continue on further pages.
+or once it contains `MAX_AMOUNTS` amounts. If a bill is requested, it starts on the page where the lists end,
+and may continue on further pages.
 
 Pages aren't tied to a revision. Each shows the current state, starting where the previous page ended.
 """
@@ -128,7 +128,7 @@ class UsageReporter:
         raise errors.not_found(APPLIED_QUOTA, name)
 
     async def _applied_key(self, name: str, project: str) -> str:
-        """Returns the storage key of the quota whose AppliedQuota would have the given name, or an empty string."""
+        """Returns the storage key of the quota that an AppliedQuota's name refers to, or an empty string if none."""
         namespace, _, quota_name = name.partition(".")
         if not dns1123_label(namespace):
             return object_key(QUOTA.plural, namespace, quota_name) if quota_name else ""
@@ -322,7 +322,11 @@ class UsageReporter:
 async def _fill(
     lists: Mapping[str, list[Object]], items_of: Callable[[str, Position], Items], query: UsageQuery
 ) -> Position:
-    """Fills the lists of one page. If more items follow, returns the list name and position of the page's last item."""
+    """Fills the lists of one page with items, until the page is full.
+
+    Returns the place where the next page continues: the name of a list, followed by the position of the last
+    item. The result is empty if there are no more items.
+    """
     count = 0
     amounts = 0
     last: Position = ()

@@ -1,8 +1,7 @@
-"""Handles PUT and PATCH on a QuotaRequest's `approval` subresource, where an administrator approves or denies
-it.
+"""Handles the `approval` subresource, with which an administrator approves or denies a QuotaRequest.
 
-With either method, the body is a complete QuotaDecision. It changes the request's status, which quota
-admission stores in the same transaction as the new limits.
+It accepts PUT and PATCH. With either method, the body is a complete QuotaDecision. The decision changes the
+request's status, which quota admission stores in the same transaction as the new limits.
 
 Permission to use this subresource is granted in all namespaces, even to people who must not see other
 departments. So a user who may neither read nor approve a quota request always gets the same error, which
@@ -83,7 +82,11 @@ async def _may_know(rights: Rights, rest: Rest, exchange: Exchange) -> bool:
 
 
 async def _read(exchange: Exchange, resource: Resource, media_type: str) -> Object:
-    """Reads and validates a QuotaDecision. Unknown and duplicate fields are refused, as they may be meant as limits."""
+    """Reads and validates the QuotaDecision in the request body.
+
+    Unknown and duplicate fields are refused. They may have been meant to limit the grant, so ignoring them
+    could grant more than intended.
+    """
     decoder = codec.decode_json if media_type.endswith("json") else codec.decode_yaml
     try:
         data = await read_body(exchange)
@@ -122,11 +125,10 @@ def _decided(resource: Resource, decision: Object, exchange: Exchange) -> Transf
 
 
 def _check_preconditions(resource: Resource, decision: Object, request: Object) -> None:
-    """Checks the decision's `uid` and `resourceVersion` against the quota request, as Kubernetes does for a
-    pod's Binding.
+    """Refuses a decision whose `uid` or `resourceVersion` doesn't match the stored quota request.
 
-    Otherwise, a user could delete a request after an administrator has read it, and ask for more under the
-    same name.
+    Without this check, a user could replace a request with a larger one of the same name after an
+    administrator has read it. Kubernetes makes the same check for a pod's Binding.
     """
     stored = request["metadata"]
     for field in ("uid", "resourceVersion"):
