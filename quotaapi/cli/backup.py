@@ -70,7 +70,11 @@ async def _save(options: argparse.Namespace, file: Path) -> int:
 
 
 def _delete_old(directory: Path, keep: int) -> None:
-    """Deletes all but the newest `keep` backups, along with older partial files that killed runs left behind."""
+    """Deletes all but the newest `keep` backups.
+
+    It also deletes partial files that interrupted runs left behind, if they are older than every remaining
+    backup.
+    """
     oldest_kept = sorted(directory.glob(_DATED_PATTERN))[-keep:][0]
     for pattern in (_DATED_PATTERN, f"{_DATED_PATTERN}.*.partial"):
         for file in sorted(directory.glob(pattern)):

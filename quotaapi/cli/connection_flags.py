@@ -36,7 +36,7 @@ _INSECURE: Final = "insecure-skip-tls-verify"
 _OF_CLUSTER: Final = ("server", "certificate-authority", "tls-server-name", _INSECURE)
 _OF_USER: Final = ("client-certificate", "client-key", "token", "as", "as-uid")
 _UNBOUNDED_SECONDS: Final = 86400.0
-"""The timeout that is used for `--request-timeout=0`, which means no timeout in kubectl."""
+"""The timeout that `--request-timeout=0` stands for. In kubectl, 0 means no timeout, and here it means one day."""
 
 _UNSUPPORTED: Final = {
     ("--username", "--password"): "kube-apiserver no longer has basic authentication",

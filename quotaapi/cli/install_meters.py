@@ -1,9 +1,12 @@
 """The command `quotaapi install-meters`, with which the Helm chart creates and updates the built-in Meters.
 
-Meters can't be ordinary objects of the chart, because their API only exists once the chart's servers are running.
-They also have a second writer: administrators change prices in the web UI, and actions with kubectl. An upgrade must
-not undo that. So each Meter has an annotation with the settings that this command was last given, and the command only
-writes a setting that differs from that record. Whoever changed a setting last therefore wins.
+Meters can't be ordinary objects of the chart, because their API only exists once the chart's servers are
+running. Administrators also edit them directly, for example to change a price in the web UI, and an upgrade
+must not undo that.
+
+So the command records its settings in an annotation on each Meter. On the next run, it only writes the
+settings that have changed since then. As a result, the most recent change wins, whether it came from Helm or
+from an administrator.
 """
 
 import argparse
@@ -26,7 +29,7 @@ from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.objects import find
 
 LAST_SETTINGS: Final = f"quota.{GROUP}/installed-settings"
-"""The annotation that records the settings that this command was last given for a Meter, as JSON."""
+"""The annotation in which this command records the settings from its previous run, as JSON."""
 
 _METERS: Final = f"/apis/{GARDEN_V1BETA1}/meters"
 _DEFAULTS: Final[Object] = {"action": "Deny", "failurePolicy": "Fail", "prices": None}

@@ -209,10 +209,10 @@ async def _why(session: Session, options: Options) -> int:
 
 
 async def _review(session: Session, obj: Object) -> Object:
-    """Checks whether one object fits the quotas.
+    """Checks whether one object fits the quotas, and returns an object with the answer in its `status`.
 
-    Returns a QuotaReview for a Shoot. For any other kind, the result only has a `status` with the same
-    structure.
+    For a Shoot, the result is a complete QuotaReview. For any other kind, it contains only the `status`, in
+    the same format.
     """
     kind = obj["kind"] if text_at(obj, "apiVersion").partition("/")[0] in ("", GROUP) else ""
     if kind == "Shoot":

@@ -34,7 +34,11 @@ _HELP_ENTRY: Final = re.compile(r"^  (-\S+(?: \S+)*)", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """Describes the valid completions at the cursor: either one of `words`, or a value of the type `metavar`."""
+    """Describes what can be typed at the cursor.
+
+    `words` lists the choices if they are fixed. Otherwise, `metavar` names the type of value, such as
+    NAMESPACE.
+    """
 
     words: Sequence[str] = ()
     metavar: str = ""
@@ -54,7 +58,11 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def slot_after(before: Sequence[str], typed: str) -> Slot:
-    """Determines what can follow the words in `before`. `typed` is the part of the next word that is typed so far."""
+    """Determines what can be typed at the cursor.
+
+    `before` contains the complete words on the command line, and `typed` is the beginning of the current
+    word.
+    """
     parser, commands = parsers()
     connection = _flags(commands["options"])
     flags = _flags(parser) | connection

@@ -72,7 +72,10 @@ async def serving_page(
 
 
 async def _mark_if_authenticated(request: web.Request, response: web.StreamResponse) -> None:
-    """Exempts a connection from the limit on unauthenticated connections once it loads a page that requires a token."""
+    """Marks a connection as authenticated once it has loaded a page that requires signing in.
+
+    From then on, it doesn't count towards the limit on unauthenticated connections.
+    """
     is_page = response.status == 200 and response.content_type == "text/html"
     if is_page and request.path != "/sign-in":
         mark_authenticated(request)

@@ -33,10 +33,11 @@ class Team(NamedTuple):
 
 
 class Workload(NamedTuple):
-    """A set of identical pods that were created `age` days ago, and ran for `days` days if that is set.
+    """A set of identical pods that were created `age` days ago.
 
-    Each pod has 4Gi of memory per CPU. In addition to the `replicas`, `pending` pods have been waiting for a
-    node for an hour.
+    They ran for `days` days, or are still running if that is 0. Each pod has 4Gi of memory per CPU.
+    `replicas` is the number of pods that got a node. Another `pending` pods have been waiting for one for an
+    hour.
     """
 
     namespace: str
@@ -62,7 +63,7 @@ class Database(NamedTuple):
 
 
 ADMINISTRATOR: Final = "fatima"
-"""The user who creates the Meters, and also the departments' quotas in the `finance` namespace."""
+"""The user who creates the Meters and the departments' quotas. These quotas are in the `finance` namespace."""
 
 DEPARTMENTS: Final = {
     "research": Department("research", "rahul", "cc-100"),

@@ -23,7 +23,10 @@ _HOUR: Final = timedelta(hours=1)
 
 
 class Pods:
-    """Builds the API requests for the demo's pods, using the given `prices`, for a history that ends at `now`."""
+    """Builds the API requests that create, start and delete the claims of the demo's pods.
+
+    `now` is the time at which the demo's history ends.
+    """
 
     def __init__(self, now: datetime, prices: MeterPrices) -> None:
         self._now = now
@@ -38,10 +41,10 @@ class Pods:
             yield from writes.admit(self._now - _HOUR, None, self._claim(workload, index))
 
     def of_batch_job(self, job: Workload) -> Iterator[StoryRequest]:
-        """Yields the requests for a job that ran on each working day, in varying sizes. It has just ended.
+        """Yields the API requests for a job that ran on every working day until now, in varying sizes.
 
-        One claim stands for all runs, and its status changes at midnight. That takes a third of the requests that
-        a claim for each run would take, so the demo starts sooner.
+        All runs share one claim, whose status changes at midnight. A separate claim for each run would take
+        three times as many requests, and slow down the start of the demo.
         """
         start, _ = self._lifetime(job)
         claim = self._claim(job, 0)
@@ -68,7 +71,7 @@ class Pods:
     def cost_between(
         self, workloads: Iterable[Workload], since: datetime, until: datetime
     ) -> float:
-        """Returns the cost of the running pods of some workloads between two times, in euros."""
+        """Returns how many euros the given workloads cost between `since` and `until`. Pending pods are free."""
         total = 0.0
         for workload in workloads:
             start, end = self._lifetime(workload)

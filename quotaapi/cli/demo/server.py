@@ -78,7 +78,11 @@ async def play(
     users: Mapping[str, KubeClient],
     set_time: Callable[[datetime], None],
 ) -> None:
-    """Replays API requests, sending each as its user after setting the server's clock to its time. Raises KubeError."""
+    """Replays the demo's API requests. Raises KubeError.
+
+    For each request, it sets the server's clock to the request's time, and then sends it as the request's
+    user.
+    """
     for write in writes:
         set_time(write.at)
         with suppress(Forbidden) if write.is_refused else nullcontext():

@@ -1,8 +1,9 @@
 """The made-up history of a company with thirty teams, as a list of API requests.
 
 All times are relative to the present, so the story ends in the same state on any date. That takes some care
-with monthly budgets, which reset on the first of each month. So the exhausted budget is one that never
-renews, and the budget that is about to be exceeded is calculated from the current date.
+with monthly budgets, which reset on the first of each month. One team must always have spent its budget, so
+it gets a budget that never renews. Another team must always be about to run out, so its budget is calculated
+from the current date.
 """
 
 import math
@@ -104,8 +105,9 @@ def _quota(team: Team) -> Object:
 
 
 def _tight_budget(now: datetime, pods: Pods) -> StoryRequest:
-    """Returns the request that gives the `language` team a budget that runs out halfway between now and the
-    month's end.
+    """Returns the API request that sets the `language` team's budget.
+
+    The amount is chosen so that the budget runs out halfway between now and the end of the month.
     """
     team = next(team for team in company.TEAMS if team.name == "language")
     workloads = (load for load in company.WORKLOADS if load.namespace in team.namespaces)
@@ -161,7 +163,10 @@ def _correction(now: datetime) -> StoryRequest:
 
 
 def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
-    """Yields the status update for each Meter, which reports the number of claims that remain after `past`."""
+    """Yields the API requests that mark the Meters as ready.
+
+    Each one reports the number of objects that still exist after the requests in `past`.
+    """
     claims = (
         request.body
         for request in past

@@ -97,10 +97,11 @@ def metered(resource: ApiResource, key: Key, metrics: Mapping[str, str]) -> Obje
 
 
 def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryRequest]:
-    """Yields the requests that create a metered claim and, if `end` is given, delete it.
+    """Yields the API requests that create a meter's claim at `start`, and delete it at `end` if that is
+    given.
 
-    The object is pending until `set_running` is used. Only claims that are never deleted get the meter's
-    finalizer, which saves one request for each of the others.
+    The object counts as pending until `set_running` is used. A claim that will be deleted doesn't get the
+    meter's finalizer, which saves the request to remove it.
     """
     if end is None:
         claim = {**claim, "metadata": {**claim["metadata"], "finalizers": [METER_FINALIZER]}}

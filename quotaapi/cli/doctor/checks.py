@@ -194,7 +194,10 @@ def _selects(holder: ReadOnlyObject, labels: Mapping[str, str]) -> bool:
 
 
 def _metered_namespaces(state: ClusterState, meters: Iterable[Object]) -> list[str]:
-    """Returns the namespaces that any of the Meters selects, except the two that are never metered."""
+    """Returns the namespaces that any of the Meters selects.
+
+    kube-system and the server's own namespace are left out, because they are never metered.
+    """
     specs = [meter["spec"] for meter in meters]
     return [
         name

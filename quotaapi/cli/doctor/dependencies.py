@@ -14,7 +14,10 @@ from quotaapi.cli.doctor.state import ClusterState
 
 
 def dependencies(state: ClusterState) -> dict[str, str]:
-    """Maps each namespace that quotaapi depends on to a description of one component that it needs there."""
+    """Returns the namespaces that quotaapi depends on.
+
+    Each one maps to a description of a component that runs there, such as "its etcd".
+    """
     found = {}
     for daemon_set in state.daemon_sets:
         # Network plugins, kube-proxy and storage drivers run with this priority.
@@ -56,7 +59,10 @@ def intercepts(webhook: Object, group: str, resource: str) -> bool:
 
 
 def _etcd_namespaces(deployment: Object | None) -> set[str]:
-    """Returns the namespaces in the servers' `--etcd-servers`, for names such as `etcd.NAMESPACE.svc`."""
+    """Returns the namespaces in which the servers' etcd runs.
+
+    They are taken from host names such as `etcd.NAMESPACE.svc` in the Deployment's `--etcd-servers` flag.
+    """
     containers = list_at(deployment, "spec", "template", "spec", "containers")
     arguments = [argument for container in containers for argument in list_at(container, "args")]
     namespaces = set()

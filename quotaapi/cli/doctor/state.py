@@ -21,12 +21,13 @@ _ADMISSION: Final = "/apis/admissionregistration.k8s.io/v1"
 
 @dataclass(frozen=True)
 class ClusterState:
-    """The parts of a cluster that matter for an installation. An object that doesn't exist is None.
+    """The objects in a cluster that `quotaapi doctor` examines. A field is None if its object doesn't exist.
 
-    `namespaces` maps each name to its labels. It leaves out terminating namespaces, because quotaapi's own namespace
-    can't finish terminating while its APIService exists. `api_error` says why the Meters and quotas couldn't be read, if so.
-    `webhooks` belong to the meter, and `other_webhooks` to everyone else. `ready_meters` is the number of ready pods
-    behind the meter's Service.
+    `namespaces` maps each namespace's name to its labels. Terminating namespaces are treated as deleted,
+    because quotaapi's own namespace can't finish terminating while its APIService exists.
+
+    If the Meters and quotas couldn't be read, `api_error` says why. `webhooks` belong to the meter, and
+    `other_webhooks` to everyone else. `ready_meters` is the number of ready pods behind the meter's Service.
     """
 
     namespaces: Mapping[str, Mapping[str, str]]
@@ -57,7 +58,10 @@ class ClusterState:
 
 
 async def read_state(client: KubeClient) -> ClusterState:
-    """Reads the state of a cluster. Raises KubeError, unless the failure is an outage of quotaapi itself."""
+    """Reads the state of a cluster. Raises KubeError if the cluster can't be read.
+
+    An outage of quotaapi itself doesn't raise an error, but is recorded in `api_error`.
+    """
     namespaces = await _items(client, "/api/v1/namespaces")
     configurations = await _items(client, configuration.CONFIGURATIONS)
     configurations += await _items(client, f"{_ADMISSION}/mutatingwebhookconfigurations")

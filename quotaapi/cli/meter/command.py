@@ -128,7 +128,11 @@ async def _unless(
 
 
 async def _is_uninstalled(cluster: KubeClient, installation: Installation) -> bool:
-    """Reports whether the `--owner` ClusterRole is definitely gone, which means an uninstall rather than a restart."""
+    """Reports whether the meter is being uninstalled rather than restarted.
+
+    It is being uninstalled if the ClusterRole named by `--owner` is gone. If the role can't be read, the
+    result is False.
+    """
     try:
         return await owner_references(cluster, installation.owner) is None
     except KubeError as error:

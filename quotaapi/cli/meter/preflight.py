@@ -93,7 +93,10 @@ async def discover(
 
 
 async def _ask_cluster(cluster: KubeClient, *, observes: bool) -> tuple[str, str]:
-    """Returns the cluster's default name and the server's namespace, retrying until the cluster responds."""
+    """Returns the cluster's default name, and the namespace in which the quota server runs.
+
+    It retries until the cluster responds.
+    """
     retry = RetryPauses(f"the cluster at {cluster.server}")
     while True:
         try:
@@ -129,7 +132,11 @@ async def _warn_of_webhook(cluster: KubeClient, name: str) -> None:
 
 
 async def _check_server(server: KubeClient, *, is_registered: bool) -> None:
-    """Checks that the meter can use the quota server. Raises InstallationError only if waiting wouldn't help."""
+    """Checks that the meter can use the quota server.
+
+    Raises InstallationError for a misconfiguration, such as missing permissions. A temporary outage is
+    ignored.
+    """
     try:
         await server.request("GET", METERS.path(), query={"limit": "1"})
     except Unauthorized as error:

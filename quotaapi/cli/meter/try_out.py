@@ -24,11 +24,11 @@ class InvalidFile(Exception):
 
 
 def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
-    """Prints the charge of each object that has a Meter, and returns the exit code: 1 if any can't be priced,
-    else 0.
+    """Prints how much quota each object in `object_files` would use under the Meters in `meter_file`.
 
-    Referenced objects, and the nodes of running pods, are looked up among the objects in all files. Raises
-    InvalidFile or OSError.
+    Returns the exit code, which is 1 if an object can't be priced, and 0 otherwise. If a price depends on
+    another object, such as a pod's node, that object is looked up in the same files. Raises InvalidFile or
+    OSError.
     """
     meters = _read_meters(meter_file)
     objects = [obj for file in object_files for obj in _read(file)]

@@ -18,7 +18,10 @@ from quotaapi.meter.installation.uninstall import (
 )
 
 _REPAIR_SECONDS: Final = 1.0
-"""The time within which a meter that is still running would recreate its deleted objects."""
+"""How long to wait before checking that the deleted objects are still gone.
+
+A meter that is still running would recreate them within this time.
+"""
 
 
 async def uninstall(options: argparse.Namespace) -> None:

@@ -55,7 +55,10 @@ _PROGRESS_SECONDS: Final = 3.0
 
 
 async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> None:
-    """Creates the quota, and a Meter for each name in `versions`. Raises KubeError."""
+    """Creates a quota that selects all namespaces, and the Meters. Raises KubeError.
+
+    `versions` maps the name of each Meter to the API version of its resource.
+    """
     namespace, name = QUOTA_KEY
     spec: Object = {"scope": "shared", "namespaceSelector": {}, "metrics": {}}
     quota = new_object(QUOTA.kind, name=name, spec=spec)
@@ -67,7 +70,7 @@ async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> Non
 
 
 async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
-    """Adds a price for each device that the meter has seen and that has no price yet. Returns whether it added any."""
+    """Gives a price to each newly found type of device, so that it is counted. Returns whether there were any."""
     is_changed = False
     for name, inventory in list(service.inventories.items()):
         prices = list_at(inventory.meter, "spec", "prices")

@@ -20,10 +20,10 @@ class _LeftOut(Exception):
 
 
 async def readable(cluster: KubeClient) -> tuple[dict[str, str], list[str]]:
-    """Checks which resources the user can read.
+    """Checks which resources the user can list and watch.
 
-    Returns the API version for each Meter whose objects are readable, and a message about each of the other
-    Meters. Raises ClusterAccessError if namespaces or pods can't be read.
+    Returns two things: the API version of each readable resource, keyed by the Meter's name, and a message
+    about each resource that can't be read. Raises ClusterAccessError if namespaces or pods can't be read.
     """
     names = ("namespaces", *NOUNS)
     found = await asyncio.gather(

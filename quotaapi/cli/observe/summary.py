@@ -17,7 +17,10 @@ _METRICS: Final = ("pods", "cpu", "memory", "gpu", "requests.storage")
 
 
 def print_summary(bill: Bill) -> None:
-    """Prints a table of the running amounts per namespace, with the most expensive first and a total at the end."""
+    """Prints a table of the resources that each namespace is using now, and their cost per month.
+
+    The most expensive namespaces come first, and the last row is the total.
+    """
     ranking = of_namespaces(bill, COST, _SHOWN)
     parts = [_per_month(row) for row in (*ranking.consumers, ranking.remainder) if row]
     total = _per_month(ranking.total or Consumer("", {}))

@@ -20,10 +20,11 @@ class RejectedCertificate(Exception):
 
 
 def check_bundle(pem: bytes, name: str, source: str) -> None:
-    """Checks a PEM bundle of CAs. `source` names the file in error messages. Raises RejectedCertificate.
+    """Checks that a PEM bundle can be used as the APIService's caBundle. Raises RejectedCertificate.
 
-    If all certificates in the bundle have subject alternative names, they are self-signed serving
-    certificates rather than CAs, so one of them must be valid for `name`.
+    `source` names the file in error messages. The bundle normally contains CAs. If all its certificates have
+    subject alternative names, they are taken to be self-signed serving certificates instead. One of them must
+    then be valid for `name`.
     """
     try:
         found = ServerCertificate.all_of(pem)

@@ -256,7 +256,11 @@ async def _renew(client: KubeClient, location: ServiceLocation) -> None:
 
 
 async def _check_given(client: KubeClient, location: ServiceLocation, bundle: bytes) -> None:
-    """Checks the user's own serving certificate against `--ca-file`, if it exists yet. Raises RejectedCertificate."""
+    """Checks that the user's own serving certificate is signed by the CAs in `--ca-file`. Raises
+    RejectedCertificate.
+
+    If the certificate isn't available yet, it only prints the requirements that the certificate must meet.
+    """
     name = location.server_names[0]
     if location.external_name:
         if await certificate_check.check_server(

@@ -35,7 +35,7 @@ def current_or_new_etcd_secret(
 
 
 def etcd_files(found: Mapping[str, bytes], namespace: str, now: datetime) -> dict[str, bytes]:
-    """Calls `current_or_new_files` with the DNS names of the etcd members in the given namespace."""
+    """Returns the certificate files for the etcd members in a namespace, reusing the `found` files if possible."""
     members = [f"{ETCD}-{number}" for number in range(_MEMBERS)]
     services = [f"{name}{suffix}.{namespace}.svc" for name in members for suffix in ("", "-peer")]
     return current_or_new_files(found, [*services, "localhost"], now)

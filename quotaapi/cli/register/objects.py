@@ -19,7 +19,10 @@ ETCD: Final = f"{NAME}-etcd"
 
 @dataclass(frozen=True, slots=True)
 class ServiceLocation:
-    """Describes where kube-apiserver reaches the server: at the host `external_name`, or in pods if that is empty."""
+    """Describes the Service through which kube-apiserver reaches the server.
+
+    If `external_name` is set, the Service points to that host. Otherwise, it points to the server's pods.
+    """
 
     namespace: str = NAME
     external_name: str = ""

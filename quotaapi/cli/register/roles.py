@@ -32,7 +32,9 @@ _WRITE = ("create", "update", "patch", "delete", "deletecollection")
 
 
 def roles(name: str, namespace: str) -> Sequence[Object]:
-    """Returns all RBAC objects. `name` is the name of the server's service account, and the prefix of their names."""
+    """Returns all RBAC objects. `name` is the server's service account, and is also the prefix of the
+    objects' names.
+    """
     account = {"kind": "ServiceAccount", "name": name, "namespace": namespace}
     visible = [resource for resource in RESOURCES if resource.readers == "view"]
     return (
@@ -92,7 +94,8 @@ def _readable(resources: Sequence[Resource]) -> Sequence[Object]:
 def _answered(resource: Resource) -> Sequence[str]:
     """Returns the verbs that RBAC should let through to the server for a resource.
 
-    They can include an unsupported `watch`, because only the server can tell a client what to watch instead.
+    They may include `watch` even if the resource can't be watched. The server then responds with an error
+    that says what to watch instead, which is more helpful than a 403.
     """
     return (*resource.verbs, "watch") if resource.watch_instead else resource.verbs
 
@@ -105,9 +108,10 @@ def _writable(writers: Writers) -> Sequence[Object]:
 
 
 def _rules(paths: Sequence[tuple[str, Sequence[str]]], verbs: Sequence[str]) -> Sequence[Object]:
-    """Returns rules that grant `verbs` on each path, leaving out the verbs that a path doesn't support.
+    """Returns RBAC rules that grant `verbs` on some resources.
 
-    Paths that end up with the same verbs share a rule.
+    `paths` pairs each resource or subresource with the verbs that it supports, and only those are granted.
+    Resources that end up with the same verbs share a rule.
     """
     by_verbs: dict[tuple[str, ...], list[str]] = {}
     for path, served in paths:

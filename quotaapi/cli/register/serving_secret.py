@@ -98,9 +98,9 @@ async def _get(client: KubeClient, obj: Object) -> Mapping[str, Any]:
 async def _patch(
     client: KubeClient, obj: Object, read: Mapping[str, Any], change: Mapping[str, Any]
 ) -> None:
-    """Patches an object unless it has changed since it was read.
+    """Patches an object, but fails with a conflict if it has changed since it was read.
 
-    Otherwise two concurrent renewals would drop each other's CA.
+    Without this check, two concurrent renewals could drop each other's CA from the bundle.
     """
     version = {"resourceVersion": read["metadata"]["resourceVersion"]}
     await client.request(

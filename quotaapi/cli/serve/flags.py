@@ -26,7 +26,7 @@ _Add = Callable[..., object]
 """The type of `ArgumentParser.add_argument`."""
 
 _MAX_BILLING_LABELS: Final = 8
-"""The number of billing labels is limited because their values are stored for every namespace and every day."""
+"""The maximum number of billing labels. It is low because their values are stored for every namespace and every day."""
 
 _LOG_REQUESTS: Final = 3
 """The lowest verbosity at which every request is logged, as in kube-apiserver."""
@@ -53,7 +53,10 @@ def parse(argv: Sequence[str], environ: Mapping[str, str] | None = None) -> Quot
 
 
 def config_of(options: argparse.Namespace, *, in_pod: bool = False) -> QuotaConfig:
-    """Builds and validates the configuration. `in_pod` says that a service account is available. Raises ConfigError."""
+    """Builds and validates the server's configuration from the parsed flags. Raises ConfigError.
+
+    Set `in_pod` if the process runs in a pod that has a service account.
+    """
     given = dict(vars(options))
     if given.get("stand_alone", False):
         if "kubeconfig" in given:

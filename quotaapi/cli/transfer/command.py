@@ -87,8 +87,8 @@ async def _import(options: argparse.Namespace) -> int:
 async def _verify(store: EtcdStore, revision: int) -> int:
     """Verifies a finished import, and returns the exit code.
 
-    It never returns 2, which means "not imported", because a second import would only find that the store
-    isn't empty.
+    If the verification itself fails, the code is 1 rather than 2. The code 2 would suggest repeating the
+    import, which can't work because the store is no longer empty.
     """
     try:
         return await verify_whole_store(store, revision)

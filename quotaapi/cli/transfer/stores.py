@@ -52,9 +52,9 @@ async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> i
 
 
 def _work_items_last(records: Iterable[Record]) -> Iterator[Record]:
-    """Moves the records for pending lifetime changes to the end of the import.
+    """Yields the records, with the pending changes of quota lifetimes last.
 
-    Each such record only applies to Shoots that were stored before it.
+    Such a change only applies to Shoots that were stored before it, so the Shoots have to be imported first.
     """
     work_items = []
     for record in records:

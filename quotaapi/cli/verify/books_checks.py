@@ -1,10 +1,14 @@
-"""Checks the daily spending in ledgers (their *books*), and its move to the history once a day has ended.
+"""Checks the daily spending that bills are computed from.
 
-Each write of a ledger must add exactly its previous rate, multiplied by the time since the ledger's previous
-timestamp. A day that ends is assigned to the *owners* (quotas and billing labels) that were stored before the
-write. It may only leave the ledger in a revision that adds the same amounts to the history, rounded down to
-the history's unit, and that lists the account under each of the day's quotas. Nothing else may change a
-recorded day until it is old enough to be pruned.
+A ledger keeps the spending of recent days, which the code calls its *books*. Once a day has ended, its
+spending moves from the ledger to the history. The rules are:
+
+* Each write of a ledger must add exactly its previous rate, multiplied by the time since the ledger's
+  previous timestamp.
+* A day that ends is assigned to the *owners* (quotas and billing labels) that were stored before the write.
+* A day may only leave the ledger in a revision that adds the same amounts to the history, rounded down to the
+  history's unit. That revision must also list the account in the index for each of the day's quotas.
+* Nothing else may change a recorded day until it is old enough to be pruned.
 
 These rules ensure that the history is correct when it is written, so a periodic verification never has to
 read it again.
@@ -28,8 +32,11 @@ TO_STAY = f"to be kept for {KEPT_DAYS} days"
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the history keys that these checks need: the days that a revision records, and their existing
-    index entries.
+    """Yields the keys of the history records that must be looked up before `check_books` can check a
+    revision.
+
+    These are the days that the revision writes, and any index entries for those days that it doesn't write
+    itself.
     """
     for key, record in step.changes.items():
         if key.startswith(DAYS) and record is not None:
@@ -46,7 +53,10 @@ def member_keys(recorded_day: Record) -> list[str]:
 
 
 def books_in(account: str, read: Callable[[str], Record | None]) -> list[StoredBooks]:
-    """Returns an account's daily spending from every record that contains it. There should be at most one."""
+    """Returns an account's daily spending, once for each record in which it is stored.
+
+    In a consistent store, the list has at most one item.
+    """
     return [books for key in keys_of(account) if (books := read_books(read(key)))]
 
 
@@ -142,13 +152,19 @@ def _check_ended_days(
 
 
 def _time_of_removal(books: StoredBooks, recorded: Mapping[date, Record]) -> int:
-    """Returns the earliest time at which a removed ledger could have become empty. The actual time isn't stored."""
+    """Estimates when a deleted ledger stopped spending, in Unix milliseconds.
+
+    The actual time isn't stored, so this returns the earliest time that fits the recorded days.
+    """
     days = [*recorded, date_of(books.at)] if books.today else [*recorded]
     return max([books.at, *map(end_of, days)])
 
 
 def _check_recorded(step: Step, key: str, added: Day, findings: Findings) -> None:
-    """Checks that a revision adds exactly the amounts in `added`, which may be empty, to a day in the history."""
+    """Checks that a revision increases a day in the history by exactly the amounts in `added`.
+
+    If `added` is empty, the day's amounts must stay the same.
+    """
     day, _ = split_dated_key(key)
     record = step.changes.get(key)
     if record is None:

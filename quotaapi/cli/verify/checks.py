@@ -137,10 +137,11 @@ def _check_usages(
 ) -> None:
     """Checks a namespace's QuotaUsage for one quota.
 
-    There must be exactly one QuotaUsage as long as the namespace has grants or charges on the quota, and its
-    content must be correct. Its metrics are only compared with the quota's metrics in revisions that wrote
-    it. That's because a quota can have very many QuotaUsages, which are updated in later revisions when its
-    limits change.
+    While the namespace has grants or charges on the quota, it must have exactly one QuotaUsage, with the
+    correct content.
+
+    The limits in a QuotaUsage are only checked in revisions that write it. They may lag behind the quota,
+    because a quota can have too many QuotaUsages to update in one revision.
     """
     findings.checks += 1
     quota, namespace = quota_in_namespace
@@ -173,7 +174,11 @@ def _check_usages(
 
 
 def _limits_in(state: VerifiedState, quota: StoredQuota, of: str | QuotaInNamespace) -> Sums:
-    """Returns a quota's limits including grants, for its total or, with `scope: project`, for one namespace."""
+    """Returns a quota's limits, including grants.
+
+    `of` says whose grants count. It is the quota's key for all grants, or a (quota, namespace) pair for the
+    grants of one namespace.
+    """
     hard = sums_of(quota.hard)
     for terms in state.grants_of[of].values():
         for metric in hard:
@@ -221,12 +226,11 @@ def _check_shown(key: str, expected: Sums, shown: Mapping[str, str], findings: F
 
 
 def check_growth(state: VerifiedState, affected: Affected, findings: Findings) -> None:
-    """Checks that a revision doesn't raise any usage above its limit, except through exempt changes (see
-    `Affected`).
+    """Checks that a revision doesn't raise any usage above its limit. Quotas with `action: Warn` are skipped.
 
-    If a revision also contains an increase that isn't exempt, that increase must have been within the limit.
-    It is assumed to have happened before an exempt change that raises the usage, and after one that lowers
-    it. Quotas with `action: Warn` are skipped.
+    Some changes are exempt from limits, such as a price change (see `Affected`). One revision can contain
+    both exempt and ordinary changes, and their order is unknown. The check assumes the most favorable order:
+    exempt decreases first, then the ordinary changes, and exempt increases last.
     """
     for key, before in affected.quotas.items():
         quota = state.quotas.get(key)

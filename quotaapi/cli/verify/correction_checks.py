@@ -27,7 +27,11 @@ from quotaapi.cli.verify.stored_spending import date_of
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the history keys that these checks need: the days that a revision corrects, and their Correction sums."""
+    """Yields the keys of the history records that must be looked up before a revision's Corrections can be
+    checked.
+
+    For each corrected day, these are its spending and the sum of its Corrections.
+    """
     for correction in _created(step):
         yield day_key(correction.date, correction.namespace)
         yield corrected_key(correction.date, correction.namespace)
@@ -105,9 +109,10 @@ def _created(step: Step) -> list[StoredCorrection]:
 
 
 def _find_day(step: Step, day: date, namespace: str) -> Day | None:
-    """Returns a namespace's spending on one day after the revision, in the history's unit.
+    """Returns a namespace's spending on one day, as of the end of the revision, or None if none is recorded.
 
-    Like any reader, it looks in the history first, and then in the ledger.
+    The result is in the history's unit. Like the server, this looks in the history first, and then in the
+    ledger.
     """
     if (record := step.after(day_key(day, namespace))) is not None:
         return read_day(record)

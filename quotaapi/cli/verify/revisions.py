@@ -13,13 +13,15 @@ from storage.interface import Backend, Expired, RawEvent
 from storage.paging import read_pages
 
 IDLE_SECONDS = 1.0
-"""After this long without events, the verifier's data is compared with etcd to see whether it has caught up."""
+"""How long to wait for the next event before checking whether the verifier has already seen every change."""
 LONGEST_IDLE_SECONDS = 8.0
 """The maximum time to wait for events on one watch.
 
 Every new watch makes etcd search its history from the start, which takes a while if etcd is busy. So the wait
-doubles after each watch without events, up to this limit. The limit is shorter than the time after which
-`storage.etcd.watch` writes the progress key, because a verification must not write anything.
+doubles after each watch without events, up to this limit.
+
+The limit must stay low, because `storage.etcd.watch` writes a progress key when a watch has been quiet for
+too long, and a verification must not write anything.
 """
 IDLE_ROUNDS = 12
 """The verification fails after this many consecutive watches without events."""
@@ -123,8 +125,9 @@ async def _follow(
 ) -> None:
     """Passes every revision after `span.first` to the verifier, up to `span.last`.
 
-    The last revision may have no event, if it was a write outside the prefix. So this also finishes when no
-    more events arrive and the verifier's data matches the content of etcd at the last revision.
+    The watch may never deliver the last revision, because that can be a write outside the key prefix. So
+    whenever events stop arriving, the verifier's data is compared with etcd at the last revision. If they
+    match, it is done.
     """
     reached = span.first
     idle = 0

@@ -4,9 +4,12 @@ Each write of a ledger must add exactly its previous rate, multiplied by the tim
 timestamp. Corrections are kept in a separate signed sum, which may only change by the Corrections that are
 created in the same revision.
 
-A namespace's sums move between its QuotaUsage and two hidden records, for idle and for retired spending. They
-must survive these moves for as long as their quota exists. A namespace and its quota's total must change with
-the same timestamp, so that the total always equals the sum of the namespaces.
+A namespace's totals are stored in its QuotaUsage while it uses the quota. At other times they are kept in one
+of two internal records, called *idle* and *retired*. The totals must survive the moves between these three
+places for as long as their quota exists.
+
+A namespace and its quota's total must change with the same timestamp, so that the total always equals the sum
+of the namespaces.
 """
 
 from collections import Counter
@@ -35,7 +38,12 @@ BudgetCorrections = Mapping[str, Sequence[StoredCorrection]]
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the history keys that these checks need: the retired sums that a revision changes or must restore."""
+    """Yields the keys of the history records that must be looked up before `check_spending` can check a
+    revision.
+
+    These are *retired* records, which keep the totals of namespaces that no longer use a quota. One is needed
+    if the revision changes it, or if its namespace starts using the quota again.
+    """
     for key, record in step.changes.items():
         if key.startswith(RETIRED_SPENDING):
             yield key
@@ -77,7 +85,10 @@ def check_spending(
 def _holders(
     keys: Sequence[str], read: Callable[[str], Record | None], quota_uids: Container[str]
 ) -> list[Record]:
-    """Returns the records under `keys` that contain budget spending, ignoring the retired sums of deleted quotas."""
+    """Returns the records under `keys` that contain spending against a budget.
+
+    Records under `RETIRED_SPENDING` are ignored if their quota has been deleted.
+    """
     return [
         record
         for record in filter(None, map(read, keys))
@@ -107,8 +118,9 @@ def _check_write(
 
 
 def _corrected(spending: StoredSpending, corrections: Sequence[StoredCorrection]) -> StoredSpending:
-    """Returns `spending` with the Corrections added to its `corrected` sums. A credit never takes a period
-    below zero.
+    """Returns `spending` with the Corrections added to its `corrected` sums.
+
+    A credit is capped, so that the spending in a budget period never becomes negative.
     """
     sums = {period: Counter(amounts) for period, amounts in spending.corrected.items()}
     for correction in corrections:

@@ -50,14 +50,15 @@ QuotaInNamespace = tuple[str, str]
 
 @dataclass(slots=True)
 class Affected:
-    """The keys of everything that is affected by one revision's changes.
+    """Collects the objects and ledgers that one revision affects, so that only these have to be checked.
 
-    `quotas` and `quotas_in_namespaces` also contain the expected charge before the revision. `namespaces`
-    contains each namespace's charge before the revision, but at the new prices.
+    Most fields are sets of keys. `quotas` and `quotas_in_namespaces` map each key to the charge that was
+    expected before the revision. `namespaces` does the same, but with the revision's price changes already
+    applied.
 
-    `exempt` is the part of each change that isn't subject to limits. It consists of repricing (an object's
-    charge changed, but its body didn't), the usage of namespaces that have joined a quota, and the `observed`
-    amounts of claims.
+    `exempt` is the part of each change that isn't subject to limits. It consists of price changes (an
+    object's charge changed, but its body didn't), the usage of namespaces that have joined a quota, and the
+    `observed` amounts of claims.
     """
 
     charged: set[str] = field(default_factory=set)
@@ -88,8 +89,9 @@ class VerifiedState:
         self.ledgers: dict[str, LedgerBalance] = {}
         self.grants: dict[str, StoredGrant] = {}
         self.grants_of: dict[str | QuotaInNamespace, dict[str, GrantedTerms]] = defaultdict(dict)
-        """The grants on a quota, either in all namespaces or in one. The inner keys are the names of the
-        QuotaRequests.
+        """The current grants, by the name of their QuotaRequest.
+
+        They are listed twice: under the quota's key, and under the pair (quota's key, namespace).
         """
         self.usages_of: dict[QuotaInNamespace, set[str]] = defaultdict(set)
         self.by_binding: dict[str, LedgerBalance] = defaultdict(LedgerBalance)

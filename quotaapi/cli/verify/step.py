@@ -26,11 +26,12 @@ _USAGE_PREFIXES: Final = (USAGES, IDLE_SPENDING, RETIRED_SPENDING)
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One revision, and the records as they were before it.
+    """The changes in one etcd revision, together with the records as they were before it.
 
-    `changes` maps each changed key to its new record, or to None if it was deleted. `followed` and `history`
-    contain the records before the revision. `history` may contain only the keys that the checks have asked
-    for. Days before `oldest_day` may have been pruned.
+    `changes` maps each changed key to its new record, or to None if it was deleted. The earlier records are
+    in two mappings. `followed` contains the ones that the verifier always keeps in memory. `history` contains
+    the records from the history of spending that were looked up for this revision. Days before `oldest_day`
+    may have been pruned.
     """
 
     changes: Mapping[str, Record | None]
@@ -59,7 +60,11 @@ def account_of(key: str) -> str | None:
 
 
 def keys_of(account: str) -> tuple[str, ...]:
-    """Returns the keys under which an account's spending can be stored. For a QuotaUsage, there are three."""
+    """Returns the keys under which an account's spending can be stored.
+
+    A namespace's own spending is always in its ledger. The spending of a QuotaUsage can also be in one of two
+    internal records, which keep it while the namespace isn't using the quota.
+    """
     if "/" in account:
         return tuple(prefix + account for prefix in _USAGE_PREFIXES)
     return (namespace_ledger_key(account),)

@@ -66,9 +66,11 @@ class LedgerBalance:
 class StoredCharge:
     """The verifier's view of a charged object, such as a claim or a Shoot.
 
-    `body` is a hash of the object, which is used to recognize repricing. `observed` is the part of a claim's
-    charge that isn't subject to limits. `spends` is the spending that the object declares, or None if it
-    spends its whole charge. Equal values are shared between objects, so they must not be modified.
+    `body` is a hash of the object. If the charge changes while the hash stays the same, the cause was a price
+    change. `observed` is the part of a claim's charge that isn't subject to limits. `spends` contains the
+    amounts that the object should be billed for, or None if it is billed for its whole charge.
+
+    Equal values are shared between objects, so they must not be modified.
     """
 
     bindings: tuple[str, ...]
@@ -167,9 +169,10 @@ def _balance_of(amounts: tuple[tuple[str, int], ...]) -> LedgerBalance:
 
 
 def _running(claim: Object) -> Sums | None:
-    """Returns the amounts that a cluster's claim should be spending, or None for any other claim.
+    """Returns the amounts that a claim should be billed for, or None if it isn't for an object in a cluster.
 
-    These are its status.running and, if that isn't empty, a count of one for the claim itself.
+    These are the amounts in its status.running. While anything is running, the claim itself also counts as
+    one.
     """
     if not (claim["spec"].get("objectRef") or {}).get("cluster"):
         return None
@@ -178,7 +181,10 @@ def _running(claim: Object) -> Sums | None:
 
 
 def _observed(claim: Object) -> Sums:
-    """Returns a claim's status.observed, plus a count of one for the claim itself if its spec asks for nothing."""
+    """Returns the part of a claim's charge that isn't subject to limits.
+
+    This is its status.observed. If its spec asks for nothing, the count of the claim itself is exempt too.
+    """
     observed = sums_of(_status(claim, "observed"))
     if not sums_of(claim["spec"].get("metrics")).total():
         observed[CLAIM_COUNT] = NANOS
@@ -274,7 +280,11 @@ def sums_of(charge: Charge | None) -> Sums:
 
 
 def rate_of(charge: Sums) -> Sums:
-    """Returns the spending rate of a stored charge. For `cpu`, that is the entry `cpu`, minus `-cpu`, plus `+cpu`."""
+    """Returns the amounts that a stored charge is spending.
+
+    A stored charge can have adjustment entries, whose names begin with `-` or `+`. For example, the result
+    for `cpu` is the entry `cpu`, minus the entry `-cpu`, plus the entry `+cpu`.
+    """
     rate: Sums = Counter()
     for name, nanos in charge.items():
         rate[name.lstrip("+-")] += -nanos if name.startswith("-") else nanos

@@ -126,10 +126,10 @@ def end_of(day: date) -> int:
 
 
 def wrong_metrics(expected: Sums, found: Sums) -> list[str]:
-    """Returns the metrics for which two sums differ.
+    """Returns the metrics whose amounts differ between `expected` and `found`.
 
-    If `found` has reached the maximum number of metric names, it is allowed to lack metrics whose names
-    aren't fixed.
+    The server only stores a limited number of metrics. Once `found` has reached that limit, a missing custom
+    metric isn't reported.
     """
     has_dropped = count_names(found) >= MAX_IDLE_NAMES
     return [

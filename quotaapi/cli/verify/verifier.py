@@ -1,5 +1,7 @@
-"""Checks that, at every revision, each ledger equals the sum of its objects' charges, and of their spending
-over time.
+"""Checks that every ledger is correct at every revision.
+
+A ledger's usage must equal the sum of its objects' charges, and its spending must equal what those objects
+have spent over time.
 
 The verifier starts with the content of etcd at one revision, and applies the changes of each later revision.
 After each revision, it only checks what that revision affects, so the work depends on the number of changes
@@ -39,12 +41,14 @@ class Statistics:
 
 
 class Verifier:
-    """Checks a sequence of etcd revisions. Call `load` once, and then `apply` for each revision. Both return
-    violations.
+    """Checks a sequence of etcd revisions.
 
-    With `growth`, it also reports revisions that raised a usage above its limit, unless the cause was
-    repricing or a namespace joining a quota. A day is allowed to be pruned once it is too old, judged by the
-    Unix time `now_seconds` or by the timestamp of any ledger.
+    Call `load` once, and then `apply` for each revision. Both return the violations that they find. With
+    `growth`, they also report revisions that raised a usage above its limit, unless the cause was a price
+    change or a namespace joining a quota.
+
+    Old days may be deleted from the history. To decide whether a day is old enough, the verifier uses the
+    Unix time `now_seconds` or the newest timestamp in any ledger, whichever is later.
     """
 
     def __init__(self, *, growth: bool = False, now_seconds: int = 0) -> None:
@@ -57,8 +61,10 @@ class Verifier:
         self._followed: dict[str, Record] = {}
 
     def add(self, records: Iterable[Record]) -> None:
-        """Adds a page of the first revision's records. Calling this before `load` avoids reading them all
-        into memory.
+        """Adds some of the first revision's records.
+
+        Call this for each page before calling `load`, so that the records don't all have to be in memory at
+        once.
         """
         for record in records:
             self._change(record.key, record)
