@@ -1,11 +1,10 @@
 """Implements locking, reading and committing for all writers in this process, on top of the watch cache.
 
-The newest value of a key comes from the watch cache, or from the recent writes that the cache hasn't received
-yet (`uncached_writes`), whichever is later. That value may still be stale, because other replicas write too.
-Every decision is therefore committed with guards on the keys that it depends on. When a guard fails, the
-key's current value is returned and remembered, so that the next evaluation uses it.
-
-Keys under `UNCACHED` are always read from etcd.
+The newest value of a key comes from the watch cache, unless this process knows of a later write that the
+cache hasn't received yet (see `uncached_writes`). That value may still be stale, because other replicas write
+too. Every transaction therefore has *guards*, which make it fail if a key that it depends on has changed.
+When a guard fails, the key's current value is returned and remembered, so that the next attempt uses it. Keys
+under `UNCACHED` are always read from etcd.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
@@ -30,7 +29,9 @@ from storage.versioner import revision_of
 
 LIVE_READ_SECONDS = 30.0
 MAX_LIVE_READS = 10_000
-"""Together with LIVE_READ_SECONDS, this limits the values that are remembered while the watch cache isn't loaded."""
+"""While the watch cache isn't loaded, values are read from etcd. Up to this many of them are remembered, each
+for LIVE_READ_SECONDS.
+"""
 
 Commit = Callable[[Transaction], Awaitable[Committed]]
 

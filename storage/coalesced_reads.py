@@ -21,7 +21,9 @@ class _SharedRequest(Generic[Answer]):
         self.keys: set[str] = set()
         self.outcome: Answer | Unavailable | None = None
         self.ended: asyncio.Event | None = None
-        """Signals that the attempt to send has ended. It is None unless a reader is sending or waiting to send."""
+        """An event that is set when the reader in charge of sending this request finishes, fails or is
+        cancelled. It is None while no reader is in charge.
+        """
 
 
 class CoalescedReads(Generic[Answer]):

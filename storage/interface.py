@@ -46,9 +46,10 @@ class HiddenIndex:
     Hidden records are internal records, such as ledgers, that API clients never see. Declare each index as a
     constant.
 
-    `values` returns the index values under which a record can be found. Hidden records can change thousands
-    of times per second, so `values` is only called again when the result of `source` has changed. `source`
-    must therefore be cheap. Neither function may raise an exception.
+    `values` returns the index values under which a record can be found. `source` returns the part of the
+    record that those values depend on, and `values` is only called again when that part changes. `source`
+    must be cheap, because hidden records can change thousands of times per second. Neither function may raise
+    an exception.
     """
 
     prefix: str
@@ -81,7 +82,9 @@ class Event:
 
     @property
     def shown_bytes(self) -> int:
-        """The size of the largest value that a watcher can receive for this event."""
+        """The size of this event's old or new value in bytes, whichever is larger. A watcher may receive
+        either of them.
+        """
         size = len(self.record.body)
         previous = self.previous_record
         return size if previous is None else max(size, len(previous.body))
@@ -302,8 +305,10 @@ class Backend(Protocol):
         """Returns the records under `prefix` in key order.
 
         They are read at the given past `revision`, or linearizably if `revision` is 0. `start_after` and
-        `end_before` are exclusive bounds that narrow the range. etcd counts all keys in the range regardless
-        of `limit`, so use `storage.paging.read_pages` to read a long range.
+        `end_before` are exclusive bounds that narrow the range.
+
+        To read a long range, use `storage.paging.read_pages` instead. Paging with `limit` alone is slow,
+        because etcd counts all keys in the range for every request.
 
         Raises Expired if the revision has been compacted, TooLargeResourceVersion if it is in the future, or
         Unavailable.
@@ -327,10 +332,12 @@ class Backend(Protocol):
     def history(
         self, after_revision: int, until_revision: int
     ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]], None]:
-        """Yields past revisions with their events, including the previous value of each changed key.
+        """Yields the revisions after `after_revision` with their events, including the previous value of each
+        changed key.
 
-        etcd must already have reached `until_revision`. The generator eventually yields that revision or a
-        later one, and the caller must then close it (see `aclosing`).
+        `until_revision` is the last revision that the caller needs, and etcd must already have reached it.
+        The generator doesn't stop by itself. It eventually yields that revision or a later one, and the
+        caller must then close it (see `aclosing`).
 
         Raises Expired if an event or a previous value has been compacted. Can also raise UnreadableRecord or
         Unavailable.

@@ -29,7 +29,11 @@ PAGE_BYTES: Final = 4 * 1024 * 1024
 """The approximate size of the records in one range request."""
 
 _SHORT_RANGE_PAGES: Final = 10
-"""A range of up to this many pages is not narrowed, because the extra requests would cost more than the counting."""
+"""A range of up to this many pages is read without splitting it into smaller ranges.
+
+Splitting saves etcd from counting keys repeatedly, but for a short range the extra requests would cost more
+than that.
+"""
 
 
 def next_page_keys(records: Sequence[Record], max_keys: int) -> int:

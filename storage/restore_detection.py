@@ -3,14 +3,14 @@
 A restored etcd issues the same revision numbers again, but with different contents. There are three signs of
 a restore:
 
-1. *A different cluster ID.* However, `etcdctl snapshot restore` computes the ID from the peer addresses, so
-   the ID may stay the same.
-2. *An older revision.* A linearizable read returns a revision below one that was seen earlier. However, if
-   other replicas keep writing, etcd soon passes every revision that this process has seen.
-3. *A different write ID* for the same key and revision. Each stored value contains the random ID of the etcd
-   transaction (Txn) that stored it, so two histories that agree on one write also agree on everything before
-   it. Each Txn therefore compares the write ID of the most recently written key that it guards, and before a
-   watch resumes, it checks the last write that the cache received.
+1. *A different cluster ID.* This sign can be missing, because `etcdctl snapshot restore` computes the ID from
+   the peer addresses, which may be unchanged.
+2. *An older revision.* A linearizable read returns a revision below one that was seen earlier. This sign is
+   short-lived. If other replicas keep writing, etcd soon passes every revision that this process has seen.
+3. *A different write ID* for the same key and revision. Each stored value contains a write ID, which includes
+   the random ID of the etcd transaction (Txn) that stored it. If two histories agree on one write, they also
+   agree on everything before it, so checking one recent write is enough. Each Txn checks the most recently
+   written key that it guards. A watch that resumes checks the last write that the cache received.
 
 In each case, the watch cache has to be reloaded. The checks for watches raise Expired, which makes the
 reflector reload it. The checks for reads and commits call `RestoreDetector.on_restore`.
@@ -77,13 +77,18 @@ class RestoreDetector:
         self._last_cached = None
 
     def newest_write(self, guards: Mapping[str, int]) -> SeenWrite | None:
-        """Returns the newest known write to any of the guarded keys. The etcd transaction verifies its write ID."""
+        """Returns the newest write that is known for any of the keys in `guards`, or None if none is known.
+
+        The etcd transaction checks that this key still has the same write ID, so that it fails if etcd was
+        restored.
+        """
         known = (self._writes.get(key) for key in guards)
         guarded = (write for write in known if write and write.revision == guards[write.key])
         return max(guarded, key=lambda write: write.revision, default=None)
 
     def read_shows_restore(self, seen: int, current: int) -> bool:
-        """Returns whether etcd's revision has gone backwards, and calls `on_restore` if it has.
+        """Returns whether etcd's revision has gone backwards, which means that etcd was restored. If so,
+        calls `on_restore`.
 
         `current` must come from a linearizable read that began after `seen` was observed.
         """
@@ -120,9 +125,9 @@ class RestoreDetector:
             raise
 
     async def check_history(self, read: ReadWriteId) -> None:
-        """Raises Expired if etcd's history doesn't contain the last write that the cache received.
+        """Checks that etcd wasn't restored, by reading back the last write that the cache received.
 
-        Raises Unavailable if etcd can't be reached.
+        Raises Expired if etcd's history doesn't contain that write, and Unavailable if etcd can't be reached.
         """
         write = self._last_cached
         if write is None:

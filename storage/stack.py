@@ -17,7 +17,11 @@ from storage.uncached_writes import MAX_ENTRIES, UncachedWrites
 
 @dataclass(frozen=True, slots=True)
 class CacheLimits:
-    """Size limits for the cache: events kept per resource, events queued per watch, and uncached writes."""
+    """The size limits of the watch cache.
+
+    `window_events` is the number of recent events to keep per resource, and `queue_events` is the number to
+    queue per watch. `uncached_writes` is the number of writes to remember until the cache receives them.
+    """
 
     window_events: int = WINDOW_EVENTS
     queue_events: int = QUEUE_EVENTS
@@ -52,7 +56,10 @@ def build(
     settings: ReflectorSettings = DEFAULT_SETTINGS,
     timeouts: ReadTimeouts = READ_TIMEOUTS,
 ) -> Stack:
-    """Creates and connects the storage components without starting them. `extracts` is keyed by resource prefix."""
+    """Creates and connects the storage components without starting them.
+
+    `extracts` maps the key prefix of each resource to the function that extracts its objects' `Facts`.
+    """
     cache = WatchCache(extracts, window=limits.window_events)
     fanout = Fanout(cache, queue_events=limits.queue_events)
 

@@ -15,8 +15,9 @@ from collections.abc import Callable
 from apis.meta.storage.transaction import Snapshot
 
 MAX_ENTRIES = 10_000
-"""The maximum number of entries. Beyond it, the oldest are dropped, which is harmless because a transaction's
-guards detect stale values.
+"""The maximum number of entries. When there are more, the oldest are dropped.
+
+That is safe. A writer may then see a stale value, but its transaction fails if the key has changed.
 """
 
 
@@ -54,8 +55,9 @@ class UncachedWrites:
         return self._entries.get(key)
 
     def drop_passed(self) -> None:
-        """Drops entries that the watch cache has caught up with, from the oldest up to the first that is
-        still needed.
+        """Drops the entries that are no longer needed because the watch cache has caught up with them.
+
+        It starts with the oldest entry, and stops at the first one that is still newer than the cache.
         """
         passed = self._cached_revision()
         entries = self._entries

@@ -1,19 +1,21 @@
-"""The storage keys of this API group's objects and internal records. `apis.meta.storage.keys` defines their
-general form.
+"""The storage keys of this API group's objects and internal records.
 
-.ledger/bindings/{resource}/{namespace}/{name}    a binding's ledger
-.ledger/quotas/{namespace}/{name}                 the number of bindings and grants that refer to a quota
-.ledger/namespaces/{namespace}/all                a namespace's ledger, daily spending and selecting quotas
-.spending/idle/{namespace}/{usage}                the spending of a QuotaUsage that currently doesn't exist
-~spending/{namespace}/{usage}                     the same, once the quota no longer selects the namespace
-~days/{date}/{account}                            the spending of one day (`admission.quota.history`)
-~members/{month}/{namespace}/{name}/{account}     an index of the accounts that have spent under a quota
-~corrected/{date}/{namespace}                     the sum of the Corrections for one day
-~refusals/{date}/{namespace}                      the refusals on one day (`admission.quota.refusal_records`)
-.internal/selectors                               written whenever a quota's selector changes
-.internal/lifetimes/{namespace}/{name}            a work item: apply a quota's lifetime to its clusters
-.internal/lifetimes/{namespace}/{name}/{resource}/{namespace}/{name}    the same for one binding's clusters
-.internal/counts/{resource}/{number}              written by each create that a core ResourceQuota counts
+`apis.meta.storage.keys` defines the general form of a key. A ledger is an internal record that stores the
+current usage of a namespace or a binding. The internal records have these keys:
+
+    .ledger/bindings/{resource}/{namespace}/{name}    a binding's ledger
+    .ledger/quotas/{namespace}/{name}                 the number of bindings and grants that refer to a quota
+    .ledger/namespaces/{namespace}/all                a namespace's ledger, daily spending, and the quotas that select it
+    .spending/idle/{namespace}/{usage}                a namespace's spending under a quota, while it has no QuotaUsage
+    ~spending/{namespace}/{usage}                     the same, once the quota no longer selects the namespace
+    ~days/{date}/{account}                            the spending of one day (`admission.quota.history`)
+    ~members/{month}/{namespace}/{name}/{account}     an index of the accounts that have spent under a quota
+    ~corrected/{date}/{namespace}                     the sum of the Corrections for one day
+    ~refusals/{date}/{namespace}                      the refusals on one day (`admission.quota.refusal_records`)
+    .internal/selectors                               written whenever a quota's selector changes
+    .internal/lifetimes/{namespace}/{name}            a work item: apply a quota's lifetime to its clusters
+    .internal/lifetimes/{namespace}/{name}/{resource}/{namespace}/{name}    the same for one binding's clusters
+    .internal/counts/{resource}/{number}              written by each create that a core ResourceQuota counts
 """
 
 from datetime import date

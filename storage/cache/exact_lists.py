@@ -1,9 +1,12 @@
 """Serves lists at an exact resourceVersion, which may point into the middle of an etcd transaction.
 
-etcd only stores whole revisions, but a resourceVersion identifies a position within a revision. The state at
-that version includes the revision's events up to that position, and none of the later ones. To get that
-state, this module reads the whole revision and undoes the later events. Otherwise a list would contain
-objects that are newer than its version, and a watch from that version would deliver them again.
+One etcd revision can contain several writes, and each of them has its own resourceVersion. A list at such a
+version must include the writes up to that one, but not the later writes of the same revision. Otherwise it
+would contain objects that are newer than the list itself, and a watch from the list's version would deliver
+them again.
+
+etcd can only read whole revisions. This module therefore reads the whole revision, and then undoes the later
+writes.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -1,18 +1,19 @@
 """Distributes the watch cache's events to the open watches.
 
-A watcher joins at a certain version. Any later events that are already in the cache's *window* of recent
-events become its backlog, and new events go into its queue. Joining is synchronous, and so is applying and
-publishing a revision (in `storage.cache.reflector`), so there is neither a gap nor an overlap between the
-backlog and the queue.
+A watcher joins at a certain version. The cache keeps a *window* of recent events, and the ones after that
+version become the watcher's backlog. New events go into the watcher's queue. No event can be missed or
+repeated between the backlog and the queue, because joining is synchronous, and so is applying and publishing
+a revision (in `storage.cache.reflector`).
 
 An event is offered to the watchers of its resource and to the watchers of its namespace. This takes two
 lookups, no matter how many other watchers there are. Selectors are applied when the event is offered, so a
 queue contains only events that its watcher will receive.
 
 A queue that reaches its size limit accepts no more events. `next` returns the queued events and then raises
-QueueFull, and the remaining events are available from the window or from etcd's history. Queues only
-reference events that are also in the window, so a full queue costs just a few kilobytes. If the window drops
-a queue's oldest event, the queue is emptied and treated as full.
+QueueFull. The watch can get the remaining events from the window or from etcd's history.
+
+A full queue costs just a few kilobytes, because it only references events that are also in the window. To
+keep it that way, a queue is emptied and treated as full as soon as the window drops one of its events.
 """
 
 import asyncio
@@ -27,9 +28,10 @@ from storage.interface import Event, EventFilter, Expired, StorageError
 QUEUE_EVENTS = 1_000
 HAND_OUT_EVENTS = 500
 HAND_OUT_BYTES = 64 * 1024
-"""The limits on how much one call to `next` returns, although a single event is always allowed.
+"""HAND_OUT_EVENTS and HAND_OUT_BYTES limit how much one call to `next` returns. A single larger event is
+still returned.
 
-They bound the time that the caller spends encoding, and the amount that a connection has to buffer.
+The limits bound the time that the caller spends encoding, and the amount that a connection has to buffer.
 """
 
 
@@ -106,10 +108,10 @@ class CacheWatcher:
         self._wake()
 
     def release(self, floor: int) -> None:
-        """Fails the watcher if it is still holding events that the cache has dropped, so that they can be
-        freed.
+        """Ends the watcher with QueueFull if the cache has dropped any of its undelivered events.
 
-        `floor` is the version after which the cache still has all events.
+        Otherwise a slow watcher would keep those events in memory. `floor` is the version after which the
+        cache still has all events.
         """
         waiting = self._backlog or self._queue
         if waiting and waiting[0].resource_version <= floor:
@@ -173,8 +175,10 @@ class Fanout:
             del self._watchers[prefix]
 
     def publish(self, events: Iterable[Event]) -> None:
-        """Offers a revision's events to the watchers. Call this right after the cache applies them, without
-        awaiting.
+        """Offers a revision's events to the watchers.
+
+        Call this right after the cache applies the events, with no `await` in between. Otherwise a watcher
+        that joins in the meantime could receive them twice.
         """
         if not self._watchers:
             return
@@ -202,7 +206,9 @@ class Fanout:
         self._fail_all(Expired("the watch cache was rebuilt"))
 
     def stop(self, why: str = "the watch cache has stopped") -> None:
-        """Ends all watchers with Unavailable. No events are lost, because clients can resume later or elsewhere."""
+        """Ends all watchers with Unavailable. No events are lost, because clients can resume later or on
+        another replica.
+        """
         self._fail_all(Unavailable(why))
 
     def _fail_all(self, failure: StorageError | Unavailable) -> None:
@@ -211,5 +217,7 @@ class Fanout:
                 watcher.fail(failure)
 
     def __len__(self) -> int:
-        """Returns the number of subscriptions that are neither closed nor catching up."""
+        """Returns the number of watches that are receiving live events. Watches that are still catching up
+        don't count.
+        """
         return sum(map(len, self._watchers.values()))

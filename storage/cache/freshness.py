@@ -6,7 +6,8 @@
     0 (any)                      it is loaded
 
 The 100 ms limit matters when etcd is shared with other tenants. Their writes advance etcd's revision, but the
-cache only receives events for its own keys.
+cache only receives events for its own keys, so it may not reach that revision for a long time. The read then
+goes to etcd instead.
 """
 
 from dataclasses import dataclass
@@ -19,10 +20,11 @@ from storage.versioner import list_version, revision_of
 
 @dataclass(frozen=True, slots=True)
 class ReadTimeouts:
-    """How long reads wait for the watch cache.
+    """The timeouts for reads that have to wait for the watch cache.
 
-    `catch_up_seconds` is the time allowed for the cache to reach etcd's current revision. `future_seconds` is
-    the time allowed for a version that etcd hasn't reached yet, and for the initial load of the cache.
+    `catch_up_seconds` is how long a read waits for the cache to reach etcd's current revision.
+    `future_seconds` is how long it waits for a version that etcd itself hasn't reached yet, or for the
+    initial load of the cache.
     """
 
     catch_up_seconds: float = 0.1
@@ -76,9 +78,10 @@ class Freshness:
         return await self._reflector.wait_until_synced(self._timeouts.future_seconds)
 
     async def wait_for_future(self, version: int) -> None:
-        """Waits for a version that etcd hasn't reached yet, and raises TooLargeResourceVersion on timeout.
+        """Waits for a version that etcd hasn't reached yet. Raises TooLargeResourceVersion on timeout.
 
-        The client may have received that version through another replica's etcd member, or before a restore.
+        A client can legitimately ask for such a version. It may have received it from a replica that talks to
+        another etcd member, or before etcd was restored from a backup.
         """
         if not await self._reflector.wait_for_revision(
             revision_of(version), self._timeouts.future_seconds

@@ -19,14 +19,15 @@ YIELD_OBJECTS = 256
 PAGE_KEYS = 100
 """The maximum number of keys in one range request.
 
-It bounds the size of a response when large records follow small ones, which a user can arrange by choosing
+The number of keys to request is estimated from the sizes of the previous records. This limit bounds the
+response if the next records turn out to be much larger. A user could cause that on purpose, by choosing
 object names.
 """
 
 CONCURRENT_RANGES = 4
 """The maximum number of concurrent range requests.
 
-Each response is decoded as a whole, which takes about ten times as much memory as the records in it.
+This bounds memory use. Decoding a response takes about ten times as much memory as the records in it.
 """
 
 _LABELS = ("group", "resource")
@@ -180,8 +181,9 @@ class EtcdLists:
         return seen
 
     def _interned(self, record: Record) -> Record:
-        """Returns the cached instance of `record` if it is identical, so that lists share unchanged records
-        in memory.
+        """Returns the watch cache's instance of `record` if the two are equal, and otherwise `record` itself.
+
+        This saves memory, because lists then share their unchanged records.
         """
         cached = self._cache.record(record.key)
         if cached is None or cached.mod_revision != record.mod_revision:

@@ -58,10 +58,10 @@ class ReflectorSettings:
     """Batch sizes and timeouts for the reflector.
 
     * `page_keys` is the maximum number of keys per request during the initial list.
-    * `slice_events` and `slice_bytes` limit how much is applied before yielding to other tasks, so that the
-      queues of client watches don't overflow.
+    * `slice_events` and `slice_bytes` limit how much the reflector applies before it yields to other tasks.
+      Client watches need that time to drain their queues.
     * `silence_seconds` is how long the etcd watch may be silent before it is checked.
-    * The two delays are the bounds of the backoff after failures.
+    * `first_delay_seconds` and `longest_delay_seconds` are the bounds of the backoff after failures.
     """
 
     page_keys: int = MAX_PAGE_KEYS
@@ -88,9 +88,10 @@ class Reflector:
     ) -> None:
         """Creates the reflector without starting it.
 
-        `jitter` must return a number in [0, 1). `on_applied` is called after every revision. `on_reloaded` is
-        called before the cache's contents are replaced, because anything known about earlier revisions may
-        predate a restore of etcd.
+        `jitter` must return a number in [0, 1). `on_applied` is called after every revision.
+
+        `on_reloaded` is called just before the cache's contents are replaced. It should discard anything that
+        is known about earlier revisions, because etcd may have been restored since then.
         """
         self._backend = backend
         self._cache = cache
@@ -111,7 +112,9 @@ class Reflector:
         self.filled = asyncio.Event()
         """An event that is set when the cache becomes ready for the first time."""
         self.fault = ""
-        """The error message if an unreadable value is keeping the cache from becoming ready. Otherwise it is empty."""
+        """The error message while an unreadable value in etcd prevents the cache from loading, and otherwise
+        an empty string.
+        """
 
     @property
     def synced(self) -> bool:
@@ -182,9 +185,10 @@ class Reflector:
         return await self.wait_for_revision(0, timeout_seconds)
 
     async def _session(self) -> bool:
-        """Loads or verifies the cache, and then applies events until the etcd watch ends.
+        """Runs one etcd watch, and applies its events until it ends.
 
-        Returns True if the next session should start immediately, without a backoff.
+        Before that, it loads the cache if necessary, or else checks that etcd wasn't restored. Returns True
+        if the next watch should start immediately, without a backoff.
         """
         if self._must_load:
             await self._load()
@@ -224,7 +228,10 @@ class Reflector:
                 await asyncio.sleep(0)
 
     async def _follow(self) -> bool:
-        """Applies events from the etcd watch. Returns True if it was silent for too long, and False if it ended."""
+        """Applies events from the etcd watch until the watch ends or has been silent for too long.
+
+        Returns True after a silence, and False if the watch ended.
+        """
         monotonic = asyncio.get_running_loop().time
         silence_seconds = self._settings.silence_seconds
         stream = self._backend.events(self._cache.revision)

@@ -68,7 +68,9 @@ RETRY_SECONDS: Final = 1.0
 """How long to wait after a failed read. The delay is shared by all watches, because many may be waiting."""
 
 _MIN_SEGMENT_BYTES = 64 * 1024
-"""The size that is assumed for an empty segment. This limits the number of cached segments."""
+"""The size that is counted for a segment even if it is empty. Without it, any number of empty segments could
+be cached.
+"""
 _EVENT_BYTES = 1_000
 """The estimated memory overhead of an event, for its `Facts` and Python objects, excluding the stored values."""
 
@@ -90,7 +92,10 @@ class Segment:
 
 
 def start_of(version: int) -> int:
-    """Returns the etcd revision after which the history must be read for a watch that resumes at `version`."""
+    """Returns the last etcd revision whose events are all at or before `version`.
+
+    A watch that resumes at `version` has to read the history after that revision.
+    """
     revision = revision_of(version)
     return revision if position_of(version) == LAST_POSITION else max(revision - 1, 0)
 
@@ -119,8 +124,9 @@ class Replay:
     async def segment(self, version: int, until: int, *, is_next: bool = False) -> Segment:
         """Returns a segment that contains the events right after `version`. Raises Expired or Unavailable.
 
-        If a new segment has to be read, it ends no later than revision `until`, which must be after
-        `version`. Set `is_next` if the caller's previous segment ended at `version`.
+        If no cached segment fits, a new one is read. It ends no later than revision `until`, which must be
+        after `version`. Set `is_next` if the caller's previous segment ended at `version`. The new segment
+        then starts exactly there, rather than at an earlier, aligned revision.
         """
         start = start_of(version)
         found = self._covering(start)
@@ -191,9 +197,10 @@ class Replay:
 
 @dataclass(slots=True)
 class _SegmentBuilder:
-    """Decodes past events into a segment.
+    """Decodes past events and collects them into a segment.
 
-    The `Facts` that are extracted for a key's new value are reused as the previous facts of its next event.
+    If a key changes several times, each of its values is decoded only once: the `Facts` from one event are
+    reused as the `previous_facts` of the next.
     """
 
     extracts: Mapping[str, Extract]

@@ -72,8 +72,8 @@ class ResourceStore:
     def by_index(self, index: str, value: str, *, limit: int = 0) -> list[Record]:
         """Returns the records that have the given value in an index, in key order.
 
-        With a `limit`, it returns an arbitrary subset, so that the time taken doesn't depend on the number of
-        matches.
+        If there are more than `limit` matches, it returns an arbitrary subset of them rather than the first
+        ones. That keeps it fast however many matches there are.
         """
         keys = self._indexes.get(index, {}).get(value, ())
         some = islice(keys, limit) if limit else keys

@@ -34,13 +34,14 @@ from storage.versioner import list_version, revision_of
 HAND_OUT_EVENTS: Final = 128
 """The maximum number of past events that one call to `next` returns.
 
-The result is also limited to HAND_OUT_BYTES, but contains at least one event. A client that stops reading
-keeps this much in memory.
+The result is also limited to HAND_OUT_BYTES, but always contains at least one event. These limits bound the
+memory that is tied up by a client that stops reading.
 """
 
 JOIN_EVENTS: Final = 16
-"""A watch switches to live events once it is at most this many events behind. These remaining events are
-filtered without yielding to other tasks.
+"""A watch switches to live events once it is at most this many events behind.
+
+The number is small because these last events are filtered without yielding to other tasks.
 """
 
 
@@ -149,7 +150,10 @@ class CacheSubscription:
             raise Expired("the watch cache was rebuilt")
 
     async def _replayed(self) -> tuple[Sequence[Event], int]:
-        """Reads the next events from etcd's history. Returns them with the version up to which they are complete."""
+        """Reads the next events from etcd's history.
+
+        Returns the events, and the version up to which the history has now been read.
+        """
         until = revision_of(self._cache.floor(self._prefix))
         while True:
             try:
@@ -164,10 +168,10 @@ class CacheSubscription:
                 return segment.later(self._reached), list_version(segment.until)
 
     async def _selected(self, found: Sequence[Event], end: int) -> Sequence[Event]:
-        """Returns the matching events in `found`, up to the limits for one call to `next`, and advances
-        `progress`.
+        """Filters `found` down to the events that this watch should receive, and advances `progress`.
 
-        `found` must contain all events up to the version `end`.
+        It stops early if it reaches the limits for one call to `next`. `found` must contain all events up to
+        the version `end`.
         """
         events: list[Event] = []
         size = 0

@@ -27,9 +27,10 @@ WINDOW_EVENTS = 10_000
 """The number of recent events that are kept per resource. Fewer are kept if they are large."""
 
 BYTES_PER_EVENT = 8 * 1024
-"""The memory budget per event. All windows together use at most `window` times this many bytes.
+"""The average memory that an event may use. All cached events together use at most `window` times this many
+bytes.
 
-An ordinary write needs less than this, even including the events for its quota.
+An ordinary write needs less than this, even if you include the events for its quota.
 """
 
 _MIN_WINDOW_BYTES = 1024 * 1024
@@ -45,7 +46,11 @@ class WatchCache:
     """
 
     def __init__(self, extracts: Mapping[str, Extract], *, window: int = WINDOW_EVENTS) -> None:
-        """Creates an empty cache for the resources in `extracts`, which is keyed by resource prefix."""
+        """Creates an empty cache.
+
+        `extracts` maps the key prefix of each resource to the function that extracts its objects' `Facts`.
+        `window` is the number of recent events to keep per resource.
+        """
         self._extracts = extracts
         self._prefixes = {group_resource_of(prefix)[1]: prefix for prefix in extracts}
         self._window_size = window
@@ -75,10 +80,10 @@ class WatchCache:
         return SnapshotBuilder(self._extracts)
 
     def apply(self, revision: int, raw_events: Sequence[RawEvent]) -> list[Event]:
-        """Advances the cache to `revision` by applying its events, and returns the events that concern API
-        objects.
+        """Advances the cache to `revision` by applying that revision's events.
 
-        A revision that has already been applied is ignored, because a resumed watch may deliver it again.
+        Returns the events for API objects, leaving out those for hidden keys. A revision that has already
+        been applied is ignored, because a resumed watch may deliver it again.
         """
         if revision <= self.revision:
             return []
@@ -140,9 +145,11 @@ class WatchCache:
         return entry.record if entry is not None else None
 
     def entries(self, prefix: str, start_after: str = "") -> list[CachedObject]:
-        """Returns a new list of the objects under the prefix of a resource or namespace, in key order.
+        """Returns the objects under `prefix`, in key order. The list is a copy, so later updates don't change
+        it.
 
-        For any other prefix, it returns the hidden records under that prefix, with empty `Facts`.
+        `prefix` normally selects a resource, or a resource in one namespace. For any other prefix, the result
+        contains the hidden records under it, with empty `Facts`.
         """
         store = self._stores.get(resource_prefix_of(prefix))
         if store is not None:
@@ -215,7 +222,8 @@ def event_filter(
 ) -> EventFilter | None:
     """Returns the function that selects the events for a watch, or None if the watch receives all events.
 
-    A watch is always notified when an object starts or stops matching its selector.
+    With `spec_changes_only`, updates that don't change an object's generation are skipped. They are still
+    delivered if they make the object start or stop matching `predicate`.
     """
     if predicate is None and not spec_changes_only:
         return None

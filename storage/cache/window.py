@@ -12,7 +12,10 @@ from storage.interface import Event, Facts
 _LABEL_BYTES: Final = 150
 """The estimated memory use of a decoded label, which is about five times the size of its JSON."""
 _HEADER_ENTRY_BYTES: Final = 450
-"""The estimated memory use of a decoded header entry. Only short headers are shared between records."""
+"""The estimated memory use of one decoded entry in a record's header.
+
+Records can share a short header, but each long one takes up its own memory.
+"""
 
 
 def value_bytes(record: Record | None, facts: Facts | None) -> int:
@@ -26,8 +29,8 @@ def value_bytes(record: Record | None, facts: Facts | None) -> int:
 def event_bytes(event: Event) -> int:
     """Estimates the memory use of an event in bytes.
 
-    Only the larger of its old and new values is counted, because the other is shared with a neighbouring
-    event.
+    A key's new value in one event is its old value in the next, and both events share it. To avoid counting
+    values twice, only the larger of the two is counted.
     """
     return max(
         value_bytes(event.record, event.facts),
@@ -36,11 +39,12 @@ def event_bytes(event: Event) -> int:
 
 
 class Window:
-    """The recent events of one resource, in version order. It keeps at least `size` events, unless it is
-    shrunk.
+    """The recent events of one resource, in version order.
 
-    The window contains every event after the version `floor`. That is the version of the newest dropped
-    event, or the version at which the cache was loaded. `bytes` is the estimated memory use of the events.
+    The window keeps the latest `size` events or slightly more, unless `shrink` is called to save memory. It
+    contains every event after the version `floor`. Initially, `floor` is the version at which the cache was
+    loaded, and later it is the version of the newest dropped event. `bytes` is the estimated memory use of
+    the events.
     """
 
     __slots__ = ("_event_bytes", "_events", "_size", "_slack", "_versions", "bytes", "floor")

@@ -32,12 +32,13 @@ _LONGEST_PAUSE_SECONDS = 1.0
 
 
 class Epoch:
-    """A fencing key that every etcd Txn from one commit queue compares, so that old Txns can be invalidated.
+    """A fencing key, which lets a commit queue invalidate all the etcd Txns that it has sent so far.
 
-    Writing the key begins a new epoch. From then on, no earlier Txn can be applied, even if a copy of it is
-    still somewhere in the network. The key doesn't exist until it is first written. It is never deleted,
-    because that would revalidate the Txns that expected it to be absent. This costs about 150 bytes for each
-    queue that has ever written.
+    Every Txn from the queue requires this key to be unchanged. Writing the key begins a new *epoch*. From
+    then on, no earlier Txn can be applied, even if its request is still somewhere in the network.
+
+    The key doesn't exist until it is first written. It is never deleted, because Txns that expected it to be
+    absent would then become valid again. This costs about 150 bytes for each queue that has ever written.
 
     `name` is the full key in base64. `revision` is its mod_revision, or 0 while the key doesn't exist.
     """
@@ -51,8 +52,8 @@ class Epoch:
     async def bump(self, timeout_seconds: float) -> int:
         """Begins a new epoch and returns its revision. If it raises Unanswered or Unavailable, call it again.
 
-        A lost response is harmless. Bumping twice has the same effect as bumping once, and if the next Txn
-        compares an outdated revision, it fails and reads the new one.
+        A lost response is harmless, because bumping twice has the same effect as bumping once. At worst, the
+        next Txn expects an outdated revision. It then fails its compare, and the current revision is read.
         """
         put = b'{"key":"%b","value":"%b"}' % (self.name, wire.b64(records.EMPTY))
         answer = await self._store.client.call("/kv/put", put, timeout_seconds=timeout_seconds)
@@ -65,7 +66,7 @@ class CommitTimeouts:
     """The timeouts that apply to commits.
 
     `attempt_seconds` limits a single request to etcd. `deadline_seconds` limits how long a transaction waits
-    to be sent, and how long the server tries to determine its outcome.
+    to be sent. It also limits how long the server keeps trying to find out whether a Txn was applied.
     """
 
     attempt_seconds: float
@@ -93,8 +94,9 @@ class CommitStatistics:
 class Attempt:
     """A single attempt to commit a group of transactions to etcd.
 
-    If the outcome is unclear, the attempt keeps trying to determine it. It calls `on_pause` before each pause
-    between these tries, so that queued transactions can still time out.
+    If it is unclear whether etcd applied the group, for example because the response was lost, the attempt
+    keeps checking until it knows or the deadline passes. That holds up the queue, so it calls `on_pause`
+    between checks to let queued transactions time out.
     """
 
     def __init__(
@@ -238,10 +240,14 @@ class Attempt:
         error: TransactionError | StorageError,
         if_not_applied: Callable[[], Sequence[Pending]] | None = None,
     ) -> Sequence[Pending]:
-        """Determines whether the Txn was applied, and returns the transactions that must be sent again.
+        """Determines whether the Txn was applied after an unclear response, and returns the transactions to
+        send again.
 
-        If the Txn wasn't applied and no longer can be, this returns the result of `if_not_applied`, or all of
-        the group's transactions if that isn't given.
+        * If it was applied, its transactions succeed, and the result is empty.
+        * If it wasn't, the result is all of its transactions. If `if_not_applied` is given, its result is
+          returned instead.
+        * If the outcome can't be determined, the transactions fail with OutcomeUnknown, and the result is
+          empty.
         """
         backoff = Backoff(_FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         pause_seconds = backoff.next() if if_not_applied is None else 0.0
@@ -303,10 +309,12 @@ class Attempt:
     async def _handle_no_space(self, full: NoSpace, *, outstanding: bool) -> None:
         """Determines the Txn's outcome after etcd has responded with "database space exceeded".
 
-        etcd also returns this error for the write that filled the database, even though that write was
-        applied. `outstanding` means that the error was the response to bumping the epoch, and that the
-        response to the Txn itself was lost. In that case, a Txn that isn't found now may still be applied
-        later.
+        The error doesn't prove that the Txn failed. etcd also returns it for the write that filled the
+        database, and that write is applied.
+
+        Set `outstanding` if the Txn's own response was lost, and the error came from bumping the epoch
+        afterwards. The Txn could then still be applied later, so if it isn't found now, its outcome is
+        unknown.
         """
         self._store.space_alarm.raised()
         try:

@@ -22,13 +22,17 @@ from storage.etcd import records, wire
 from storage.etcd.store import EtcdStore
 
 MARKER: Final = INTERNAL + "import-has-not-finished"
-"""The key that marks an import in progress. A server that refuses to start logs it, so its name explains the
-problem.
+"""The key that marks an import in progress.
+
+A server that finds it refuses to start and logs the key, so the name is chosen to explain the problem.
 """
 
 _MAX_PUTS: Final = 100
 _MAX_BYTES: Final = 512 * 1024
-"""Transactions stay well below etcd's default limits of 128 operations and 1.5 MiB. A larger record is sent alone."""
+"""The maximum size of one transaction. A record that is larger than this is sent alone.
+
+Together with _MAX_PUTS, it stays well below etcd's default limits of 128 operations and 1.5 MiB.
+"""
 
 
 class CannotLoad(Exception):
@@ -90,7 +94,8 @@ async def _begin(store: EtcdStore, marker: bytes) -> None:
 def _batches(data: Iterable[Record]) -> Iterator[list[tuple[str, bytes]]]:
     """Splits records into batches that each fit into one transaction.
 
-    Each record is represented by its key and the part of its encoded value that follows the write ID.
+    Each record becomes a (key, encoded value) pair. The value still lacks its write ID, which is added when
+    the batch is sent.
     """
     batch: list[tuple[str, bytes]] = []
     size = 0

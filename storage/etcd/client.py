@@ -87,7 +87,8 @@ class Client:
     ) -> None:
         """Creates the client without connecting.
 
-        Raises OSError if a socket's path is too long and a shorter symbolic link to it can't be created.
+        If the path of a Unix socket is too long, the client uses a shorter symbolic link to it. Raises
+        OSError if that link can't be created.
         """
         if not endpoints:
             raise ValueError("at least one etcd endpoint is needed")
@@ -129,7 +130,7 @@ class Client:
     async def call(
         self, method: str, body: bytes, *, timeout_seconds: float | None = None
     ) -> wire.Message:
-        """Sends a request that may modify data, so it is never sent twice.
+        """Sends a request that may modify data. It is never sent twice.
 
         Another endpoint is tried only if no connection could be opened. Raises Unanswered, Unavailable, or
         one of the errors that `response_error` returns.
@@ -248,8 +249,11 @@ class Client:
 
     @contextmanager
     def _exchange(self, endpoint: _Endpoint) -> Iterator[None]:
-        """Wraps a request and counts it. On a connection error, marks the endpoint as failed and translates
-        the error.
+        """A context manager for one request to `endpoint`, which counts the request and handles connection
+        errors.
+
+        After a connection error, the endpoint is avoided for a while, and the error is raised as a storage
+        error.
         """
         self._calls += 1
         try:
@@ -273,8 +277,8 @@ class Stream:
     async def next(self) -> wire.Message:
         """Returns the next message. No data is lost if the call is cancelled.
 
-        Raises Unavailable when the stream ends. Also raises the errors from `response_error`, except for
-        Unanswered.
+        Raises Unavailable when the stream ends, or one of the errors that `response_error` returns.
+        Unanswered is converted to Unavailable, because a stream never writes anything.
         """
         try:
             result: wire.Message = decode_answer(200, await self._line()).get("result", {})

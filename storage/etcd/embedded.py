@@ -165,7 +165,7 @@ class EmbeddedEtcd:
         return self._stopping
 
     async def _end_orphan(self) -> None:
-        """Kills an etcd process that was left running by a server that was killed, if there is one."""
+        """Kills any etcd process that a previous server left running in this directory when it was killed."""
         pid_file = self._directory / _PID_FILE
         # The kernel may already be killing it.
         if await _is_released(pid_file, within_seconds=1.0):
@@ -275,7 +275,10 @@ def data_directory(directory: Path) -> Path:
 
 
 def membership_arguments() -> list[str]:
-    """Returns the command-line flags that make etcd a single-member cluster. Restoring a snapshot needs them too."""
+    """Returns the command-line flags that make etcd a single-member cluster.
+
+    They are used both to start etcd and to restore a snapshot.
+    """
     peer = f"unix://{_PEER_SOCKET}"
     return [
         "--name=quotaapi",

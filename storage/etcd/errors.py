@@ -51,7 +51,9 @@ _UNCERTAIN = frozenset(
         GRPCCode.Unavailable,
     }
 )
-"""The gRPC codes after which a write may have been applied, unless the error message is more specific."""
+"""The gRPC codes that leave it unclear whether a write was applied. A recognized error message takes
+precedence over the code.
+"""
 
 _MEANINGS: Mapping[type[Exception], type[Exception]] = {
     etcd3_errors.ErrCompacted: Expired,
@@ -115,7 +117,8 @@ def _beginning(data: bytes | bytearray) -> str:
 def connection_error(url: str, error: Exception) -> TransactionError:
     """Translates an aiohttp error into a storage error.
 
-    The request is only known not to have been sent if no connection could be opened.
+    If no connection could be opened, nothing was sent, and the result is Unreachable. In every other case
+    etcd may have received the request, so the result is Unanswered or its subclass Disconnected.
     """
     text = f"etcd at {url}: {describe(error)}"
     if isinstance(error, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError):

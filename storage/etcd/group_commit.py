@@ -1,5 +1,8 @@
 """Group commit: merges many of the server's transactions into a single etcd transaction, called a Txn.
 
+Each transaction has *guards*, which are the revisions that it requires its keys to have. They become the
+Txn's compares.
+
 *Why.* Each Txn costs etcd one consensus round and one fsync, and costs this process about 0.4 ms of CPU, no
 matter how much it contains. So while one Txn is in flight, further transactions wait in a queue, and when the
 response arrives, they are sent together as one *group*. A lone transaction is sent immediately, and groups
@@ -12,40 +15,42 @@ succeeded alone, and every write gets its own position within one revision.
 
 *Large values.* etcd's gateway takes ten times as long for a 500 KB value as for an ordinary Txn. Transactions
 with a large value therefore use a second queue, which has its own Txn in flight and its own epoch (see
-below). There is no ordering between the two queues. Conflicts between them are detected in the same way as
-between two replicas, by *guards*: the revisions that a transaction requires its keys to have.
+below). There is no ordering between the two queues. Guards detect conflicts between them, just as they do
+between two replicas.
 
-*A failed compare* means that this copy of the Txn was not applied. All guarded keys are then read at one
-revision. Transactions whose guarded keys have changed get a TransactionConflict with the current values, and
-the others are sent again, ahead of the queue. (The Txn's failure branch could read the keys in the same
-request. But etcd decodes and checks that branch for every Txn, which makes a single write 10% slower, and a
-replica that is the only writer never needs it.)
+*A failed compare* means that this request was not applied. All guarded keys are then read at one revision.
+Transactions whose guarded keys have changed get a TransactionConflict with the current values. The others are
+sent again, ahead of the queue. (The Txn's failure branch could read the keys in the same request. But etcd
+decodes and checks that branch for every Txn, which makes a single write 10% slower, and a replica that is the
+only writer never needs it.)
 
-*A lost response.* The Txn may or may not have been applied, and it may still be applied later, when a stalled
-connection recovers. Its guards don't make it safe to resend: a key that was created and then deleted is
-absent again, so a late copy would find its guards satisfied. Two copies must never be applicable at the same
-time, so the server proceeds as follows:
+*A lost response.* The Txn may or may not have been applied. It may even be applied later, when a stalled
+connection recovers. Its guards don't make it safe to resend. For example, suppose that the resent Txn creates
+a key, and someone then deletes it. If the original request arrives after that, it finds the key absent and
+creates it again. The original request must therefore be invalidated before the Txn is resent:
 
-1. It bumps (rewrites) the *epoch*, a key that every Txn from this queue compares. After that revision,
-   nothing that was sent earlier can be applied.
-2. It reads the events between the last revision that was known before the Txn was sent and the new epoch. If
-   a value contains the Txn's ID, the Txn was applied. Reading the current values wouldn't be enough, because
-   another replica may have overwritten or deleted them.
+1. The server bumps (rewrites) the *epoch*, a key that every Txn from this queue compares. After that
+   revision, nothing that was sent earlier can be applied.
+2. It reads the events from just before the Txn was sent up to the new epoch. If a value contains the Txn's
+   ID, the Txn was applied. Reading the current values wouldn't be enough, because another replica may have
+   overwritten or deleted them.
 3. If the Txn was applied, its transactions succeed. Otherwise they are sent again, ahead of the queue, with a
    new ID and in the new epoch.
 4. If the first two steps fail, they are retried until the deadline, because etcd may be restarting. After the
    deadline, or if the events have been compacted, the result is OutcomeUnknown.
 
-*A duplicated Txn.* A proxy or a library may send a request twice. The second copy always fails its compares.
-Either the first copy replaced a value, which now has a new revision, or the group replaces no value, in which
-case the Txn also bumps the epoch (`txn_merging.Group.bumps_epoch`). This is true even if the second copy
-arrives after the keys have been deleted. If the server receives the response to the second copy, the values
-that it reads afterwards contain this Txn's ID, which shows that it was applied. If those values are
-inconclusive (`guard_state`), the outcome is determined in the same way as after a lost response.
+*A duplicated Txn.* A proxy or a library may send the same request twice. The duplicate always fails its
+compares, even if the keys have been deleted in the meantime. If the Txn overwrites a value, that value's
+revision has changed. If it doesn't, the Txn also bumps the epoch, for exactly this purpose
+(`txn_merging.Group.bumps_epoch`).
+
+The server may receive only the response to the duplicate, which reports a failed compare. The values that it
+then reads contain this Txn's ID, which shows that the Txn was applied after all. If those values are
+inconclusive (see `guard_state`), the outcome is determined in the same way as after a lost response.
 
 *A full database.* The error "database space exceeded" also leaves the outcome open, because etcd returns it
-for the write that filled the database, too. But in that case nothing is in flight any more, and the epoch
-can't be bumped, so the server reads the written keys instead.
+even for the write that filled the database, which is applied. A full database can't bump the epoch, but it
+doesn't have to, because nothing is in flight any more. The server reads the written keys instead.
 
 *Overload.* At most `max_waiting` transactions can wait, and further ones are refused. A transaction that has
 waited `deadline_seconds` to be sent or resent fails with Unavailable, which means that nothing was written.
@@ -128,7 +133,7 @@ class GroupCommit:
 
     @property
     def max_operations(self) -> int:
-        """The maximum number of guards in one transaction, which is also the maximum number of writes."""
+        """The maximum number of keys that one transaction can guard or write."""
         return self._limits.writes
 
     def statistics(self) -> CommitStatistics:

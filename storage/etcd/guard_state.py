@@ -1,10 +1,11 @@
-"""Infers the outcome of an etcd Txn whose compare failed, from a later read of its guarded keys and the
-epoch.
+"""Works out whether an etcd Txn was applied, after etcd has reported that its compare failed.
 
-A failed compare only shows that one copy of the Txn wasn't applied, namely the copy that etcd responded to. A
-proxy or a library may have sent another copy, which was applied earlier or will arrive later. In that case
-the transactions do take effect, and their callers must not be told otherwise. See `group_commit` for the
-protocol.
+A failed compare doesn't settle the question, because a proxy or a library may have sent the same request
+twice. The other request may have been applied already, or may still arrive. The Txn then does take effect, so
+its callers must not be told that it failed.
+
+This module draws its conclusions from a later read of the Txn's guarded keys and its epoch key. See
+`group_commit` for these terms and for the protocol.
 """
 
 from collections.abc import Mapping, Sequence
@@ -38,10 +39,10 @@ class GuardState:
         }
 
     def applied_at(self, txn_id: bytes) -> int:
-        """Returns the revision at which the Txn was applied, or 0 if the current values don't show that it
-        was.
+        """Returns the revision at which the Txn was applied, by looking for its ID in the current values.
 
-        It looks for the Txn's ID in the values of the written keys and the epoch key.
+        It checks the keys that the Txn writes, and the epoch key. Returns 0 if the ID isn't found. That
+        doesn't prove that the Txn wasn't applied, because its values may have been overwritten.
         """
         guards = zip(self._group.guards, self._ranges, strict=True)
         for found in (self._epoch, *(r for key, r in guards if key in self._group.written)):
@@ -51,16 +52,20 @@ class GuardState:
         return 0
 
     def inapplicable_after(self) -> int | None:
-        """Returns a revision after which no copy of the Txn can be applied.
+        """Returns a revision after which the Txn can no longer be applied, even if its request was
+        duplicated.
 
-        A copy may have been applied before that revision, and everything that it wrote may have been
-        overwritten or deleted since, so the caller has to search the events up to that revision. Returns 0 if
-        a copy could still be applied, in which case the epoch has to be bumped first. Returns None if no copy
-        has been applied and none can be.
+        The result tells the caller what to do next:
 
-        Two rules decide this. No copy can be applied once a guarded value has changed, although a key that
-        was guarded as absent can become absent again. And no copy has been applied if a value that it would
-        replace is unchanged, although a key that is absent now may have been created and deleted.
+        * None: The Txn wasn't applied and never will be, so there is nothing more to check.
+        * A revision: The Txn may have been applied earlier, and its values overwritten or deleted since.
+          Search the events up to this revision.
+        * 0: A duplicate could still be applied. Bump the epoch first, and then search the events.
+
+        Two rules decide this. First, if a guarded value has changed, the Txn can't be applied any more.
+        Second, if a value that the Txn would overwrite is unchanged, the Txn hasn't been applied. Neither
+        rule works for a key that was guarded as absent, because such a key can be created and then deleted
+        again.
         """
         guards = self._group.guards
         if not self._group.written:

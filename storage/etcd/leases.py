@@ -1,8 +1,8 @@
 """etcd leases, which keep a key alive for as long as its owner keeps renewing the lease.
 
-The exclusive rights that the key gives its owner expire automatically. An owner that was paused may believe
-that it still has them after etcd has expired the lease. The owner's writes are therefore guarded by the key's
-mod_revision, so that they fail if the key is gone or belongs to somebody else.
+The key acts as a lock that is released automatically if its owner disappears. However, an owner that was
+paused may not have noticed that its lease has expired. Each of the owner's writes therefore requires the key
+to have the same mod_revision, so that it fails if the key is gone or belongs to somebody else.
 """
 
 from apis.meta.storage.transaction import Unavailable
@@ -35,7 +35,10 @@ class EtcdLeases:
         await self._call("/lease/revoke", {"ID": lease})
 
     async def holder(self, key: str) -> int:
-        """Returns the mod_revision of `key`, which identifies its holder, or 0 if it has none. Raises Unavailable."""
+        """Returns the mod_revision of `key`, or 0 if nobody holds the key. Raises Unavailable.
+
+        The mod_revision identifies the current holder, who received the same number from `take`.
+        """
         _, found = await self._store.read([key])
         return found[key].mod_revision
 

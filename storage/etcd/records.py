@@ -8,10 +8,9 @@ The first 39 bytes are the *write ID*. It contains the data that isn't known unt
 base64 encoding of a value is simply the encoded write ID followed by the encoded remainder. The remainder
 therefore has to be encoded only once, even if the transaction is sent several times.
 
-`v` is the format version, a single digit. A record that has a different format, or a field that this server
-doesn't know, is rejected entirely, because it may contain a charge that would otherwise be ignored. A server
-that encounters such a record stops serving and gives up leadership, so it doesn't delete, recount or repair
-anything.
+`v` is the format version, a single digit. The server rejects a record that has a different format or an
+unknown header field, because reading only part of it could miss a charge. A server that encounters such a
+record stops serving and gives up leadership, so it doesn't delete, recount or repair anything.
 """
 
 from functools import lru_cache
@@ -33,14 +32,15 @@ _EMPTY_HEADER = b"}"
 
 _FIELDS = frozenset({"v", "p", "t", *HEADER_FIELDS})
 _LONGEST_SHARED = 2048
-"""The size in bytes of the longest header that is cached, which is enough for about thirty machine types.
-Caching longer headers would take too much memory.
+"""Decoded headers of up to this many bytes are cached, so that records can share them.
+
+That is enough for about thirty machine types. Caching longer headers would take too much memory.
 """
 
 _ZERO_ID = _WRITE_ID % (0, b"0" * 16)
 _EMPTY_REST = _EMPTY_HEADER + b"\n{}"
 EMPTY = _ZERO_ID + _EMPTY_REST
-"""A placeholder value for keys of which only the revision matters."""
+"""A placeholder value, for keys that are only written to change their revision."""
 
 
 def write_id(position: int, txn_id: bytes) -> bytes:
@@ -91,7 +91,11 @@ def decode(key: str, mod_revision: int, value: bytes) -> Record:
 
 
 def _header(encoded: bytes) -> Header | None:
-    """Decodes a header. Returns None if it contains unknown fields, which would be lost if it were written back."""
+    """Decodes a header, or returns None if it contains unknown fields.
+
+    Such a header has to be rejected, because the unknown fields would be lost the next time the record is
+    written.
+    """
     may_repeat = len(encoded) <= _LONGEST_SHARED and UNIQUE_HEADER_MARK not in encoded
     return (_shared_header if may_repeat else _decode_header)(encoded)
 

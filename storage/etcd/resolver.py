@@ -20,11 +20,10 @@ _log = logging.getLogger(__name__)
 
 
 class LastKnownResolver(ThreadedResolver):
-    """An aiohttp resolver that remembers the last known addresses. Create it inside the event loop, and
-    `close` it.
+    """An aiohttp resolver that falls back to a host's last known addresses if DNS is slow or down.
 
-    A slow lookup continues in the background, and later connections use its result. There is at most one
-    lookup per name at a time.
+    Create it inside the event loop, and `close` it when you are done. A slow lookup continues in the
+    background, and later connections use its result. There is at most one lookup per name at a time.
     """
 
     def __init__(self) -> None:
@@ -51,7 +50,11 @@ class LastKnownResolver(ThreadedResolver):
             lookup.cancel()
 
     async def _look_up(self, name: _Name) -> OSError | None:
-        """Refreshes the addresses of a name. An error is returned instead of raised, since nobody may be waiting."""
+        """Looks up a name and remembers its addresses.
+
+        An error is returned rather than raised, because this runs as a background task that nobody may be
+        waiting for.
+        """
         try:
             self._known[name] = await super().resolve(*name)
         except OSError as error:

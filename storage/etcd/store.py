@@ -19,8 +19,9 @@ from storage.restore_detection import RestoreDetector, SeenWrite
 
 PROGRESS_KEY = INTERNAL + "progress"
 _PAGE_KEYS = 500
-"""The maximum number of keys per response. That is about 1 MB of ordinary objects, which is decoded without
-yielding to the event loop.
+"""The maximum number of keys per response, which is about 1 MB of ordinary objects.
+
+It is limited because decoding a response blocks the event loop.
 """
 
 
@@ -57,7 +58,7 @@ class EtcdStore:
         self.space_alarm = SpaceAlarm(client)
         self.restores = RestoreDetector()
         self._last_delivered = 0
-        """The revision of the last event that the current call to `events` has delivered."""
+        """The revision of the last event that `events` has delivered. It is reset to 0 whenever a new watch starts."""
 
     def full_key(self, key: str) -> bytes:
         return self.prefix + key.encode()
@@ -245,7 +246,7 @@ class EtcdStore:
                 )
 
     async def _write_id_at(self, key: str, revision: int) -> bytes:
-        """Implements `storage.restore_detection.ReadWriteId`."""
+        """Returns the write ID that `key` had at `revision`. See `storage.restore_detection.ReadWriteId`."""
         try:
             return seen_write(key, await self._get(key, revision)).write_id
         except FutureRevision:

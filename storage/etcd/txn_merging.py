@@ -15,12 +15,16 @@ from storage import versioner
 from storage.etcd import records, wire
 
 RESERVED_COMPARES = 3
-"""The number of compares that a Txn needs in addition to its guards: one for the epoch, and two for a write
-ID (see `storage.restore_detection`).
+"""The number of compares that every Txn reserves in addition to its guards.
+
+One checks the epoch key (see `group_commit`), and two check that etcd wasn't restored (see
+`storage.restore_detection`).
 """
 _COMPARE_BYTES = 40
 _WRITE_BYTES = 24
-"""The overhead in bytes that etcd's encoding adds to each guard (above) and each write, rounded up."""
+"""_COMPARE_BYTES and _WRITE_BYTES are the overhead that etcd's encoding adds to each guard and each write,
+rounded up.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,8 +42,8 @@ class TxnLimits:
     def writes(self) -> int:
         """The maximum number of writes per Txn.
 
-        Two of the positions in a revision are reserved: one for the epoch key, and one for the versions of
-        lists.
+        Each write needs its own position in the revision (see `storage.versioner`). Two positions are
+        reserved: one for the epoch key, and one for the resourceVersions of lists.
         """
         return min(self.guards, POSITIONS - 2)
 
@@ -54,7 +58,9 @@ class Pending:
     written: frozenset[str]
     compares: Mapping[str, bytes]
     writes: Sequence[tuple[bytes, bytes | None]]
-    """For each put, the JSON before and after its write ID. For each delete, its complete JSON and None."""
+    """The pre-encoded writes. A put is a pair of the JSON before its write ID and the JSON after it. A delete
+    is a pair of its complete JSON and None.
+    """
     replaces: bool
     """Whether the transaction overwrites an existing key."""
     size: int
@@ -146,12 +152,14 @@ class Group:
 
     @property
     def bumps_epoch(self) -> bool:
-        """Whether the Txn also writes the epoch key, after all other writes, so that it can't be applied
-        twice.
+        """Whether the Txn must also write the epoch key, so that it can't be applied twice.
 
-        A group that overwrites a value doesn't need this, because the value's old revision never comes back,
-        and the new value contains the Txn's ID. But a group that only creates keys could be applied again
-        after they were deleted, and a group that only deletes keys leaves no ID behind.
+        This is needed unless the group overwrites an existing value. A group that only creates keys could be
+        applied again after someone has deleted them. A group that only deletes keys would leave no Txn ID
+        behind to show that it was applied. Overwriting a value solves both problems, because the old revision
+        never comes back, and the new value contains the ID.
+
+        The epoch key is written after all other keys.
         """
         return bool(self.written) and not self.replaces
 

@@ -59,7 +59,7 @@ class EtcdWatch:
         self._stream = stream
         self._after = self._last = after_revision
         self._is_complete = after_revision <= 0
-        """Whether it has been verified that no events after the watch's start were lost to compaction."""
+        """Whether the watch has checked that compaction didn't remove any of the events that it should deliver."""
         self._silence_seconds = progress_seconds
         self._grace_seconds = progress_seconds / 5
         self._is_behind = False
@@ -89,7 +89,12 @@ class EtcdWatch:
             check_revision(self._last, await self._store.current_revision())
 
     async def next(self) -> Sequence[RawRevision]:
-        """Returns the next revisions, if there are any. A revision without events is a progress notification."""
+        """Waits for the next message from etcd, and returns the revisions that it completes, each with its
+        events.
+
+        The result can be empty, for example after a silence. A revision without events is a progress
+        notification.
+        """
         is_checking = self._is_behind or self._expected_revision
         try:
             async with asyncio.timeout(
@@ -168,11 +173,12 @@ def _by_revision(events: Sequence[wire.Message]) -> list[RawRevision]:
 def decode_history_event(
     relative_key: Callable[[bytes], str], raw: wire.Message, index: int
 ) -> HistoryEvent:
-    """Decodes a past event together with the key's previous value. `index` is its position in its revision.
+    """Decodes a past event together with the key's previous value. `index` is the event's position in its
+    revision.
 
-    etcd silently omits `prev_kv` if the previous value has been compacted. This is detected from `version`,
-    which counts the changes to a key since its creation: only version 1 has no previous value. Raises Expired
-    or UnreadableRecord.
+    Raises Expired if the previous value has been compacted. etcd doesn't report this, and just omits
+    `prev_kv`, as it does for a newly created key. The two cases are told apart by the key's `version`, which
+    is 1 only for a new key. Raises UnreadableRecord if a value can't be decoded.
     """
     kv = raw["kv"]
     prev_kv = raw.get("prev_kv")
