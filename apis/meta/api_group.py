@@ -28,8 +28,8 @@ class Subresource:
 class ApiGroup:
     """The kinds in one API group and version, in the order in which discovery lists them.
 
-    `subresources` and `tables` are keyed by the resource's plural name. An entry in `tables` replaces the
-    declaration of a kind when it is rendered as a Table, which lets the columns depend on the server's
+    `subresources` and `tables` are keyed by the resource's plural name. If a kind has an entry in `tables`,
+    that declaration is used to render it as a Table. This lets its columns depend on the server's
     configuration.
     """
 

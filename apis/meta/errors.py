@@ -47,8 +47,9 @@ class StatusError(Exception):
         self.warnings: tuple[str, ...] = ()
 
     def warned(self, warnings: Sequence[str]) -> StatusError:
-        """Returns a copy of the error with additional warnings. The original isn't modified, as requests may
-        share it.
+        """Returns a copy of the error with additional warnings.
+
+        It makes a copy because several requests may share the same error.
         """
         copy = StatusError(
             self.code,
@@ -116,7 +117,10 @@ def no_subresource(
 
 
 def already_exists(resource: Resource, name: str, *, terminating: bool = False) -> StatusError:
-    """Returns a 409 error for a name that is taken. If `terminating` is set, it says the object is being deleted."""
+    """Returns a 409 error for a name that is already taken.
+
+    Set `terminating` if the existing object is being deleted, so that the message mentions it.
+    """
     message = f"{resource.group_resource} {go_quote(name)} already exists"
     if terminating:
         message = f"object is being deleted: {message}"
@@ -178,7 +182,9 @@ def invalid(kind: str, group: str, name: str, errors: Sequence[FieldError]) -> S
 
 
 def unprocessable(why: str) -> StatusError:
-    """Returns a 422 error for a well-formed patch that can't be applied. Unlike kube-apiserver, it says why."""
+    """Returns a 422 error for a well-formed patch that can't be applied. Unlike in kube-apiserver, the
+    message gives the reason.
+    """
     return StatusError(422, "Invalid", why, details={})
 
 
@@ -308,10 +314,10 @@ def service_unavailable(message: str, seconds: int = 1) -> StatusError:
 
 
 def insufficient_storage(message: str) -> StatusError:
-    """Returns a 507 error for when etcd is full. kube-apiserver returns a 500 in this case.
+    """Returns a 507 error which reports that etcd is full. kube-apiserver returns a 500 in this case.
 
-    The error has no retryAfterSeconds, because client-go would then retry ten times before showing the
-    message.
+    The error deliberately omits retryAfterSeconds. With it, client-go would retry ten times before showing
+    the message.
     """
     return StatusError(507, "InsufficientStorage", message)
 

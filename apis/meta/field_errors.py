@@ -52,9 +52,10 @@ MAX_DESCRIBED_DEFAULTS: Final = 10
 def explain_defaults(
     errors: Sequence[FieldError], defaulted: Mapping[str, str]
 ) -> list[FieldError]:
-    """Extends the errors about defaulted fields with a note that says where the default value came from.
+    """Adds a note to each error about a defaulted field, saying where the default value came from.
 
-    `defaulted` maps the path of each field that the client omitted to the object that supplied its default.
+    Without it, users would see an error about a value that they never wrote. `defaulted` maps the path of
+    each defaulted field to the object that supplied the default.
     """
     return [
         FieldError(error.type, error.field, f"{error.message}; this is the default of {by}")
@@ -65,7 +66,11 @@ def explain_defaults(
 
 
 def describe_defaults(defaulted: Mapping[str, str]) -> list[str]:
-    """Describes which fields were defaulted and from where, for a refusal that isn't about one particular field."""
+    """Returns a sentence for each defaulted field, saying where its value came from.
+
+    These are added to a refusal that isn't about one particular field. For errors that are, use
+    `explain_defaults`.
+    """
     return [
         f"{path} is the default of {by}"
         for path, by in islice(defaulted.items(), MAX_DESCRIBED_DEFAULTS)
@@ -81,7 +86,10 @@ def invalid(path: str, value: object, detail: str) -> FieldError:
 
 
 def type_invalid(path: str, value: object, detail: str) -> FieldError:
-    """Returns an error for a value of the wrong type. As in apimachinery, `value` is the name of its JSON type."""
+    """Returns an error for a value of the wrong type.
+
+    As in apimachinery, pass the name of the value's JSON type as `value`, rather than the value itself.
+    """
     return FieldError(ErrorType.TYPE_INVALID, path, _join(f"Invalid value: {show(value)}", detail))
 
 
@@ -135,7 +143,9 @@ def _join(text: str, detail: str) -> str:
 
 
 MAX_SHOWN = 4096
-"""The maximum number of characters of a value that a message shows. A value can be as long as the request body."""
+"""Values in error messages are cut off after this many characters, because a value can be as long as the
+request body.
+"""
 
 
 def show(value: object) -> str:

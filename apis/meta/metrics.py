@@ -115,11 +115,11 @@ class _Collected:
 
 
 def exposition(families: Iterable[Metric]) -> bytes:
-    """Renders metrics in the Prometheus text format, with the same spelling of names and labels as
-    kube-apiserver.
+    """Renders metrics in the Prometheus text format, spelled in the same way as kube-apiserver's.
 
     Unlike the Go client, `prometheus_client` writes the bucket bound 1 as `le="1.0"`, and appends `_total` to
-    every counter. Both would break queries that were written for kube-apiserver.
+    every counter. This function undoes both, because they would break queries that were written for
+    kube-apiserver.
     """
     text = re.sub(rb'le="(\d+)\.0"', rb'le="\1"', generate_latest(_Collected(families)))
     for name, declared in DECLARED.items():

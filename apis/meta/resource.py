@@ -55,22 +55,22 @@ class Resource:
       are derived from them.
     * `server_status` names the top-level fields of `status` that only the server writes.
     * `initial_status` returns the status of a new object, given its creator's name and its creationTimestamp.
-    * `in_use_finalizer` is a finalizer that keeps a deleted object for as long as the final admission step
-      raises `InUseError` for it.
+    * `in_use_finalizer` is a finalizer that keeps a deleted object until it is no longer in use. The final
+      admission step reports that it is still in use by raising `InUseError`.
     * `released_finalizer` is a finalizer that is removed by a delete request with `releaseFinalizer=true`.
       This lets the controller that owns the finalizer delete an object in a single request.
     * `watch_instead` tells clients what to watch instead, if the kind can be listed but not watched.
-    * `list_parameters` maps each list query parameter that is specific to this kind to its OpenAPI type and
-      description.
-    * `stable_part` returns an object without the fields that change when other objects are written. These
-      fields are recomputed on every write.
+    * `list_parameters` declares the kind's own query parameters for lists. It maps each name to an OpenAPI
+      type and a description.
+    * `stable_part` returns an object without the fields that depend on other objects, such as a quota's
+      usage. These fields are recomputed on every write.
     * `defaults` modifies an object in place to fill in the defaults that depend on other fields.
     * `rules` performs the validation that a schema can't express. It receives the new object, and the old
       object or None.
     * `warnings` returns warnings about a valid object, like a strategy's WarningsOnCreate and
       WarningsOnUpdate.
-    * `selectable_fields` maps each field that selectors support, other than metadata.name and
-      metadata.namespace, to a function that returns its value.
+    * `selectable_fields` maps each field that a field selector can use to a function that returns its value.
+      metadata.name and metadata.namespace are always supported.
     * `indexes` maps each watch cache index to a function that returns an object's values in that index.
     """
 

@@ -132,7 +132,10 @@ _SCALES = (
     (2 * _YEAR, _DAY, "d", 0, "", 0),
     (8 * _YEAR, _YEAR, "y", _DAY, "d", 365),
 )
-"""The thresholds from duration.HumanDuration. A second, smaller unit is shown only while it is still significant."""
+"""The units in which ages are displayed, as in apimachinery's duration.HumanDuration.
+
+For example, 5 hours are shown with their minutes, but 20 hours are not.
+"""
 
 
 def human_duration(duration: timedelta) -> str:

@@ -55,14 +55,19 @@ _ENCODABLE_DEPTH = 254
 """The maximum nesting depth that orjson can encode. A unit test verifies this number."""
 
 _WRAPPING = _ENCODABLE_DEPTH - MAX_DEPTH
-"""The number of lists to wrap a value in, so that orjson's own depth limit enforces MAX_DEPTH."""
+"""The number of lists that a value is wrapped in to check its depth.
+
+orjson then fails to encode the result exactly if the value is nested deeper than MAX_DEPTH.
+"""
 
 _INDENTED_DEPTH = 20
 """Values that are nested deeper than this aren't indented, because that could make them 200 times as large."""
 
 _MAX_GROWTH = 4
 _SHORT_BYTES = 64 * 1024
-"""Indented output above this size may be at most _MAX_GROWTH times as large as the compact JSON."""
+"""Small output is always indented. Above this size, it is only indented if that makes it at most _MAX_GROWTH
+times as large.
+"""
 
 _WHITESPACE = b" \t\r\n"
 _DIGITS = bytes.maketrans(b"123456789", b"000000000")
@@ -174,7 +179,9 @@ def json_equal(one: Any, other: Any) -> bool:
 
 
 def encode_pretty(obj: Any) -> bytes:
-    """Encodes a value as indented JSON for `?pretty=true`. Falls back to compact JSON if that would be too large."""
+    """Encodes a value as indented JSON, for `?pretty=true`. If indenting would make it too large, it is left
+    compact.
+    """
     try:
         _encode_bounded(obj, _ENCODABLE_DEPTH - _INDENTED_DEPTH)
     except DecodeError:
@@ -195,7 +202,9 @@ def deep_copy(value: Any) -> Any:
 
 
 def encode_yaml(obj: Any) -> bytes:
-    """Encodes a value as block-style YAML. If that would be too large, nested values use the compact flow style."""
+    """Encodes a value as block-style YAML. If indenting would make it too large, nested values use the
+    compact flow style.
+    """
     text = serialise(obj, _INDENTED_DEPTH)
     return serialise(obj, 1) if _has_grown_too_much(text, obj) else text
 
@@ -232,9 +241,10 @@ def _loads_bounded(data: bytes) -> Any:
 
 
 def _encode_bounded(value: Any, wrapping: int = _WRAPPING) -> bytes:
-    """Encodes `value` wrapped in `wrapping` nested lists, and raises DecodeError if the result is too deep.
+    """Encodes a value as JSON, and raises DecodeError if it is nested too deeply.
 
-    The wrapping effectively lowers orjson's own depth limit, `_ENCODABLE_DEPTH`.
+    orjson's own depth limit is fixed at `_ENCODABLE_DEPTH`. To enforce a lower one, the value is first
+    wrapped in `wrapping` nested lists. These lists are included in the result.
     """
     wrapped = value
     for _ in range(wrapping):

@@ -14,11 +14,16 @@ MAX_REPORTED_DUPLICATES = 100
 """The maximum number of duplicate fields that are reported. A body could contain a hundred thousand."""
 
 MAX_PATH = 1024
-"""The maximum length of a field path in a message, so that a long key isn't copied for every value nested in it."""
+"""The maximum length of a field path in a message.
+
+Without a limit, one very long key would be repeated in the path of every value below it.
+"""
 
 INT_MIN = -(2**63)
 INT_MAX = 2**64 - 1
-"""INT_MIN and INT_MAX bound the integers that can be stored. Any others would silently become floats."""
+"""INT_MIN and INT_MAX are the smallest and largest integers that can be stored. orjson would silently turn
+any others into floats.
+"""
 
 
 class DecodeError(ValueError):
@@ -53,7 +58,7 @@ def yaml_error(problem: str) -> DecodeError:
 
 
 def shrink_to_fit(encoded: bytes) -> bytes:
-    """Copies bytes that orjson returned, so that they take no more memory than their length.
+    """Returns a copy of orjson's output that takes no more memory than its length.
 
     orjson allocates for the worst case: at least 4 KB for any value, and 32 KB for a 1.9 KB object. `len`
     doesn't show this, so a cache of such results would exceed its size limit many times over.

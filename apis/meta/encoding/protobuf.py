@@ -13,10 +13,9 @@ from typing import Any, Final, Union
 MEDIA_TYPE: Final = "application/vnd.kubernetes.protobuf"
 
 Fields = Mapping[int, tuple[str, Union["Fields", None]]]
-"""The declaration of a protobuf message.
+"""The declaration of a protobuf message, as a map from field number to (JSON name, type).
 
-It maps each field number to the field's JSON name, and to either the fields of a nested message or None for a
-string.
+The type is None for a string, or another `Fields` for a nested message.
 """
 
 _MAGIC: Final = b"k8s\x00"
@@ -69,7 +68,7 @@ def decode_object(data: bytes, declared: Fields) -> dict[str, Any]:
 def _message(data: bytes, declared: Fields) -> dict[str, Any]:
     """Decodes the `declared` fields of a message. Empty strings are omitted, as with Go's `omitempty`.
 
-    The recursion can't go deeper than the declaration.
+    It only recurses into declared fields, so a deeply nested message can't exhaust the stack.
     """
     found: dict[str, Any] = {}
     for number, value in _members(data):

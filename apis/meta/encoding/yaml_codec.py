@@ -31,10 +31,14 @@ MAX_ALIASED_BYTES = 1 << 20
 """The maximum total size that a document's aliases may expand to, measured as JSON."""
 
 _MAX_TAG_DIRECTIVES = 100
-"""The maximum number of %TAG directives. libyaml compares each one with all the others in a single call."""
+"""The maximum number of %TAG directives.
+
+It is limited because libyaml compares each directive with all the others, which takes quadratic time in a
+single call.
+"""
 
 _MAX_TAG_PREFIX = 256
-"""The maximum length of a %TAG prefix. libyaml copies the prefix for every node that uses it."""
+"""The maximum length of a %TAG prefix. It is limited because libyaml copies the prefix for every node that uses it."""
 
 _UNSET: Any = object()
 _MERGE: Any = object()
@@ -68,7 +72,7 @@ def _events(data: bytes) -> Iterator[yaml.Event]:
 
 
 def _go_message(error: yaml.YAMLError) -> str:
-    """Formats a YAML error with the same line number that go-yaml, another port of this parser, would report."""
+    """Formats a YAML error with the same line number that Go's YAML parser (go-yaml) would report."""
     if not isinstance(error, yaml.MarkedYAMLError):
         return str(getattr(error, "reason", "")) or "invalid document"
     line = 0

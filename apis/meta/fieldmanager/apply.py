@@ -172,7 +172,7 @@ class Applier:
 
 
 def _type_meta(config: Mapping[str, Any]) -> tuple[str, str]:
-    """Returns (kind, apiVersion) as Go would parse them. Both are empty if apiVersion has more than one slash."""
+    """Returns an object's (kind, apiVersion). As in Go, both are empty if apiVersion contains more than one slash."""
     texts = (config.get(key) for key in ("kind", "apiVersion"))
     kind, version = (text if isinstance(text, str) else "" for text in texts)
     return ("", "") if version.count("/") > 1 else (kind, version)
@@ -187,17 +187,19 @@ def _joined(messages: list[str]) -> str:
 def _pruned(
     kind: ObjectType, merged: Object, *, last: FieldSet, applied: FieldSet, owned: list[FieldSet]
 ) -> Object:
-    """Removes the fields that the manager applied last time, and that no manager owns any longer.
+    """Removes the fields that the manager applied last time but no longer applies, unless another manager
+    owns them.
 
-    `owned` contains the field sets of all managers, including the new configuration. There are three steps:
+    `last` and `applied` are the fields of the manager's previous and new configurations. `owned` contains the
+    field sets of all managers, including `applied`. There are three steps:
 
-    1. Remove everything that the manager applied last time.
+    1. Remove everything in `last`.
     2. Restore the fields that are in `owned`.
-    3. Of the fields that are still missing, remove only those that the manager had applied and that nobody
-       owns.
+    3. Compare the result with `merged` to see which fields are missing. Remove those from `merged`, but only
+       if they are in `last` and nobody owns them.
 
-    An undeclared field, a map key or a list item is removed together with its contents, even if another
-    manager has come to own some of those contents through an update.
+    An undeclared field, a map key or a list item is always removed as a whole. That is true even if another
+    manager owns some of its contents through an update.
     """
     if not field_set.difference(last, applied):
         return merged
@@ -217,7 +219,11 @@ def _pruned(
 
 
 def _last_applied_fields(live: Object, kind: ObjectType, api_version: str) -> FieldSet:
-    """Returns the fields in the last-applied annotation whose values haven't changed since that client-side apply."""
+    """Returns the fields that were set by the last client-side apply and still have the same values.
+
+    They are read from the last-applied annotation. kubectl's server-side apply may take them over without a
+    conflict. The result is empty if the annotation is missing or invalid.
+    """
     text = (live["metadata"].get("annotations") or {}).get(LAST_APPLIED)
     if not text:
         return {}

@@ -10,7 +10,9 @@ from apis.meta.structured_merge import field_set
 from apis.meta.structured_merge.field_set import FieldSet
 
 Conflicts = list[tuple[Entry, FieldSet]]
-"""The managedFields entries of other managers, each paired with its fields that the apply would change."""
+"""A list of conflicts. Each is a pair of another manager's managedFields entry, and the fields in it that the
+apply would change.
+"""
 
 
 class ConflictsError(Exception):

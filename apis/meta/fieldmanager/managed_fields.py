@@ -65,7 +65,10 @@ def in_order(entries: Entries) -> Entries:
 
 
 def capped(entries: Entries) -> Entries:
-    """Limits the number of Update entries to MAX_UPDATE_MANAGERS by merging the oldest ones for each API version."""
+    """Limits the number of Update entries to MAX_UPDATE_MANAGERS.
+
+    If there are too many, the oldest ones are merged into one `ancient-changes` entry per API version.
+    """
     updates = [entry for entry in entries if entry["operation"] == UPDATE]
     surplus = len(updates) - MAX_UPDATE_MANAGERS
     if surplus <= 0:

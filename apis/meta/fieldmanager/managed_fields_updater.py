@@ -34,7 +34,9 @@ from apis.meta.structured_merge.schema_conversion import STATUS, object_type
 from apis.meta.values import Object
 
 BEFORE_APPLY: Final = "before-first-apply"
-"""The manager that is given ownership of the existing fields when an untracked object is first applied."""
+"""The name of the field manager that takes over all existing fields when an object without managedFields is
+first applied.
+"""
 
 _EMPTY: Final[Object] = {"metadata": {}}
 
@@ -76,11 +78,11 @@ class ManagedFieldsUpdater:
         subresource: str = "",
         given: Any = ABSENT,
     ) -> Entries:
-        """Returns the managedFields entries after `new` has replaced `old`, or the stored list if nothing
-        changed.
+        """Returns the managedFields entries for an update from `old` to `new`. If nothing changed, these are
+        the stored entries.
 
-        `given` is the managedFields value that the client sent. It replaces the stored entries, unless it is
-        invalid or the request updates a subresource.
+        `given` is the managedFields value that the client sent, which normally replaces the stored entries.
+        It is ignored if it is invalid, or if the request is for a subresource.
         """
         stored: Entries = old["metadata"].get("managedFields") or []
         entries = stored if subresource else client_entries(given, stored)
@@ -99,7 +101,7 @@ class ManagedFieldsUpdater:
         return in_order(capped(rest))
 
     def taken_from(self, entries: Iterable[Entry], changed: FieldSet, removed: FieldSet) -> Entries:
-        """Returns the entries without the fields that another manager has changed or removed.
+        """Returns `entries` without the `changed` and `removed` fields, which their previous owners lose.
 
         Entries for an API version that isn't served are dropped, because their fields can't be interpreted.
         """
@@ -151,9 +153,10 @@ class ManagedFieldsUpdater:
 
 
 def keep_times(new: Object, old: Object) -> None:
-    """Restores the old managedFields if an update changed nothing except their timestamps.
+    """Restores the old managedFields in `new` if their timestamps are the only thing that an update changed.
 
-    This happens when the server reverts the changes that an apply made.
+    The update then changes nothing at all. This case arises when the server reverts the changes that an apply
+    made.
     """
     before = old["metadata"].get("managedFields")
     after = new["metadata"].get("managedFields")

@@ -30,7 +30,7 @@ _STRATEGIC: Final = "application/strategic-merge-patch+json"
 _TITLE: Final = "quotaapi"
 
 _SHARED_KINDS: Final = ("DeleteOptions", "WatchEvent")
-"""The metav1 kinds that also exist in every other API group, with the same schema."""
+"""The metav1 kinds that Kubernetes also registers in every API group, with the same schema."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,9 +50,9 @@ class OpenAPIConfig:
 def build_v2(config: OpenAPIConfig) -> Object:
     """Builds the OpenAPI v2 (Swagger) document, which kube-apiserver merges into the cluster's own document.
 
-    Shared types use the same names as in Kubernetes itself. When it merges, kube-apiserver deduplicates
-    identical definitions and renames those that differ. The shared types must not have
-    x-kubernetes-group-version-kind, because the built-in definitions already claim these kinds.
+    Shared types such as ObjectMeta use the same names as in Kubernetes itself. kube-apiserver merges
+    definitions of the same name if they are identical, and renames them if they differ. The shared types must
+    not have x-kubernetes-group-version-kind, because Kubernetes' own definitions already declare these kinds.
     """
     paths: Object = {}
     for operation in _operations(config):
@@ -253,10 +253,10 @@ def _swagger_operation(operation: OpenAPIOperation) -> Object:
 def _swagger_consumes(operation: OpenAPIOperation) -> tuple[str, ...]:
     """Returns the media types that an operation accepts, as listed in OpenAPI v2.
 
-    Strategic merge patch is omitted for kinds that preserve unknown fields. kubectl computes such a patch
-    from whichever document offers it. In v2, the schema of these kinds has no properties and therefore no
-    merge keys, so the patch would replace lists that the server merges. These kinds offer strategic merge
-    patch only in v3, which kubectl has preferred since 1.29.
+    Strategic merge patch is omitted for kinds that preserve unknown fields, because their v2 schema has no
+    properties and therefore no merge keys. If v2 offered it, kubectl would compute patches from that schema
+    and assume that lists are replaced, whereas the server merges them. These kinds still offer strategic
+    merge patch in v3, which kubectl has preferred since 1.29.
     """
     resource = operation.resource
     if resource is None or not preserves_unknown(resource.schema.declaration):

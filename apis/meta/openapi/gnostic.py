@@ -1,9 +1,9 @@
 """Encodes OpenAPI v2 as protobuf (gnostic's OpenAPIv2.proto), the only format that old kubectl versions
 request.
 
-The encoder supports the fields that `builder` uses, and rejects all others. kube-apiserver encodes the
-cluster's merged document in the same way, and there a single unknown field makes the whole document
-unavailable.
+The encoder supports the fields that `builder` uses, and deliberately rejects all others. kube-apiserver
+encodes the cluster's merged document in the same way, so a single unknown field in our document would make
+the whole cluster's document unavailable.
 """
 
 from collections.abc import Callable, Mapping

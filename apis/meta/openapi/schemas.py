@@ -1,10 +1,11 @@
 """Converts a kind's schema to OpenAPI.
 
-The v3 schema contains everything that is declared. Old versions of kubectl validate against v2, and reject
-fields that it doesn't list. A struct that preserves unknown fields therefore has no properties in v2, just as
-in the document that kube-apiserver publishes for custom resources. Terraform also reads v2, and expects to
-get such a struct back exactly as it sent it, so nothing in the struct may have a default or a canonical form
-(decision 53).
+The v3 schema contains everything that is declared. In v2, however, a struct that preserves unknown fields has
+no properties. This is because old versions of kubectl validate against v2, and would reject any field that
+isn't listed. kube-apiserver does the same for custom resources.
+
+Terraform also reads v2, and expects to get such a struct back exactly as it sent it. Nothing in the struct
+may therefore have a default or a canonical form (decision 53).
 """
 
 from dataclasses import dataclass
@@ -130,7 +131,11 @@ def _description(node: SchemaNode) -> str:
 
 
 def _reference(schema: Object, name: str, dialect: OpenApiVersion) -> Object:
-    """Adds a reference to a definition to `schema`. v3 ignores the siblings of a $ref, so it is wrapped in allOf."""
+    """Returns `schema` with a `$ref` to the definition `name`.
+
+    OpenAPI v3 ignores any fields next to a `$ref`, such as a description. In v3, the reference is therefore
+    wrapped in `allOf`.
+    """
     ref = dialect.ref(name)
     return schema | ref if dialect.v2 or not schema else schema | {"allOf": [ref]}
 

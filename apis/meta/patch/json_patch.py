@@ -16,7 +16,10 @@ from typing import Any, Final
 from apis.meta.encoding import codec
 
 MAX_COPIED_BYTES: Final = 3 * 1024 * 1024
-"""The maximum total size that the `copy` operations in a patch may add. Each of them could double the object's size."""
+"""The maximum number of bytes that all `copy` operations in a patch may add.
+
+It is limited because each copy can double the size of the object.
+"""
 
 _SHOWN: Final = 100
 """The maximum number of characters of a path or value that an error message shows."""
@@ -33,10 +36,10 @@ class _FailedError(Exception):
 
 
 def apply(document: Any, operations: list[Operation]) -> Any:
-    """Applies a JSON patch and returns the result. Both arguments are modified, and the result shares their
-    values.
+    """Applies a JSON patch and returns the result. Raises OperationError if an operation fails.
 
-    In each operation, `op`, `path` and `from` must be strings if they are present. Raises OperationError.
+    Pass copies, because `document` and `operations` are both modified, and parts of them end up in the
+    result. In each operation, `op`, `path` and `from` must be strings if they are present.
     """
     application = _Application(document)
     for index, operation in enumerate(operations):
@@ -114,10 +117,11 @@ class _Application:
         self._put(_pointer(operation, "path"), codec.decode_json(encoded).value)
 
     def test(self, operation: Operation) -> None:
-        """Executes a `test` operation. The values are compared as JSON, because `true` equals 1 in Python.
+        """Executes a `test` operation, which fails unless the value at the path equals the given one.
 
-        Python's own comparison runs first, because it stops at the first difference. This makes thousands of
-        failing tests as fast for a large object as for a small one.
+        Python's `==` isn't strict enough, because it treats `true` as equal to 1, so the values are also
+        compared as JSON. `==` runs first because it stops at the first difference, which keeps a failing test
+        fast even for a large object.
         """
         path = _pointer(operation, "path")
         wanted = operation.get("value")
@@ -190,7 +194,10 @@ def _take(parent: Any, key: str) -> Any:
 
 
 def _index(array: list[Any], text: str, *, room: int = 0) -> int:
-    """Parses an array index from a JSON pointer. The index may be up to `room` positions past the last item."""
+    """Parses an array index from a JSON pointer. A negative index counts from the end.
+
+    With `room=1`, the position after the last item is also valid, as it is when inserting.
+    """
     digits = text[1:] if text[:1] in ("+", "-") else text
     if not (digits.isascii() and digits.isdigit()):
         raise _FailedError(f"{_shown(text)} is not an array index")

@@ -1,8 +1,8 @@
 """Parses the bodies of PATCH requests that use JSON merge patch (RFC 7386) or JSON patch (RFC 6902).
 
 A body is parsed once but may be applied several times, because after a conflict it is applied again to the
-newest object. The result never shares values with the patch, although the result of a merge patch shares
-unchanged values with the original object.
+newest object. The result therefore never shares values with the patch. The result of a merge patch does share
+its unchanged values with the original object.
 """
 
 from collections.abc import Callable
@@ -16,7 +16,9 @@ from apis.meta.values import Object
 
 MAX_OPERATIONS: Final = 10_000
 _OPERATION_BYTES: Final = 64
-"""The estimated cost of one JSON patch operation, expressed as the size of an object that takes as long to process."""
+"""The cost of one JSON patch operation, for `Patch.size`. It takes about as long as processing this many
+bytes of JSON.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +33,7 @@ class Patch:
     duplicates: tuple[str, ...] = ()
     """The paths of duplicate fields in the patch itself."""
     size: int = 0
-    """The estimated cost of `apply`, expressed as an equivalent number of bytes of JSON."""
+    """An estimate of how expensive `apply` is. It takes about as long as processing this many bytes of JSON."""
 
 
 def parse_merge_patch(data: bytes) -> Patch:

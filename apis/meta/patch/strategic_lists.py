@@ -17,9 +17,10 @@ SCALARS = ""
 DIRECTIVE = "$patch"
 
 _MAX_MERGES = 16
-"""The maximum number of patch items that may be merged into the same list item.
+"""The maximum number of items in a patch that may have the same merge key.
 
-Each merge takes time proportional to the size of the list item, however small the change is.
+Each of them is merged into the same list item. That takes time proportional to the item's size, even for a
+small change, so unlimited repetition could be very slow.
 """
 
 
@@ -203,7 +204,10 @@ def _identity(item: Any, key: str, *, required: bool = False) -> Any:
 
 
 def _mark(value: Any) -> Any:
-    """Returns a hashable key for comparing values. `1` and `true` differ, and objects and lists compare by identity."""
+    """Returns a hashable stand-in for a value, for use in sets and dicts.
+
+    Unlike in Python, `1` and `true` are different. An object or list is only equal to itself.
+    """
     if isinstance(value, dict | list):
         return id(value)
     return type(value), value

@@ -181,7 +181,7 @@ def _set_field(result: Json, key: str, value: Any) -> None:
 
 
 def _without_directives(value: Any) -> Any:
-    """Removes nulls and patch directives from a value that is set as it is, rather than merged into an existing one."""
+    """Returns a value from a patch without its nulls and directives, so that it can be stored without merging."""
     if isinstance(value, dict):
         return {
             key: _without_directives(item)

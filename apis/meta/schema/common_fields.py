@@ -4,8 +4,9 @@ from apis.meta.schema.structural import Format, Integer, ListOf, ListType, Strin
 
 
 def object_name(doc: str, *, immutable: bool = False) -> String:
-    """Returns the schema for a field that names another object. The name is validated, as it is used in
-    storage keys.
+    """Returns the schema for a field that contains the name of another object.
+
+    The name must be a valid DNS subdomain, because it becomes part of a storage key.
     """
     return String(doc=doc, format=Format.DNS_SUBDOMAIN, immutable=immutable)
 

@@ -27,13 +27,17 @@ from apis.meta.values import Object, valueclass
 
 LONG: Final = 5
 _LONGEST: Final = 64
-"""The maximum length of a name that is compared and cached. This limits the time and memory that a client can use."""
+"""Unknown fields with longer names than this aren't checked. This limits the time and cache memory that a
+client can use up.
+"""
 
 Meant = Callable[[str], str | None]
 """A function that takes an unknown field name, and returns the declared field that was probably meant, or None."""
 
 Matcher = Callable[[Struct], Meant | None]
-"""A function that builds the misspelling check (a `Meant`) for a struct, or returns None if it needs no check."""
+"""A function that takes a struct and returns the function that recognizes its misspelled fields, or None if
+it needs no check.
+"""
 
 
 @valueclass
@@ -96,9 +100,10 @@ def _letters(name: str) -> str:
 
 
 def _within(a: str, b: str, edits: int, *, replace: bool) -> bool:
-    """Returns whether `a` can be turned into `b` with at most `edits` single-letter edits.
+    """Returns whether `a` can be turned into `b` with at most `edits` edits.
 
-    Replacing a letter counts as an edit only if `replace` is set, and isn't allowed otherwise.
+    An edit adds a letter, removes one, or swaps two adjacent letters. If `replace` is set, it can also
+    replace a letter.
     """
     if abs(len(a) - len(b)) > edits or len(set(a) - set(b)) > edits:
         return False
@@ -121,15 +126,17 @@ def _within(a: str, b: str, edits: int, *, replace: bool) -> bool:
 
 
 def by_resemblance(node: Struct) -> Meant | None:
-    """Returns a function that recognizes misspellings of the struct's aliased fields, or None if it has no aliases."""
+    """Returns a function that recognizes misspellings of the fields in `node.aliases`, or None if there are
+    no such fields.
+    """
     return meaning(node.aliases) if node.aliases else None
 
 
 def by_case(node: Struct) -> Meant | None:
     """Returns a function that recognizes unknown fields that differ from a declared field only in case.
 
-    Go's encoding/json ignores case, so it would read such a field as the declared one. Returns None unless
-    the struct has declared fields and preserves unknown ones.
+    These matter because Go's encoding/json ignores case, so Go clients would mistake such a field for the
+    declared one. Returns None if the struct drops unknown fields, or declares no fields.
     """
     declared = {name.casefold(): name for name in node.fields}
     return (

@@ -76,8 +76,10 @@ def validate_object_meta(
     """Validates an object's metadata. Its fields must already be known to have the right types.
 
     Call this after the name has been generated and the namespace has been filled in. For an update, `old` is
-    the stored metadata. If the server itself has pushed the annotations over their size limit, they may stay
-    at that size, because otherwise nobody could update the object.
+    the stored metadata.
+
+    The server's own annotations can push an object over the size limit for annotations. An update is then
+    still accepted as long as the annotations don't grow, because otherwise nobody could update the object.
     """
     errors = _validate_names(metadata, namespaced, path)
     if labels := metadata.get("labels"):
@@ -150,7 +152,11 @@ def _annotation_bytes(annotations: Mapping[str, str]) -> int:
 
 
 def _validate_owners(owners: Sequence[Mapping[str, Any]], path: str) -> list[FieldError]:
-    """Validates owner references. It stops at MAX_ERRORS, because each duplicate-controller error lists all owners."""
+    """Validates owner references, and returns the errors.
+
+    It stops at MAX_ERRORS. The errors could otherwise be huge, because each one about a second controller
+    lists all owners.
+    """
     errors: list[FieldError] = []
     controller = ""
     shown = ""

@@ -24,7 +24,11 @@ The value's path is passed in two parts: the parent's path, and the last step (s
 """
 
 MAX_QUANTITY = "1e100"
-"""The maximum value of any quantity. It keeps the sums and products of quantities short enough to be parsed again."""
+"""The maximum value of any quantity.
+
+Quantities are added and multiplied, and the results are stored as text. This limit keeps that text short
+enough to be parsed again.
+"""
 
 _JSON_TYPES: dict[type, str] = {
     str: "string", int: "integer", float: "number", bool: "boolean",

@@ -59,12 +59,12 @@ class SchemaNode:
 class Struct(SchemaNode):
     """The schema of an object with declared fields.
 
-    Undeclared fields are dropped unless `preserve_unknown` is set. `aliases` maps a declared field to other
-    names that users might try, and unknown fields that resemble any of these names are reported (see
-    `near_misses`). In server-side apply, an `atomic` object has a single owner and is replaced as a whole.
-
-    If `closed` is set, undeclared fields are preserved only so that a validation rule can reject them, and
-    the OpenAPI schema doesn't allow them.
+    * Undeclared fields are dropped unless `preserve_unknown` is set.
+    * `closed` is for a struct that preserves undeclared fields only so that a validation rule can reject
+      them. Its OpenAPI schema then doesn't allow them.
+    * An `atomic` object has a single owner in server-side apply, and is replaced as a whole.
+    * `aliases` maps a declared field to other names that users might try by mistake. Unknown fields that
+      resemble any of these names are reported (see `near_misses`).
     """
 
     fields: Mapping[str, SchemaNode] = field(default_factory=dict)
@@ -145,8 +145,8 @@ class QuantityText(SchemaNode):
     """The schema of a resource quantity, which can be given as a string or as a JSON number.
 
     It is stored as a string in canonical form, or exactly as it was written if `canonical` is false.
-    `minimum` is itself a quantity. `instead_of_null` is the error message for a null value, which isn't
-    allowed in lists and maps.
+    `minimum` is itself a quantity. A quantity in a list or map can't be null, and `instead_of_null` is the
+    error message that tells the user what to write instead.
     """
 
     minimum: str | None = None

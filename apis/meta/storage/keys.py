@@ -12,8 +12,9 @@ INTERNAL = ".internal/"
 """The key prefix for the server's own markers and leases."""
 
 UNCACHED = "~"
-"""The key prefix for records that aren't cached. It sorts after all other keys, so that the watch cache can
-be loaded without reading these records.
+"""The key prefix for records that aren't kept in the watch cache.
+
+It sorts after all other keys, so loading the cache can simply stop before it.
 """
 
 _HIDDEN = (".", UNCACHED)

@@ -17,7 +17,8 @@ Charge = Mapping[str, str]
 Grant = Mapping[str, Any]
 """The extra quota that a QuotaRequest grants on top of the quota's own limits.
 
-It contains `metrics` and optionally `budget`, both of which are Charges, and `days`.
+`metrics` contains the additional limits, and the optional `budget` the additional budget. Both are in the
+same format as a `Charge`. `days` is the additional cluster lifetime.
 """
 
 Grants = Mapping[str, Grant]
@@ -35,20 +36,20 @@ class InconsistentRecord(ValueError):
 class Header:
     """Server-side data that is stored with an object, but isn't part of the API object.
 
-    This is the only type in the generic server with quota-specific fields, because every write reads them and
-    they should be typed. Storage uses only the methods and constants below, so adding a field doesn't affect
-    any other generic code.
-
-    * `charge`: for a charged object, the amounts that it counts against quotas. For a quota or a ledger (a
-      record of a quota's usage), the exact sum of the charges. Names that begin with a sign aren't metrics,
-      but describe spending (see `admission.quota.spending`).
+    * `charge`: the amounts that the object counts against quotas. For a quota or a ledger (a record of a
+      quota's usage), it is the exact sum of the objects' charges. Entries whose names begin with a sign
+      describe spending rather than a metric (see `admission.quota.spending`).
     * `count`: the number of objects that a ledger counts.
-    * `prices`: the price list that applied when a charged object was admitted. With it, the object can be
-      charged again even if its profile no longer lists a type that it uses.
-    * `grants`: the extra quota that has been granted. It is stored in the ledger that the quota's limits
-      apply to.
-    * `spending`: the running totals of a budget (see `admission.quota.spending`).
+    * `prices`: the price list that applied when the object was admitted. It lets the server recompute the
+      charge even if a type that the object uses has since been removed from its profile.
+    * `grants`: the extra quota that has been granted through QuotaRequests. It is stored in the ledger whose
+      limits it raises.
+    * `spending`: the cumulative totals of a budget (see `admission.quota.spending`).
     * `books`: daily spending that hasn't been moved to the history yet (see `admission.quota.books`).
+
+    The rest of the generic server knows nothing about quotas. This class is the exception, because every
+    write reads these fields, so they should be typed. Storage uses only the methods and constants below, so
+    adding a field doesn't affect any other generic code.
     """
 
     charge: Charge | None = None
@@ -86,7 +87,10 @@ HEADER_FIELDS = ("charge", "count", "prices", "grants", "spending", "books")
 """The names of the Header fields, in the order of the constructor's arguments."""
 
 UNIQUE_HEADER_MARK = b'"at":'
-"""An encoded header that contains these bytes includes a timestamp, so it is unlikely to equal any other header."""
+"""The bytes that identify an encoded header with a timestamp.
+
+Such a header is unlikely to equal any other, so it isn't worth caching for other records to share.
+"""
 
 
 @valueclass
@@ -136,10 +140,11 @@ def splice_version(body: bytes, resource_version: int) -> bytes:
 
 
 def encode_body(obj: Object) -> bytes:
-    """Encodes an object for storage, with apiVersion, kind and metadata first, and without the
-    resourceVersion.
+    """Encodes an object for storage.
 
-    `metadata` must not be empty. This is true of every stored object, because it has at least a name.
+    The resourceVersion is left out, and apiVersion, kind and metadata come first, so that `splice_version`
+    can insert it later. That only works if `metadata` isn't empty, which is true of every stored object
+    because it has a name.
     """
     ordered = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": None, **obj}
     metadata = ordered["metadata"] = obj["metadata"].copy()

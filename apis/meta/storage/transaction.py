@@ -25,8 +25,8 @@ class Put:
 class Delete:
     """A write that deletes `key`. The transaction must have a guard that requires the key to exist.
 
-    This is because deleting a missing key produces no etcd event, and the positions in resourceVersions are
-    derived by counting events.
+    The resourceVersion of a deletion is derived by counting the transaction's etcd events. Deleting a missing
+    key produces no event, which would throw off that count.
     """
 
     key: str

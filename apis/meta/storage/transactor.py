@@ -19,13 +19,13 @@ class Transactor(Protocol):
     """Locks keys, reads them and commits transactions on behalf of every writer in this process.
 
     It is implemented in `storage.cached_transactor`. A writer locks its object (`lock_object`), reads the
-    newest values, makes its decision, and commits. An admission batch also locks the other keys that its
-    decisions depend on (`try_lock`).
+    newest values, makes its decision, and commits. Admission decides on several writes at once, in a batch,
+    and also locks the other keys that those decisions depend on (`try_lock`). If that fails, the batch tries
+    again when keys are released (`on_release`).
 
-    *The lock order* is charged object < binding < profile < quota < ledger, and by key within each kind. A
-    task that holds a lock may only wait for keys that come later in this order, and no task waits for a key
-    while it holds a lock from `try_lock`. Tasks therefore can't deadlock. If `try_lock` fails, the batch
-    tries again when keys are released (`on_release`).
+    Two rules prevent deadlocks. First, no task waits for a key while it holds a lock from `try_lock`. Second,
+    a task that holds a lock may only wait for keys that come later in the *lock order*: charged object <
+    binding < profile < quota < ledger, and by key within each kind.
     """
 
     def lock_object(self, key: str) -> AbstractAsyncContextManager[None]:
@@ -69,9 +69,9 @@ class Transactor(Protocol):
     async def confirm(self, seen: Mapping[str, int]) -> bool:
         """Checks with a linearizable read that every key in `seen` still has the given mod_revision.
 
-        Call this before refusing a request, because no transaction will verify the values that the refusal is
-        based on. If it returns False, evaluate the request again; `newest` then returns the values that were
-        just read. Raises Unavailable.
+        Call this before refusing a request. A refusal commits no transaction, so nothing else would notice
+        that it was based on stale values. If this returns False, evaluate the request again; `newest` then
+        returns the values that were just read. Raises Unavailable.
         """
         ...
 
@@ -85,5 +85,5 @@ class Transactor(Protocol):
 
     @property
     def max_operations(self) -> int:
-        """The maximum number of guards in one transaction, which is also the maximum number of writes."""
+        """The maximum number of keys that one transaction can guard or write."""
         ...

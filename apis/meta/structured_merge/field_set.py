@@ -31,7 +31,9 @@ LEAF: Final[FieldSet] = {}
 _SELF: Final = "."
 _UNUSUAL: Final = re.compile(r"[ !\\]|:[-0-9tfn]")
 _MEMBER: Final[FieldSet] = {_SELF: LEAF}
-"""The long form of LEAF, which is used when a set operation combines a leaf with a node that has children."""
+"""An equivalent of LEAF that spells out the ".". Set operations use it to combine a leaf with a node that has
+children.
+"""
 
 
 def is_member(node: FieldSet) -> bool:
@@ -147,9 +149,9 @@ def _in_order(level: FieldSet) -> FieldSet:
 def sorted_elements(elements: Iterable[str]) -> list[str]:
     """Sorts the path elements at one level of a field set, in the same order as kube-apiserver.
 
-    Alphabetical order is correct for ".", for field names, and between the different kinds of element.
-    Elements that contain JSON have to be sorted by value. That only makes a difference if they contain
-    numbers, or characters that sort before a quotation mark.
+    Alphabetical order is nearly always correct, so it is tried first. However, kube-apiserver sorts elements
+    that contain JSON by their decoded value. That gives a different result if they contain numbers, or
+    characters that sort before a quotation mark. Only then are the elements decoded and sorted again.
     """
     keys = sorted(elements)
     if len(keys) > 1 and keys[-2][0] in "ikv":

@@ -42,10 +42,10 @@ class AtomicListType(LeafType):
 
 
 class AssociativeListType:
-    """The base class for lists whose items are merged and owned individually. A path element identifies each
-    item.
+    """The base class for the merge types of lists whose items are merged and owned individually.
 
-    In stored objects, every item can be identified. An item that can't be identified has no owner.
+    Each item is identified by its value or its key fields (see `element`). An item for which that fails, for
+    example because its keys are missing, has no owner. Stored objects never contain such items.
     """
 
     __slots__ = ("_item",)

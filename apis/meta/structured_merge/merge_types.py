@@ -50,7 +50,10 @@ class MergeType(Protocol):
         ...
 
     def ensure_named_fields_are_members(self, fields: FieldSet) -> FieldSet:
-        """Returns `fields`, extended with the path of every declared field that has descendants in the set."""
+        """Returns `fields` with the parents of its paths added, as long as those parents are declared fields.
+
+        For example, `.spec.scope` adds `.spec`. Map keys and list items are not added.
+        """
         ...
 
     def validate(self, value: Any, path: str, errors: Errors) -> Any:
@@ -59,10 +62,10 @@ class MergeType(Protocol):
 
 
 def same(one: Any, other: Any) -> bool:
-    """Returns whether two JSON values are equal, where `1` equals `1.0` but not `true`.
+    """Returns whether two JSON values are equal. `1` equals `1.0`, but doesn't equal `true`.
 
-    Most of the objects and lists that are compared are identical, and encoding them is the fastest way to
-    confirm that.
+    Objects and lists are first compared by encoding them. They are usually identical, and that is the fastest
+    way to confirm it.
     """
     if one != other:
         return False

@@ -177,7 +177,10 @@ class ObjectType:
 
 
 def _holds_ignored(owner: MergeType, value: Any) -> bool:
-    """Returns whether a value contains ignored fields, in which case it can't be removed as a whole."""
+    """Returns whether an object contains any of `owner.ignored`, the fields that no client may own or remove.
+
+    Such an object can't be removed as a whole.
+    """
     return (
         isinstance(owner, ObjectType)
         and type(value) is dict

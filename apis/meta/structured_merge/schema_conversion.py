@@ -36,9 +36,9 @@ STATUS: Final = "status"
 def object_type(resource: Resource, subresource: str = "") -> ObjectType:
     """Returns the merge type for requests that modify an object of this kind, or its /status subresource.
 
-    Fields that the request can't change are ignored. For the main resource that is the status, and for
-    /status it is everything else. In both cases, the metadata and status fields that only the server writes
-    are ignored too.
+    Fields that the request can't change are marked as ignored, so that nobody comes to own them. A request
+    for the main resource can't change the status, and a request for /status can't change anything else.
+    Neither can change the metadata and status fields that only the server writes.
     """
     declared = {
         name: compile_type(node) for name, node in resource.schema.declaration.fields.items()

@@ -10,7 +10,10 @@ from typing import Final
 MAX_LABEL: Final = 63
 MAX_SUBDOMAIN: Final = 253
 _LONGEST_MATCHED: Final = 4096
-"""Longer values are only reported as too long, because matching a regular expression would block all other threads."""
+"""A value longer than this is only reported as too long, without checking its characters.
+
+Matching a regular expression against a huge value would block all other threads.
+"""
 
 _ALPHANUMERIC_ENDS = (
     "must consist of alphanumeric characters, '-', '_' or '.', "

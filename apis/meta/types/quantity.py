@@ -126,7 +126,7 @@ def _exponential(nanos: int) -> str:
 
 
 def canonical_quantity(text: str) -> str:
-    """Returns the canonical form of a quantity, keeping its type of suffix. Raises ValueError."""
+    """Returns the canonical form of a quantity. Its format (decimal, binary or exponent) is kept. Raises ValueError."""
     return text_of(*_parse(text))
 
 
