@@ -3,7 +3,7 @@
 import argparse
 from typing import Final
 
-from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, is_bill_grouping
+from apis.garden.v1beta1.bill import BY_NAMESPACE, LABEL_PREFIX, is_bill_grouping
 from apis.garden.v1beta1.metric_names import canonical_metric
 from quotaapi.cli.parser import non_negative
 from quotaapi.console.names import metric_named
@@ -38,7 +38,8 @@ def add_suggestion_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def _grouping(text: str) -> str:
-    if text == BY_QUOTA or not is_bill_grouping(text):
+    is_label = text.startswith(LABEL_PREFIX) and is_bill_grouping(text)
+    if text != BY_NAMESPACE and not is_label:
         raise argparse.ArgumentTypeError(f"{text!r} is not {_GROUPINGS}")
     return text
 
