@@ -22,8 +22,8 @@ class OperationOptions(Protocol):
 class FieldOwners:
     """Computes the managedFields for the object in a create or update.
 
-    Once a webhook has changed the object, the result is fixed in `final`, because fields set by a webhook
-    have no owner.
+    Fields that a webhook sets must have no owner. So when a webhook changes the object, the managedFields are
+    saved in `final`, and are not computed again.
     """
 
     compute: Callable[[Object], list[Object]]
@@ -72,15 +72,17 @@ class _Common:
         return errors.forbidden(self.resource, self.name, why)
 
     def invalid(self, *causes: FieldError) -> errors.StatusError:
-        """Builds a 422 error that also points out which of the invalid values were filled in as defaults."""
+        """Builds a 422 error. If an invalid value was filled in as a default, the message says so."""
         faults = explain_defaults(causes, self.defaulted)
         return errors.invalid(self.resource.kind, self.resource.group, self.name, faults)
 
 
 @valueclass
 class CreateAttributes(_Common):
-    """The attributes of a create. `name_suffix` is the random part of a generated name, and is empty for
-    other names.
+    """The attributes of a create request.
+
+    If the object's name was generated from `generateName`, `name_suffix` is its random part. Otherwise it is
+    empty.
     """
 
     operation: ClassVar[str] = "CREATE"
@@ -96,8 +98,10 @@ class UpdateAttributes(_Common):
     old: Object
 
     def as_delete(self) -> "DeleteAttributes":
-        """Returns the attributes of the delete that follows when this update removes a terminating object's
-        last finalizer.
+        """Converts this update into the attributes of a delete.
+
+        This is used when an update removes the last finalizer of a terminating object, which causes its
+        removal.
         """
         return DeleteAttributes(
             self.resource,
@@ -117,8 +121,9 @@ class DeleteAttributes(_Common):
     old: Object
 
     def as_update(self, obj: Object) -> UpdateAttributes:
-        """Returns the attributes of the update that marks the object as terminating, when finalizers prevent
-        its removal.
+        """Converts this delete into the attributes of an update to `obj`.
+
+        This is used when an object has finalizers, and so is marked as terminating instead of being removed.
         """
         return UpdateAttributes(
             self.resource,
@@ -142,10 +147,11 @@ def is_terminating(obj: Object | None) -> bool:
 
 
 def admission_request(attributes: Attributes) -> Object:
-    """Returns an AdmissionRequest of `admission.k8s.io/v1` without `uid`, `object` and `oldObject`.
+    """Describes the operation as an AdmissionRequest of `admission.k8s.io/v1`, for webhooks and CEL
+    expressions.
 
-    Webhooks receive it, and CEL expressions see it as `request`. Each kind has one version, so `requestKind` and
-    `requestResource` always equal `kind` and `resource`.
+    The fields `uid`, `object` and `oldObject` are left out. Each kind has only one version, so `requestKind`
+    and `requestResource` always equal `kind` and `resource`.
     """
     resource = attributes.resource
     group_version = {"group": resource.group, "version": resource.version}

@@ -47,9 +47,10 @@ _PLUGIN_DURATION = metrics.histogram(
 
 @dataclass(frozen=True, slots=True)
 class Chain:
-    """Runs the mutating and validating plugins. After a conflict, both steps run again on the updated object.
+    """Runs the admission plugins in two steps: first the mutating plugins, and then the validating ones.
 
-    For a delete, the mutating step consists of the plugins in `before_delete`.
+    If storing the object causes a conflict, both steps run again on the updated object. For a delete, the
+    mutating step runs the plugins in `before_delete`.
     """
 
     mutating: Sequence[MutatingPlugin] = ()
@@ -73,7 +74,8 @@ class Chain:
     async def validate(self, attributes: Attributes) -> None:
         """Runs the validating plugins on `attributes.obj`. Raises StatusError if one refuses the request.
 
-        A delete has no object to prepare beforehand, so its mutating step also runs here.
+        For a delete, it first runs the mutating step too. Callers skip that step, because a delete has no new
+        object.
         """
         if attributes.obj is None and self.before_delete:
             await self.mutate(attributes)
@@ -139,7 +141,10 @@ class _Step:
 
 
 class MeasuredAdmission:
-    """Wraps the final admission step, and reports its duration in the metrics as a validating plugin called `name`."""
+    """Wraps the final admission step to measure how long it takes.
+
+    In the metrics, the step appears as a validating plugin called `name`.
+    """
 
     def __init__(self, name: str, inner: FinalAdmission) -> None:
         self._name = name

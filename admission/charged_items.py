@@ -1,5 +1,6 @@
-"""Describes a Shoot or a claim as an entry in the `objects` list of a UsageReport, for both the server and
-the console.
+"""Builds and groups the entries in a UsageReport's `objects` list. Each entry describes one Shoot or claim.
+
+Both the server and the console use this module.
 """
 
 from collections.abc import Mapping
@@ -43,7 +44,10 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
 
 
 def group_of(item: ReadOnlyObject, group_by: str) -> str:
-    """Returns the name of the group that a report entry belongs to when grouping by workload, creator or label."""
+    """Returns the name of the group that a UsageReport entry belongs to.
+
+    `group_by` says whether entries are grouped by workload, by creator or by a label.
+    """
     if group_by == CREATOR:
         return text_at(item, "createdBy")
     if group_by != WORKLOAD:

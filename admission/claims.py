@@ -55,7 +55,11 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 
 FOR_OBSERVATION: Final = "for observation"
-"""A key in `Attributes.relied_on`, set when a new claim asks for nothing and its author may update its status."""
+"""A key in `Attributes.relied_on` that exempts a new claim from quota checks.
+
+It is set if the claim asks for nothing and its author may update its status. Such a claim is only created to
+record observed usage, which must always be possible.
+"""
 
 
 class ClaimKind:

@@ -43,6 +43,7 @@ class NamespaceLookup(Protocol):
         """Returns the phase of a namespace, or None if the namespace does not exist."""
 
     async def annotation(self, name: str, key: str) -> str | None:
-        """Returns the value of a namespace's annotation, or None if it isn't set or the namespace is missing
-        or unknown.
+        """Returns the value of an annotation on a namespace.
+
+        Returns None if the annotation isn't set, or if the namespace is missing or unknown to the server.
         """

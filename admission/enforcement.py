@@ -57,7 +57,7 @@ _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _DEVICE_VENDORS: Final = ("nvidia.com/", "amd.com/", "gpu.intel.com/")
 _OBJECT_COUNTS: Final = ("configmaps", "replicationcontrollers", "resourcequotas", "secrets")
 _MAX_NAMED: Final = 10
-"""The maximum number of problems listed in a message, and of namespaces listed in a suggested command."""
+"""The maximum number of problems that a message lists. It also limits the namespaces in a suggested command."""
 
 
 class Verdict(NamedTuple):
@@ -71,9 +71,9 @@ class Verdict(NamedTuple):
 class MeterState:
     """The information about a stored Meter that is needed to compute a quota's `Enforced` condition.
 
-    `unready_since` is the time since which one of the Meter's clusters has not been ready, or no cluster has
-    reported. It is None if the Meter is ready. Shoot clusters do not count, because they come and go, and
-    their meters ignore the selector.
+    `unready_since` is the time at which the Meter became unready, or None if it is ready. A Meter is unready
+    if any of its clusters is, or if no cluster has reported yet. Shoot clusters are ignored, because they
+    come and go, and their meters don't use the Meter's selector.
     """
 
     def __init__(self, meter: Object) -> None:
@@ -103,8 +103,9 @@ class MeterState:
         self.was_ready = parse_rfc3339(overall["lastTransitionTime"]) > parse_rfc3339(created)
 
     def always_charges(self, metric: str) -> bool:
-        """Returns whether the Meter charges a metric even when no quota names it. It must be a metric that
-        the Meter can charge.
+        """Returns whether the Meter always charges a metric, as opposed to only while some quota names it.
+
+        Only call this for a metric that the Meter can charge.
         """
         priced = (canonical_metric(price["metric"]) for price in self.spec.get("prices") or ())
         is_built_in = is_fixed_name(metric) or metric.startswith("count/")
@@ -113,12 +114,14 @@ class MeterState:
 
 @dataclass(frozen=True, slots=True)
 class Metering:
-    """The possible sources of charges at the time `now`: the Meters by name, and Shoots if there is a
-    CloudProfile.
+    """A snapshot, taken at the time `now`, of everything that can charge usage to quotas.
 
-    `ignored` returns the metrics that child quotas name but the meter does not charge
-    (`admission.meter_pricing.limited_metrics`). It reads all quotas, so it is only called for a quota with a
-    metric that could be affected.
+    `meters` contains the Meters by name. `has_profiles` is true if a CloudProfile exists, which means that
+    Shoots can be charged too.
+
+    `ignored` returns the metrics that the meter doesn't charge because child quotas name too many
+    (`admission.meter_pricing.limited_metrics`). It has to read all quotas, so it is only called when
+    necessary.
     """
 
     meters: Mapping[str, MeterState]
@@ -132,10 +135,10 @@ class Metering:
 
 
 def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Metering) -> Verdict:
-    """Computes the `Enforced` condition of a Quota or an AppliedQuota. The first problem found determines the
-    reason.
+    """Computes the `Enforced` condition of a Quota or an AppliedQuota.
 
-    `namespaces` contains the Namespaces to check, by name, or is None if they are currently unknown.
+    If there are several problems, the first one determines the condition's reason. `namespaces` contains the
+    Namespaces to check, by name, or is None if they are currently unknown.
     """
     charging = {metric: metering.charging(metric) for metric in limited_metrics(quota["spec"])}
     if not charging:
@@ -175,9 +178,10 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
 
 
 def correction_of(metric: str, metering: Metering) -> str:
-    """Returns advice on how to fix a limit on a metric that no Meter charges.
+    """Returns advice for a quota that limits a metric that no Meter charges, such as "to limit pods, use
+    requests.cpu".
 
-    The result is empty if the metric may be meant for claims or Shoots.
+    Returns an empty string if the limit may be intentional, because claims or Shoots can use the metric.
     """
     resource = metric.removeprefix("limits.")
     if metric in _OBJECT_COUNTS:
@@ -198,7 +202,10 @@ def correction_of(metric: str, metering: Metering) -> str:
 def _of_ignored(
     charging: Mapping[str, Sequence[MeterState]], metering: Metering
 ) -> Iterator[Verdict]:
-    """Yields a negative verdict if the meter ignores some of the metrics because child quotas name too many."""
+    """Yields a problem if the meter ignores some of a quota's metrics.
+
+    This happens when the child quotas of one top-level quota name too many different metrics.
+    """
     ignored = [
         metric
         for metric, meters in charging.items()
@@ -223,7 +230,8 @@ def _of_eviction(
 ) -> Iterator[Verdict]:
     """Yields the problems that keep the meter from carrying out `whenSpent: Evict`.
 
-    `charging` contains the Meters that have already been checked.
+    `charging` contains the Meters that the caller has already checked, so that their problems aren't reported
+    twice.
     """
     if declared_when_spent(quota) is not WhenSpent.EVICT:
         return
@@ -249,7 +257,7 @@ def _of_action(quota: Object) -> Iterator[Verdict]:
 
 
 def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdict]:
-    """Yields the problems with metrics that no Meter can charge."""
+    """Yields the problems for a quota's `metrics` that no existing Meter can charge, with advice on fixing them."""
     missing: dict[str, list[str]] = {}
     for metric in metrics:
         if name := meter_for(metric):
@@ -302,7 +310,10 @@ def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
 
 
 def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -> Iterator[Verdict]:
-    """Yields a verdict if a Meter doesn't select some of the quota's namespaces, or if the namespaces are unknown."""
+    """Yields a problem if a Meter doesn't cover all of the quota's namespaces.
+
+    If `namespaces` is None, this can't be checked, and the verdict is Unknown.
+    """
     if namespaces is None:
         yield Verdict("Unknown", "NamespacesUnknown", "the server cannot list the namespaces")
         return

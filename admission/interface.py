@@ -22,7 +22,9 @@ class MutatingPlugin(Protocol):
 
 
 class DeletePlugin(Protocol):
-    """A mutating plugin that is also called for deletes. It has no object to change in a delete, but can refuse it."""
+    """A mutating plugin that is also called for deletes. A delete has no object to change, but the plugin can
+    refuse it.
+    """
 
     async def admit(self, attributes: Attributes) -> None: ...
 
@@ -46,7 +48,8 @@ class ScopedPlugin(Protocol):
 
     def handles(self, resource: Resource, operation: str, /) -> bool:
         """Returns whether the plugin applies to a resource and operation, like kube-apiserver's `Handles`.
-        The result is cached.
+
+        The caller caches the result, so it must always be the same for the same arguments.
         """
 
 
@@ -78,10 +81,11 @@ class ObjectWrite:
 
 
 class InUseError(errors.StatusError):
-    """A 409 error for a request that would remove an object that is still in use, or the finalizer that
-    protects it.
+    """The 409 error for a request that would remove an object, or its protecting finalizer, while the object
+    is in use.
 
-    A DELETE is answered with `warning` instead of the error.
+    A DELETE request doesn't fail with this error. It marks the object as terminating instead, and the client
+    receives the text in `warning`.
     """
 
     def __init__(self, attributes: Attributes, used_by: str, *, meanwhile: str) -> None:
@@ -108,14 +112,14 @@ class FinalAdmission(Protocol):
     """The last step of admission, which also commits the write. `admission.quota.evaluator` implements it."""
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
-        """Decides whether to admit a request, and stores the object in one transaction with all the resulting
-        changes.
+        """Decides whether to admit a request. If so, it stores the object and all related changes in one
+        transaction.
 
-        The caller has locked the object, and has already handled metadata, defaults, the schema and the
-        plugins. Returns None for a dry run that would succeed. It must not be cancelled, so callers run it in
-        a task that the server owns.
+        The caller must have locked the object, and must have handled metadata, defaults, the schema and the
+        plugins. Returns None for a dry run that would succeed. This method must not be cancelled, so callers
+        run it in a task that the server owns.
 
-        Raises StatusError if the request is refused, or with code 504 after ten seconds. Raises
-        TransactionConflict if another replica has written the object itself, in which case the caller starts
-        over with the updated object. May also raise Unavailable, OutcomeUnknown or TooLarge.
+        Raises StatusError if the request is refused, or if it times out after ten seconds (504). Raises
+        TransactionConflict if another replica has changed the object, in which case the caller starts over
+        with the updated object. May also raise Unavailable, OutcomeUnknown or TooLarge.
         """

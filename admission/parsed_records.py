@@ -11,7 +11,7 @@ from apis.meta.values import Object
 T = TypeVar("T")
 
 MAX_BODY_BYTES: Final = 16 * 1024 * 1024
-"""The maximum total size of the record bodies in one cache, including bodies of changed or deleted objects."""
+"""The maximum total size of the record bodies in one cache. Outdated entries count too, until they are evicted."""
 
 
 def bounded_cache(entries: int, bytes_of: Callable[[T], int]) -> LRUCache[Any, T]:

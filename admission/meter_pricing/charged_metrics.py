@@ -1,4 +1,4 @@
-"""Determines which metrics a Meter can charge, as far as that is possible from its name and spec."""
+"""Determines which metrics a Meter can charge by looking at its name and spec, without evaluating its expressions."""
 
 from dataclasses import dataclass
 from functools import lru_cache
@@ -13,7 +13,10 @@ _POD_LIMITS: Final = ("limits.cpu", "limits.memory", "limits.ephemeral-storage")
 
 
 def meter_for(metric: str) -> str:
-    """Returns the name of the Meter that charges a canonical metric by default, or an empty string if there is none."""
+    """Returns the name of the Meter that normally charges a metric, such as `pods` for `requests.cpu`.
+
+    `metric` must be a canonical name. Returns an empty string if there is no such Meter.
+    """
     if metric.startswith("count/"):
         return metric.removeprefix("count/")
     if metric.rpartition(".storageclass.storage.k8s.io/")[2] in (VOLUME_CLAIMS, "requests.storage"):
@@ -36,8 +39,9 @@ def _is_pod_resource(metric: str) -> bool:
 class ChargedMetrics:
     """The set of canonical metrics that a Meter can charge. Use the `in` operator to test for one.
 
-    It doesn't include names that the Meter's expressions compute at run time. `named` contains the names that
-    appear literally in the spec, plus `cost` if the Meter has a price that can apply.
+    Names that the Meter's expressions compute at run time are not included. `named` contains the names that
+    appear literally in the spec. It also contains `cost` if the Meter's prices can apply to anything that it
+    charges.
     """
 
     meter: str

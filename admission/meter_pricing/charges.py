@@ -17,7 +17,7 @@ ITEM: Final = "item"
 """The variable name for the current item of `forEach`, both in expressions and in `Frame.bound`."""
 
 _ENTRY_COST: Final = 40
-"""The CEL evaluation cost of checking one metric name and its amount."""
+"""The amount that checking one metric name and its value counts towards the CEL cost limit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +29,10 @@ class Charge:
     metrics: FieldExpression
 
     def add_to(self, usage: Usage, frame: Frame) -> None:
-        """Adds this entry's amounts to `usage`, under their canonical names. Raises Unpriceable."""
+        """Evaluates this entry, and adds the resulting amounts to `usage` under their canonical metric names.
+
+        Raises Unpriceable if the evaluation fails.
+        """
         if self.for_each is None:
             self._add_once(usage, frame)
             return
@@ -65,7 +68,9 @@ class Charge:
 
 
 def name_problem(name: Any) -> str:
-    """Returns why a Meter cannot charge a metric of this name, or an empty string."""
+    """Checks whether a Meter may charge a metric with this name. Returns an error message, or an empty string
+    if it may.
+    """
     if type(name) is not str or canonical_metric(name) is None:
         return (
             f"{name!r:.140} is not a metric: use a built-in name such as requests.cpu, or a "

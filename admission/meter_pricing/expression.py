@@ -40,8 +40,9 @@ class Unpriceable(Exception):
     """Raised when an object's cost cannot be computed. The message explains why, and is meant for the
     object's author.
 
-    `field` and `expression` identify the Meter's expression that failed, and are empty if none did. `read`
-    contains the referenced objects that were looked up, because a change to one of them may fix the problem.
+    If one of the Meter's expressions failed, `field` is its path and `expression` is its text. Otherwise both
+    are empty. `read` contains the keys of the referenced objects that were looked up. A change to one of
+    those objects may fix the problem.
     """
 
     def __init__(
@@ -62,7 +63,9 @@ class Unpriceable(Exception):
 
 
 class InnerFailure(EvaluationError):
-    """The failure of a variable or reference, wrapped as a CEL error of the expression that reads it."""
+    """Raised inside a CEL expression when a variable or reference that it reads has failed. `cause` is the
+    original error.
+    """
 
     def __init__(self, cause: Unpriceable) -> None:
         super().__init__(cause.problem)

@@ -1,7 +1,8 @@
-"""The CEL dialect for Meters, which extends that of admission policies with quantity arithmetic,
-`podResources` and `fail`.
+"""The CEL dialect for Meters. It adds quantity arithmetic, `podResources` and `fail` to the CEL of admission
+policies.
 
-Kubernetes rejects each of these additions, so an expression that works in a policy has the same meaning here.
+All of these additions are errors in a Kubernetes admission policy. So they can't change the meaning of an
+expression that already works in a policy.
 """
 
 import operator
@@ -24,7 +25,7 @@ from admission.policy.cel.library.quantity_semver_functions import QuantityValue
 from apis.meta.types.quantity import NANOS
 
 _CEILING: Final = 2**2048
-"""The value at which arithmetic on quantities saturates. It bounds the cost of repeated multiplication."""
+"""Results of arithmetic on quantities are capped at this value, so that repeated multiplication stays cheap."""
 
 _NEEDS_POD_SPEC: Final = "podResources() needs the spec of a pod"
 
@@ -79,8 +80,9 @@ def _operator(name: str, compute: Callable[[int, int], int]) -> Iterator[Overloa
 
 
 def _mixed(name: str, compute: Callable[[float, float], float]) -> Iterator[Overload]:
-    """Yields the overloads that let an operator combine an int with a double, because JSON doesn't
-    distinguish 2 from 2.0.
+    """Yields the overloads that let an operator combine an int with a double.
+
+    Standard CEL doesn't allow this. Meters need it because JSON doesn't distinguish 2 from 2.0.
     """
     yield Overload(name, (int, float), compute)
     yield Overload(name, (float, int), compute)

@@ -24,15 +24,16 @@ _MIG_INSTANCE: Final = re.compile(r"requests\.nvidia\.com/mig-(?:[0-9]c\.)?([0-9
 _MIG_SLICES_PER_GPU: Final = 7
 
 _MAX_SLICES: Final = 10_000 * NANOS
-"""The maximum number of slices of one name that count as GPUs, which is more than any node offers.
+"""The maximum number of slices of one type that are converted to GPUs. It is more than any node offers.
 
-A kubelet ignores the resources that its node lacks, and an amount that is too large to count is not billed. Without
-this bound, a pod could get its real GPUs for free by also requesting an absurd number of invented slices.
+Without this cap, a pod could get its real GPUs for free by also requesting an absurd number of slices of an
+invented type. The kubelet would ignore those, because the node has no such resource. But the pod's GPU total
+would become too large to count, and such an amount is not billed.
 """
 
 
 class GpuWeights:
-    """The number of GPUs that each kind of GPU slice counts as, according to the spec of a valid Meter."""
+    """Converts GPU slices to whole GPUs, using the `gpuWeights` in a valid Meter's spec or else the defaults."""
 
     def __init__(self, spec: ReadOnlyObject) -> None:
         self._chosen = {
@@ -49,7 +50,8 @@ class GpuWeights:
         return 1 if metric == _TIME_SLICE else 0
 
     def gpus(self, usage: Usage, metrics: Iterable[str]) -> int:
-        """Returns the number of GPUs, in nanos (10^-9), that the slices among `metrics` add up to.
+        """Converts the GPU slices in `usage` to a number of GPUs, in nanos (10^-9). Only the given `metrics`
+        are included.
 
         The sum is rounded down, so that seven pods with a seventh of a GPU each fit into a limit of one.
         """

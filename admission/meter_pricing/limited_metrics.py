@@ -26,8 +26,10 @@ from apis.meta.values import Object, valueclass
 
 MAX_ADDED_NAMES: Final = 64
 MAX_ADDED_CHARACTERS: Final = 2048
-"""The maximum number and total length of the metric names that a quota's descendants may add, excluding
-built-in ones.
+"""Limits on the metric names that the descendants of a top-level quota may add to the ones that it names
+itself.
+
+The first limits their number, and the second their total length. Built-in names don't count.
 """
 
 Key = TypeVar("Key", bound=tuple[str, str])
@@ -36,8 +38,9 @@ Key = TypeVar("Key", bound=tuple[str, str])
 
 @valueclass
 class Quota:
-    """The fields of a quota that the meter keeps in memory. `shared_by` is its namespace selector if its
-    scope is `shared`.
+    """The fields of a quota that the meter keeps in memory.
+
+    `shared_by` is the quota's namespace selector if it has `scope: shared`, and None otherwise.
     """
 
     metrics: frozenset[str]
@@ -49,8 +52,9 @@ class Quota:
 
 
 def parse_quota(obj: Object) -> Quota:
-    """Extracts the fields that the meter needs from a Quota, or from an AppliedQuota, which has no selector
-    or parent.
+    """Extracts the fields that the meter needs from a Quota or an AppliedQuota.
+
+    An AppliedQuota has no selector or parent, so those fields are left unset.
     """
     quota = cast("RawQuota", obj)
     spec = quota["spec"]
@@ -67,7 +71,9 @@ def parse_quota(obj: Object) -> Quota:
 
 
 def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:
-    """Returns the canonical metrics that the meter charges because one of the quotas names them."""
+    """Returns the canonical names of the metrics that the meter must charge, because a quota has a limit or
+    budget for them.
+    """
     limited: set[str] = set()
     for root, descendants in _trees(quotas):
         limited |= root.metrics | _added(root, descendants)
@@ -75,7 +81,10 @@ def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:
 
 
 def ignored_in(quotas: Mapping[Key, Quota]) -> frozenset[str]:
-    """Returns the canonical metrics that the meter ignores because child quotas name too many."""
+    """Returns the metrics that a child quota limits, but that the meter doesn't charge.
+
+    This happens when the child quotas of one top-level quota name more metrics than are allowed.
+    """
     named = {
         metric
         for _, descendants in _trees(quotas)
@@ -97,8 +106,9 @@ def _trees(quotas: Mapping[Key, Quota]) -> Iterator[tuple[Quota, list[Quota]]]:
 
 
 def _descendants(root: Key, children: Mapping[tuple[str, str], list[Key]]) -> Iterator[Key]:
-    """Yields a quota's descendants level by level, so that no quota's metric names can displace those of its
-    ancestors.
+    """Yields a quota's descendants level by level: first its children, then their children, and so on.
+
+    Metric names are accepted in this order until the maximum is reached, so a parent's names take priority.
     """
     level = [root]
     for _ in range(MAX_DEPTH - 1):
@@ -107,8 +117,11 @@ def _descendants(root: Key, children: Mapping[tuple[str, str], list[Key]]) -> It
 
 
 def _added(root: Quota, descendants: Iterable[Quota]) -> set[str]:
-    """Returns the metric names that descendants add to their top-level quota's, taken in order until the
-    maximum is reached.
+    """Returns the metric names that `descendants` use in addition to the names in their top-level quota,
+    `root`.
+
+    Names are accepted in order until the maximum is reached, and the rest are left out. Built-in names are
+    always included.
     """
     built_in: set[str] = set()
     added: set[str] = set()

@@ -64,10 +64,12 @@ def running_pod_resources(spec: Object, status: Object, weights: GpuWeights) -> 
 
 
 def _as_applied(spec: Object, status: Object) -> Object:
-    """Returns the spec with the resources that the kubelet has applied to the whole pod and to its init containers.
+    """Returns a pod's spec, with the pod-level and init container resources replaced by the values in its
+    status.
 
-    Newer versions of Kubernetes can resize these too. Without this, a tenant could lower their bill by asking for a
-    resize that the kubelet rejects.
+    Newer versions of Kubernetes can resize these resources too, and the status shows what the kubelet has
+    applied. If the spec were used instead, a tenant could lower their bill by asking for a resize that the
+    kubelet rejects.
     """
 
     result = _with_reported_resources(spec, status)
@@ -106,8 +108,8 @@ def _usage(spec: Object, status: Object, resized: _Resized) -> Usage:
 
 
 def with_default_requests(spec: Object) -> Object:
-    """Applies Kubernetes' defaulting to the spec of a pod template, so that a missing resource request equals
-    the limit.
+    """Returns the spec of a pod template with each missing resource request set to the limit, as Kubernetes
+    does for pods.
     """
 
     def defaulted(container: Object) -> Object:
@@ -197,10 +199,10 @@ def _of_containers(spec: Object, of_container: Callable[[Object, bool], _Resourc
 
 
 def _is_resize_infeasible(status: Object, generation: int) -> bool:
-    """Returns whether the kubelet has rejected the resize to the pod's current spec as infeasible.
+    """Returns whether the kubelet has rejected the pod's latest resize as infeasible.
 
-    Kubernetes also accepts a condition that refers to an earlier spec, which lets the next resize after an
-    infeasible one escape the quota.
+    A rejection of an earlier resize is ignored. This differs from Kubernetes, where an outdated rejection
+    lets the next resize bypass the quota.
     """
     for condition in status.get("conditions") or ():
         if condition.get("type") == "PodResizePending":

@@ -24,8 +24,11 @@ from apis.meta.values import Object
 
 
 class PriceChange:
-    """Adds up the hourly cost of claims, in nanos (10^-9), `before` and `after` a Meter's prices change to
-    the valid `prices`.
+    """Compares the hourly cost of a Meter's running objects at its current prices and at the proposed
+    `prices`.
+
+    Call `add` for each claim, and then read the totals from `before` and `after`, in nanos (10^-9). The
+    proposed prices must be valid.
     """
 
     def __init__(self, meter: Object, prices: Sequence[Object]) -> None:

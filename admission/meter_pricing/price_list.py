@@ -55,12 +55,14 @@ class MeterPrices:
         return {metric: _first(entries, labels) for metric, entries in self._entries.items()}
 
     def highest(self, node_selector: Mapping[str, str]) -> Rates:
-        """Returns the highest rate of each metric on any node that has the labels of `node_selector`."""
+        """Returns the highest price of each metric on any node that matches `node_selector`."""
         return self._highest(tuple((k, node_selector[k]) for k in self.keys if k in node_selector))
 
     def billable(self, usage: Usage) -> Usage:
-        """Returns the amounts to multiply by the prices. A GPU slice that has its own price is not billed
-        again as a GPU.
+        """Returns the amounts in `usage` that the prices apply to.
+
+        A GPU slice normally also counts as a fraction of a GPU. If the slice has its own price, that fraction
+        is subtracted, so that it isn't billed twice.
         """
         paid = self._weights.gpus(usage, self._priced_slices)
         return usage | {GPU: max(usage.get(GPU, 0) - paid, 0)} if paid else usage

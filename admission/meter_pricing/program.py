@@ -23,8 +23,8 @@ from apis.meta.field_errors import FieldError, invalid
 from apis.meta.values import Object, ReadOnlyObject
 
 COST_LIMIT: Final = 1_000_000
-"""The CEL cost limit for evaluating all of a Meter's expressions for one object. It corresponds to about half
-a second.
+"""The CEL cost limit for one object, shared by all of a Meter's expressions. It allows about half a second of
+evaluation.
 """
 
 _LOOKUPS: Final = ("_[_]", "_[?_]")
@@ -157,9 +157,11 @@ def _entries(spec: ReadOnlyObject, key: str) -> Iterator[tuple[str, Object]]:
 
 
 def _nodes(tree: Expr) -> Iterator[Expr]:
-    """Yields the nodes of a syntax tree that may name a charged metric.
+    """Yields the nodes of a syntax tree, so that the caller can find the metric names that an expression
+    charges.
 
-    It skips the name in `podResources(spec)[name]`, which only reads an amount.
+    It skips lookups of the form `podResources(spec)[name]`, because they read an amount rather than charge
+    `name`.
     """
     pending = [tree]
     while pending:
@@ -172,7 +174,11 @@ def _nodes(tree: Expr) -> Iterator[Expr]:
 
 
 def _paths(tree: Expr) -> Iterator[FieldPath]:
-    """Yields the path of each field of `object` that an expression reads, up to the first name that isn't a literal."""
+    """Yields the path of each field of `object` that an expression reads.
+
+    A path ends before any key that is computed at run time. For example, `object.spec[key].size` yields
+    `("spec",)`.
+    """
     pending: list[tuple[Expr, FieldPath]] = [(tree, ())]
     while pending:
         node, below = pending.pop()

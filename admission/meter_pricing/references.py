@@ -20,8 +20,8 @@ MAX_NAMES: Final = 100
 _LONGEST_NAME: Final = 253
 """The maximum length of an object name.
 
-Longer names are not looked up, because tenants choose the names and the meter keeps every key that it has
-looked up.
+Longer names are not looked up. Tenants choose the names, and the meter remembers every name that it has
+looked up, so very long ones would waste memory.
 """
 
 Lookup = Callable[[ObjectKey], Object | None]
@@ -42,10 +42,11 @@ class Reference:
     optional: bool
 
     def resolve(self, frame: Frame, own_namespace: str, lookup: Lookup) -> Any:
-        """Looks up the referenced object and returns it, or None if there is none.
+        """Looks up the referenced object and returns it.
 
-        If the reference evaluates to a list of names, it returns a map from name to object. Raises
-        Unpriceable.
+        If the reference evaluates to a list of names, it returns a map from name to object. It returns None
+        if the name is empty, or if the reference is optional and the object doesn't exist. Raises Unpriceable
+        if a required object is missing or an expression fails.
         """
         names = plain(self.name.evaluate(frame))
         if names is None or names == "":

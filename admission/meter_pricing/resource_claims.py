@@ -35,8 +35,8 @@ def allocated_devices(claim: Object) -> Usage | None:
     """Returns the number of devices of each class that are allocated to a ResourceClaim, or None if it is not
     allocated.
 
-    Devices with admin access are left out, because other pods can still use them. A claim that has no other
-    devices counts as not allocated.
+    Devices with admin access are left out, because other pods can still use them. If all of the claim's
+    devices have admin access, the result is None.
     """
     if dict_at(claim, "status").get("allocation") is None:
         return None

@@ -1,3 +1,1 @@
-"""The admission plugins, which each implement one rule. `lookups.py` declares the interfaces that they read
-data through.
-"""
+"""The admission plugins. Each implements one rule, and reads stored objects through the interfaces in `lookups.py`."""

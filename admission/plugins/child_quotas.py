@@ -35,7 +35,9 @@ _MAX_WARNINGS: Final = 10
 
 
 class ChildQuotas:
-    """Checks a new or changed quota against its parent and its children, and checks new grants on a child quota."""
+    """Checks quotas against their parents and children. It also warns if a grant on a child quota overcommits
+    the parent.
+    """
 
     def __init__(self, tree: QuotaTree, clusters: MeteredClusters, rights: Rights) -> None:
         self._tree = tree
@@ -90,7 +92,11 @@ class ChildQuotas:
             )
 
     async def _check_grant(self, attributes: Attributes, request: Object) -> None:
-        """Warns if a grant on a child quota overcommits a limit or budget of the parent, or overcommits it further."""
+        """Warns if approving a QuotaRequest for a child quota would let the children exceed their parent's
+        limit or budget.
+
+        If they exceed it already, it only warns if the grant makes this worse.
+        """
         grant = grant_of(request)
         if grant is None or grant == grant_of(attributes.old):
             return
@@ -111,11 +117,13 @@ class ChildQuotas:
         attributes.warnings.extend(f"with this grant, {warning}" for warning in warnings)
 
     async def _share(self, quota: QuotaView, unsettled: Object | None = None) -> Share:
-        """Returns a quota together with its grants and namespaces, for adding up the limits of child quotas.
+        """Returns a quota together with its grants and namespaces, which are needed to add up the limits of
+        child quotas.
 
-        If this request sets the quota's selector, pass the new Quota as `unsettled`. A new selector takes a
-        moment to reach the ledgers of its namespaces, and tools apply several children at once. Until then,
-        the namespaces are found by their labels.
+        The namespaces normally come from the stored ledgers. But a new selector takes a moment to reach
+        those, and tools often apply several children at once. So while a selector is new, the namespaces are
+        found by their labels instead. If the current request sets the selector, pass the new Quota as
+        `unsettled`.
         """
         share = self._tree.share(quota)
         if quota.scope.has_total:

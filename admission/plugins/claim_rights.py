@@ -1,5 +1,6 @@
-"""Restricts certain operations on claims to observers, which are clients that may update claim status
-(`admission.claims`).
+"""Restricts certain operations on claims to *observers*, such as the meter.
+
+An observer is a client that has permission to update the status of claims. See `admission.claims`.
 """
 
 from admission.attributes import Attributes
@@ -15,17 +16,21 @@ _STATUS = f"{QUOTA_CLAIM.plural}/status"
 
 
 class ClaimRights:
-    """Lets only observers change the claims that belong to a meter, and marks the empty claims that observers
-    create.
+    """Protects a meter's claims, so that only *observers* (clients that may update claim status) can change
+    them.
 
-    A claim belongs to a meter if it has `spec.objectRef.cluster`, or its name has the meter's prefix. Those
-    names are predictable. If another user created a claim under one of them, it would have that user's
-    finalizers, owners, expiration or Shoot, and each of these could end the charge for an object that still
-    exists.
+    A claim belongs to a meter if it has `spec.objectRef.cluster`, or if its name has the meter's prefix. The
+    names need protection because they are predictable. Another user could otherwise create the claim first,
+    with their own finalizers, owners, expiration or Shoot. Each of these could end the charge for an object
+    that still exists.
 
-    In a terminating namespace, permission to delete is enough, because the namespace controller has no other.
-    A claim that must survive this needs a finalizer, which only an observer can remove. A delete with
-    `releaseFinalizer=true` removes the meter's finalizer, so only observers may use that option.
+    In a terminating namespace, anyone with permission to delete claims may delete these too, because that is
+    the only permission that the namespace controller has. A claim that must survive this needs a finalizer,
+    which only an observer can remove. For the same reason, only observers may delete with
+    `releaseFinalizer=true`.
+
+    When an observer creates a claim that asks for nothing, this plugin also marks the request with
+    `FOR_OBSERVATION`.
     """
 
     def __init__(self, rights: Rights, namespaces: NamespaceLookup) -> None:

@@ -1,8 +1,8 @@
-"""Refuses to delete a Shoot that lacks a confirmation annotation, if its namespace or the server requires
-one.
+"""Protects Shoots from accidental deletion, by requiring a confirmation annotation on the Shoot first.
 
-This is off by default, because it breaks `kubectl delete -f`, pruning and GitOps tools. Cascading deletions,
-for example after the owner or the namespace was deleted, need no confirmation.
+This can be turned on for a namespace or for the whole server. It is off by default, because it breaks
+`kubectl delete -f`, pruning and GitOps tools. Cascading deletions, for example after the owner or the
+namespace was deleted, need no confirmation.
 """
 
 from typing import Final
@@ -31,7 +31,7 @@ EXEMPT = frozenset(
         "system:kube-controller-manager",
     }
 )
-"""Controllers that delete an object because its owner or its namespace was deleted."""
+"""The users who need no confirmation. These controllers only delete a Shoot if its owner or namespace was deleted."""
 
 
 class DeletionConfirmation:

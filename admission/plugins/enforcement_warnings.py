@@ -34,7 +34,10 @@ _NO_SELECTOR: Final = (
 
 
 class EnforcementWarnings:
-    """Warns about quotas and Meters that won't be enforced. It never refuses, and is silent if only amounts change."""
+    """Warns when a quota or a Meter that is being created or updated won't be enforced.
+
+    It never refuses a request, and it doesn't warn about an update that only changes a quota's amounts.
+    """
 
     def __init__(self, clusters: MeteredClusters) -> None:
         self._clusters = clusters
@@ -82,7 +85,7 @@ class EnforcementWarnings:
 
 
 def _needs_selector(metrics: Sequence[str], metering: Metering) -> bool:
-    """Returns whether a quota's metrics seem to be meant for a namespace's own objects, which requires a selector."""
+    """Returns whether a quota without a selector probably needs one, because it limits objects such as pods."""
     # Only objects inside Shoots are charged to a quota through a binding.
     pods = metering.meters.get(PODS)
     if pods is None or pods.has_shoots:
@@ -100,7 +103,10 @@ def _reach(quota: Object) -> object:
 
 
 def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
-    """Yields advice about metrics that no Meter charges, unless the `Enforced` condition already gives some."""
+    """Yields suggestions for metric names that no Meter charges, and that are probably mistakes.
+
+    It skips the metrics for which the `Enforced` condition already gives advice.
+    """
     meters = metering.meters
     named = set(map(count_metric, meters)).union(
         *(state.metrics.named for state in meters.values())
@@ -116,8 +122,10 @@ def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
 
 
 def _for_pods(metric: str, metrics: Sequence[str]) -> str:
-    """Returns advice for a metric that is valid for Shoots or claims but may have been meant for pods, or an
-    empty string.
+    """Suggests how to limit pods, if the author has used a metric such as `cpu` that only counts Shoots and
+    claims.
+
+    `metrics` are all metrics of the quota. Returns an empty string if there is nothing to suggest.
     """
     if meter_for(metric) or f"requests.{metric}" in metrics:
         return ""

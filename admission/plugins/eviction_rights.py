@@ -26,8 +26,9 @@ from apis.meta.unstructured import at
 
 
 class EvictionRights:
-    """Requires the verb `evict` to change a quota that has `whenSpent: Evict`, or the selector of one of its
-    ancestors.
+    """Requires the verb `evict` to change a quota that has `whenSpent: Evict`.
+
+    The verb is also required to change the selector of such a quota's parent, or of any other ancestor.
     """
 
     def __init__(self, tree: QuotaTree, rights: Rights) -> None:

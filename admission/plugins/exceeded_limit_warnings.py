@@ -58,8 +58,8 @@ class ExceededLimitWarnings:
     """Warns about limits that are already exceeded and budgets that are already spent. It never refuses a
     request.
 
-    It must run after `NamespaceSelectors`, because warnings are also sent to clients whose request is
-    refused.
+    It must run after the `NamespaceSelectors` plugin. A refused request still returns its warnings, so a user
+    who may not set a selector could otherwise learn the usage of other namespaces.
     """
 
     def __init__(self, usage: CurrentUsage, rights: Rights, currency: str = "") -> None:

@@ -28,8 +28,8 @@ class ExpirationAnnotation:
     """Sets and checks a shoot's expiration annotation, according to the rules in
     `admission.shoots.lifetimes`.
 
-    Users who may `update` a quota may let its clusters live longer. That permission is only checked if an
-    expiration is later than project members may set. If the check fails, the request is refused.
+    A quota limits how late project members may set the expiration. A later expiration is only accepted from a
+    user who may `update` that quota.
     """
 
     def __init__(self, lifetimes: Lifetimes, rights: Rights, clock: Callable[[], datetime]) -> None:
@@ -58,8 +58,9 @@ class ExpirationAnnotation:
         await self._keep_deadlines(attributes)
 
     async def _keep_deadlines(self, attributes: WriteAttributes) -> None:
-        """Preserves the deadlines that spent budgets have set on a shoot. Only the quota's sponsors may
-        postpone them.
+        """Keeps the annotations that say when a shoot expires because a budget is spent.
+
+        Only a user who may update the quota can postpone such a deadline.
         """
         given = annotations_of(attributes.obj)
         metadata = attributes.obj["metadata"]

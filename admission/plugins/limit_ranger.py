@@ -24,11 +24,13 @@ MAX_WARNINGS = 10
 
 
 class LimitRanger:
-    """Applies ShootLimitRanges, both as a mutating plugin for defaults and as a validating plugin for limits.
+    """Applies ShootLimitRanges to shoots. `admit` fills in their defaults, and `validate` enforces their
+    limits.
 
-    An update that doesn't change the shoot's machines and volumes is always allowed. A shoot that is being
-    deleted is checked like any other, but gets no defaults. A ShootLimitRange itself is always accepted, but
-    its author is warned if it contradicts another one.
+    An update is always allowed if it leaves the shoot's machines and volumes unchanged. A shoot that is being
+    deleted gets no defaults, but the limits still apply.
+
+    The plugin also warns the author of a ShootLimitRange if it contradicts another one, but never refuses it.
     """
 
     def __init__(self, ranges: LimitRanges, profiles: Profiles, shoots: Shoots) -> None:
@@ -110,8 +112,10 @@ class LimitRanger:
 def _refusal(
     attributes: Attributes, found: Mapping[str, LimitViolation], obj: Object
 ) -> StatusError:
-    """Builds a 403 error with the wording of Kubernetes' LimitRanger, which also names the ranges and any
-    defaulted values.
+    """Builds the 403 error for a shoot that violates a ShootLimitRange.
+
+    The message has the same wording as Kubernetes' LimitRanger. It also names the ranges, and any values that
+    were filled in as defaults.
     """
     texts = [f"{message} ({_ranges(item.ranges)})" for message, item in found.items()]
     left_out = len(texts) - MAX_CAUSES
@@ -129,8 +133,11 @@ def _ranges(names: list[str]) -> str:
 def _defaults(
     attributes: Attributes, found: Mapping[str, LimitViolation], obj: Object
 ) -> Mapping[str, str]:
-    """Returns the defaulted fields of the worker pools that were refused, or of all pools if the whole shoot
-    was refused.
+    """Returns the fields that were filled in as defaults and may have caused the refusal, for the error
+    message.
+
+    These are the defaulted fields of the refused worker pools. If the shoot was refused as a whole, all pools
+    are included.
     """
     refused = {item.worker for item in found.values()}
     paths = {

@@ -46,7 +46,8 @@ class Lifetimes(Protocol):
         """Returns the cluster lifetimes that a binding's quotas allow in this namespace, in the order of the
         quotas.
 
-        The result is empty if there is no such binding or kind. Other checks refuse the request in that case.
+        `kind` and `name` identify the binding. The result is empty if there is no such binding, in which case
+        other checks refuse the request.
         """
 
 
@@ -78,8 +79,9 @@ class QuotaTree(Protocol):
         """Returns a quota together with its stored grants and the namespaces that it selects. These may be stale."""
 
     async def if_not_ready(self, quota: QuotaView) -> Object | None:
-        """Returns the stored Quota if its selector has yet to be applied, according to its `Ready` condition,
-        or else None.
+        """Returns the stored Quota if its `Ready` condition shows that its selector hasn't been applied yet.
+
+        Otherwise, returns None.
         """
 
     async def quotas(self, keys: Collection[str]) -> Sequence[QuotaView]:
@@ -94,17 +96,20 @@ class MeteredClusters(Protocol):
         """Returns the Namespaces that a quota and all its ancestors select, by name, or None if they are unknown."""
 
     async def served_versions(self, meter: str) -> Sequence[str]:
-        """Returns the API versions in which the server's own cluster serves a Meter's resource. It is empty
-        if they are unknown.
+        """Returns the API versions of the resource that a Meter counts, as served by the cluster that this
+        server runs in.
+
+        The result is empty if the versions are unknown.
         """
 
 
 @valueclass
 class LimitedUsage:
-    """The usage and spending that count against a quota's limits, either in one namespace or, if `namespace`
-    is empty, in total.
+    """The usage and spending that count against a quota's limits.
 
-    `joining` contains the metrics that are in use in namespaces that the quota did not select before.
+    They are for one `namespace`, or for all of the quota's namespaces together if that field is empty. If an
+    update makes the quota select additional namespaces, `joining` contains the metrics that those namespaces
+    use.
     """
 
     namespace: str
@@ -115,13 +120,13 @@ class LimitedUsage:
 
 class CurrentUsage(Protocol):
     async def under(self, obj: Object, old: Object | None) -> Sequence[LimitedUsage]:
-        """Returns the usage that the Quota `obj` will have once it replaces `old`. The result may be stale or
-        incomplete.
+        """Predicts the usage of the Quota `obj` after it has been stored. `old` is its previous version, if
+        any.
+
+        The result may be stale or incomplete.
         """
 
 
 class Owners(Protocol):
     async def exists(self, owner: Owner) -> bool:
-        """Returns whether a Meter or Shoot exists. A negative answer is confirmed with etcd, but a positive
-        one may be stale.
-        """
+        """Returns whether a Meter or Shoot exists. False is always confirmed with etcd, but True may be stale."""

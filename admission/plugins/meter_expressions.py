@@ -1,8 +1,10 @@
-"""Refuses a Meter whose expressions do not compile, because such a Meter would refuse every object in every
-cluster.
+"""Checks the CEL expressions in a Meter.
 
-It also warns about two billing mistakes that can only be detected from the compiled expressions: a price for
-a metric that the Meter does not charge, and resource requests that two Meters both charge.
+A Meter whose expressions don't compile is refused. If it were stored, it would block every object that it
+meters, in every cluster.
+
+The plugin also warns about two billing mistakes that can only be detected from the compiled expressions: a
+price for a metric that the Meter does not charge, and resource requests that two Meters both charge.
 """
 
 from collections.abc import Iterable, Iterator
@@ -44,7 +46,11 @@ class MeterExpressions:
 
 
 def unused_prices(meter: Object) -> Iterator[str]:
-    """Yields a warning for each price whose metric a valid Meter does not seem to charge."""
+    """Yields a warning for each price that has no effect, because the Meter doesn't seem to charge its
+    metric.
+
+    The Meter must be valid.
+    """
     charged = charged_metrics(meter)
     for index, price in enumerate(list_at(meter, "spec", "prices")):
         if (metric := canonical_metric(price["metric"]) or "") not in charged:
@@ -57,8 +63,9 @@ def unused_prices(meter: Object) -> Iterator[str]:
 
 
 def _advice(metric: str, charged: ChargedMetrics) -> str:
-    """Returns advice on fixing a price for a metric that the Meter doesn't charge. It starts with a colon, or
-    is empty.
+    """Returns a suggestion to append to the warning about a price that has no effect.
+
+    The suggestion starts with a colon. The result is empty if there is nothing to suggest.
     """
     if other := meter_for(metric):
         return f": move it to the Meter {other}"
@@ -71,10 +78,10 @@ def _advice(metric: str, charged: ChargedMetrics) -> str:
 
 
 def counted_twice(meter: Object, others: Iterable[ChargedMetrics]) -> Iterator[str]:
-    """Yields a warning for each Meter that charges resource requests which the Meter for pods or volume
-    claims also charges.
+    """Yields a warning if `meter` and another Meter would count the same resource requests twice.
 
-    It only considers pairs of Meters that include `meter`.
+    For example, a Meter might charge `requests.cpu` for objects that create pods, while the Meter `pods`
+    charges it again for those pods. The same applies to volume claims.
     """
     own = meter["metadata"]["name"]
     meters = {metrics.meter: metrics for metrics in (*others, charged_metrics(meter))}

@@ -11,10 +11,11 @@ from apis.meta.errors import StatusError
 class NamespaceLifecycle:
     """Checks that an object's namespace exists and, for a create, that it is not terminating.
 
-    Deletes are always allowed, because a terminating namespace has to be emptied. Observers may also create
-    empty claims there, because objects that still exist have to be counted. Such a claim can outlive its
-    namespace, so updating a claim doesn't require the namespace to exist. Otherwise its finalizer could not
-    be removed.
+    Deletes are always allowed, because a terminating namespace has to be emptied.
+
+    There are two exceptions for claims. A client that reports observed usage, such as the meter, may create
+    an empty claim in a terminating namespace, because objects that still exist have to be counted. And a
+    claim may be updated after its namespace is gone, so that its finalizer can still be removed.
     """
 
     def __init__(self, namespaces: NamespaceLookup) -> None:

@@ -18,18 +18,22 @@ from apis.meta.resource import Resource
 
 
 def is_total(quota: QuotaView) -> bool:
-    """Returns whether a quota has `scope: secret` and accepts new bindings, meaning that it is not being deleted."""
+    """Returns whether a quota is meant to cover a whole cloud account: it has `scope: secret`, and isn't
+    being deleted.
+    """
     return quota.scope is Scope.SECRET and not quota.terminating
 
 
 def omissions(
     bindings: Sequence[BindingView], totals: Container[str]
 ) -> tuple[str, list[BindingView]]:
-    """Returns the key of the quota that most of a secret's bindings refer to, and the bindings that omit that
-    quota.
+    """Finds the bindings of one secret that omit the quota that the secret's other bindings use.
 
-    Only the quotas in `totals` are considered (see `is_total`). An account may be split between several of
-    them, so a binding that refers to a different one is only reported if it is the sole exception.
+    Returns the key of the most commonly used quota in `totals` (see `is_total`), and the bindings that don't
+    refer to it. Both are empty if no binding uses any of those quotas.
+
+    A cloud account may deliberately be split between several quotas. So a binding that uses a different quota
+    from `totals` is only reported if it is the only exception.
     """
     named = Counter(key for binding in bindings for key in binding.quota_keys if key in totals)
     if not named:

@@ -1,5 +1,4 @@
-"""Warns when a request also lifts the restrictions of child quotas or of a budget, which the user may not
-have intended.
+"""Warns about side effects of deleting or editing a quota: its children stop applying, or its budget is lost.
 
 Deployment tools delete objects in any order, so none of these requests is refused. A dry run gets the same
 warnings.
@@ -45,7 +44,7 @@ class QuotaRemovalWarnings:
 
 
 def _removed_budgets(old: Object, new: Object | None) -> list[str]:
-    """Returns the metrics that have a budget in `old` but not in `new`, as their author spelled them."""
+    """Returns the metrics whose budget is removed when the quota changes from `old` to `new`, spelled as in `old`."""
     before = budget_of(old)
     after = None if new is None else budget_of(new)
     if before is None:

@@ -34,10 +34,11 @@ class QuotaRequests:
             await self._check_right(attributes)
 
     async def _check_reference(self, attributes: CreateAttributes) -> None:
-        """Refuses a QuotaRequest unless its quota applies to the namespace and limits everything that it asks
-        for.
+        """Checks that a new QuotaRequest refers to a quota that applies to its namespace.
 
-        The message is the same whether or not the quota exists, because the requester must not learn that.
+        That quota must also have a limit for everything that the request wants to raise. The error for a
+        quota that doesn't apply is the same as for a missing one, so that requesters can't find out which
+        quotas exist.
         """
         wanted = quota_of(attributes.obj)
         known = await self._quotas.requestable_quotas(attributes.namespace)

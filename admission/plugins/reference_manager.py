@@ -82,8 +82,10 @@ class ReferenceManager:
         return await self._checker.may(attributes.user, "get", group, resource, *target)
 
     async def _shoot(self, attributes: Attributes, shoot: Object) -> None:
-        """Checks that a shoot's CloudProfile exists and supports its provider. A stored shoot keeps its
-        prices, so it may outlive the profile.
+        """Checks that a shoot's CloudProfile exists and supports the shoot's provider.
+
+        An update is only checked if it changes the provider. A stored shoot keeps its own copy of the prices,
+        so it can still be updated after its profile has been deleted.
         """
         cloud = shoot["spec"]["cloud"]
         old = attributes.old

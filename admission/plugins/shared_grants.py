@@ -16,8 +16,10 @@ from apis.meta.resource import Resource
 
 
 class SharedGrants:
-    """Requires the verb `approve` to delete a granted QuotaRequest for a `shared` quota, unless its namespace
-    is being deleted.
+    """Requires the verb `approve` to delete a granted QuotaRequest for a quota with `scope: shared`.
+
+    Deleting it would lower the limit for all of the quota's namespaces. The verb isn't required if the
+    QuotaRequest's namespace is being deleted.
     """
 
     def __init__(self, quotas: Accounts, rights: Rights, namespaces: NamespaceLookup) -> None:

@@ -29,15 +29,18 @@ from apis.meta.resource import Resource
 from apis.meta.values import Object
 
 _USER_SHARE: Final = 1 / 8
-"""The fraction of a kind's `max_bytes` that ordinary users may use.
+"""The fraction of a kind's maximum size (`max_bytes`) that non-administrators may use.
 
-For a Shoot, this is less than the size limit on annotations, so it also leaves headroom for more annotations.
+For a Shoot, the result is below the size limit on annotations, so administrators can always add more
+annotations.
 """
 
 _USER_MARGIN: Final = 1.25
-"""Ordinary users may edit an object that others have enlarged, up to this multiple of their own maximum size.
+"""Lets non-administrators edit an object that others have enlarged, up to this multiple of their usual size
+limit.
 
-Without such a limit, they could repeatedly replace those additions with padding until no headroom remained.
+If there were no such limit, a user could keep replacing the others' additions with padding, until the object
+had no space left for more additions.
 """
 
 _MAX_USER_LABELS: Final = 100
@@ -48,10 +51,10 @@ The watch cache keeps labels decoded, and short labels then take ten times as mu
 
 
 class StorageLimits:
-    """Limits the size of objects, and the number of objects of each kind that ordinary users may create in a
-    namespace.
+    """Limits the size of objects, and the number of objects in a namespace.
 
-    That number is `max_objects`, where 0 means unlimited.
+    Non-administrators may create up to `max_objects` objects of each kind in a namespace. A value of 0 means
+    unlimited.
     """
 
     def __init__(
@@ -110,7 +113,11 @@ class StorageLimits:
             )
 
     async def _limit_count(self, attributes: Attributes) -> None:
-        """Arranges for quota admission to check the number of objects in the transaction that stores the new one."""
+        """Enforces the maximum number of objects in the namespace.
+
+        It only passes the limit on to quota admission, which checks it in the transaction that stores the new
+        object. A dry run is also checked immediately.
+        """
         limits = attributes.relied_on.get(COUNT_LIMITS)
         if not isinstance(limits, CountLimits):
             prefix = resource_prefix(attributes.resource.plural, attributes.namespace)

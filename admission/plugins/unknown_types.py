@@ -23,7 +23,7 @@ from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 
 MAX_WARNINGS: Final = 10
-"""The maximum number of warnings for one request, and of known names that a warning lists."""
+"""The maximum number of warnings for one request. It also limits the known names that each warning suggests."""
 
 _STORAGE: Final = "storage."
 _CLASS: Final = "volume class"
@@ -38,9 +38,11 @@ _NOT_FOR_PODS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class NamedType:
-    """A machine type, volume type, volume class or price that an object refers to in the field `path`.
+    """A name in a Quota or ShootLimitRange that some CloudProfile should define. `path` is the field that
+    contains it.
 
-    `what` says which of these it is. `effect` describes what happens until a CloudProfile defines it.
+    `what` is "machine type", "volume type", "volume class" or "price". `effect` tells the user what happens
+    as long as no CloudProfile defines the name.
     """
 
     path: str
@@ -134,8 +136,10 @@ def _in_range(limit_range: Object) -> Iterator[NamedType]:
 
 
 def _classes(path: str, metrics: Iterable[str]) -> Iterator[NamedType]:
-    """Yields the volume classes that `storage.<class>` metrics refer to. It ignores `pvc.<class>`, which
-    refers to a StorageClass.
+    """Yields the volume class in each metric of the form `storage.<class>`.
+
+    Metrics of the form `pvc.<class>` are ignored, because they refer to a StorageClass and not to a
+    CloudProfile.
     """
     for metric in metrics:
         canonical = canonical_metric(metric) or ""

@@ -22,8 +22,9 @@ _MAX_WARNINGS: Final = 10
 
 
 class WhenSpentWarnings:
-    """Warns about a `whenSpent` with no effect or a surprising one. It never refuses, and is silent if only
-    amounts change.
+    """Warns if a quota's `spec.budget.whenSpent` has no effect, or affects more than its author may expect.
+
+    It never refuses a request, and it doesn't warn about an update that only changes amounts.
     """
 
     def __init__(self, clusters: MeteredClusters) -> None:

@@ -1,4 +1,7 @@
-"""Computes AppliedQuotas, which show the quotas that apply to a namespace with the same numbers that admission uses."""
+"""Computes the AppliedQuotas of a namespace.
+
+An AppliedQuota shows one quota that applies to the namespace, with the same numbers that admission uses.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -55,8 +58,10 @@ class AppliedQuotas:
         self.selection = Selection(namespace)
 
     def add(self, record: Record) -> None:
-        """Adds one of the namespace's records: a binding, a QuotaUsage, an idle spending record or the
-        namespace's ledger.
+        """Adds a stored record of the namespace to the data from which the AppliedQuotas are built.
+
+        The record can be a binding, a QuotaUsage, the namespace's ledger, or an idle spending record (the
+        spending of a removed QuotaUsage).
         """
         if record.key.startswith(NAMESPACE_LEDGERS):
             self.selection = self._views.selection(record)
@@ -105,9 +110,10 @@ def stored_account(
     views: ViewCache,
     dependencies: Dependencies,
 ) -> QuotaAccount:
-    """Returns a quota's account for a namespace, built from stored records.
+    """Returns a quota together with the ledgers that record one namespace's charges against it.
 
-    `usages` contains the QuotaUsage and the idle spending record by storage key, if they exist.
+    `usages` maps storage keys to records. It contains the namespace's QuotaUsage, or the record that keeps
+    its spending while there is no QuotaUsage, if either exists.
     """
     view = views.quota(quota)
     target = charge_target(view, namespace)
@@ -121,8 +127,8 @@ def applied_spec(quota: Object) -> Object:
     """Returns the spec for the AppliedQuotas that are derived from a Quota."""
     reference = {field: quota["metadata"][field] for field in ("namespace", "name")}
     spec = quota["spec"]
-    # An AppliedQuota has no deletionTimestamp, but the meter relies on the AppliedQuota just before an
-    # eviction.
+    # The meter checks the AppliedQuota just before it evicts a pod. An AppliedQuota has no deletionTimestamp,
+    # so the spec itself must show that the quota has stopped evicting.
     if has_stopped_evicting(quota):
         spec = spec | {"budget": spec["budget"] | {"whenSpent": WhenSpent.REFUSE.value}}
     return {"quotaRef": reference, **{field: spec[field] for field in _FROM_SPEC if field in spec}}

@@ -68,7 +68,9 @@ def _recorded() -> dict[str, str] | None:
 def _note_charge(
     annotations: dict[str, str], write: ObjectWrite, ledgers: Collection[str], committed: Committed
 ) -> None:
-    """Adds an object's charge to the `charge` annotation. Charges add up, because one request may delete many
+    """Adds the change in an object's charge to the `charge` audit annotation.
+
+    The amounts are added to any that the annotation already contains, because one request may delete many
     objects.
     """
     record = committed.records.get(write.key)
@@ -110,9 +112,7 @@ def _note_grant(annotations: dict[str, str], write: ObjectWrite) -> None:
 
 
 def _quotas_by_usage(ledgers: Collection[str]) -> Mapping[str, str]:
-    """Maps the key of each QuotaUsage in `ledgers` to the `namespace/name` of its quota, which is parsed from
-    the key.
-    """
+    """Maps the storage key of each QuotaUsage in `ledgers` to the `namespace/name` of its quota."""
     return {
         key: parsed[2].replace(".", "/", 1)
         for key in ledgers

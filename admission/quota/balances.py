@@ -56,7 +56,7 @@ class QuotaAccount:
 
     @property
     def limited(self) -> QuotaLedger | UsageLedger:
-        """The ledger that the quota's limits and budget apply to. It also stores the grants that raise them."""
+        """The ledger that is checked against the quota's limits and budget. It also stores the quota's grants."""
         return self.total or self.usage
 
     @property
@@ -90,20 +90,23 @@ class QuotaAccount:
         return self.limited.spending
 
     def spending_with(self, added: Usage) -> Spending:
-        """Returns the spending up to now, as it would be after increasing the usage by `added`."""
+        """Returns the current spending, with the rate that it would have if the usage increased by `added`."""
         used = self.used
         return self.spending.with_used(used | {m: used.get(m, 0) + n for m, n in added.items()})
 
     def refuse(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
-        """Returns the limits and budgets that refuse the increase `asked`, or an empty list if the quota only
-        warns.
+        """Returns the limits and budgets that don't allow the usage to increase by `asked`.
 
-        `prolonged` is existing usage that the request would keep for longer. A spent budget refuses that too.
+        `prolonged` is existing usage that the request would keep for longer, which a spent budget doesn't
+        allow either. If the quota's action is `Warn`, the result is always empty.
         """
         return self._shortages(asked, prolonged) if self.quota.action is Action.DENY else []
 
     def tolerate(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
-        """Returns the limits and budgets that would refuse the request if the quota's action were not `Warn`."""
+        """Returns the limits and budgets that the request exceeds, if the quota's action is `Warn`.
+
+        The arguments are the same as for `refuse`. If the action is `Deny`, the result is always empty.
+        """
         return self._shortages(asked, prolonged) if self.quota.action is Action.WARN else []
 
     def _shortages(self, asked: Usage, prolonged: Usage | None) -> list[Shortage]:
@@ -121,9 +124,9 @@ class QuotaAccount:
     def warn(self, asked: Usage, tolerated: Iterable[Shortage] = ()) -> str | None:
         """Returns the quota's warning for an admitted request, or None if there is nothing to warn about.
 
-        If `tolerated` contains limits or budgets of this quota, the warning says that the request exceeds
-        them. Otherwise, it lists the metrics that the increase `asked` raises to the quota's `warnAtPercent`
-        of a limit or budget.
+        `asked` is the increase in usage, and `tolerated` lists the limits and budgets that the request was
+        allowed to exceed. If any of them belong to this quota, the warning names them. Otherwise, it lists
+        the increased metrics that are now at or above the quota's `warnAtPercent`.
         """
         name = self.quota.namespace, self.quota.name
         if own := [shortage for shortage in tolerated if shortage.quota == name]:
@@ -148,8 +151,8 @@ class QuotaAccount:
 class Balances:
     """The running balances of all ledgers that one admission batch reads and modifies.
 
-    `snapshots` must contain every key that the batch's changes require, and the `idle_spending_keys` of those
-    keys.
+    `snapshots` must contain the stored value of every key that the batch's changes depend on. It must also
+    cover the keys that `idle_spending_keys` returns for them.
     """
 
     def __init__(
@@ -172,7 +175,10 @@ class Balances:
         return millis_of(self.dependencies.clock())
 
     def read(self, key: str) -> Record | None:
-        """Returns the record stored under `key`, and makes the transaction conditional on that key being unchanged."""
+        """Returns the record stored under `key`, or None if there is none.
+
+        The batch's transaction will only succeed if that key is still unchanged.
+        """
         self._guarded.add(key)
         return self._snapshots[key].record
 
@@ -238,8 +244,9 @@ class Balances:
         return self.account(quota, selection.targets[entry])
 
     def discard_usage(self, void: ChargeTarget) -> None:
-        """Prepares to remove the QuotaUsage of a deleted quota, unless a new quota with the same name has
-        taken it over.
+        """Marks the QuotaUsage of a deleted quota for removal when the batch is committed.
+
+        The QuotaUsage is kept if a new quota with the same name has taken it over.
         """
         quota = self.quota(void.quota)
         if quota is None:
@@ -270,10 +277,11 @@ class Balances:
         )
 
     def _spare_spending(self, usage_key: str) -> Record | None:
-        """Returns the idle or retired record that stores the spending of a removed QuotaUsage (see
-        `spending_ledgers.py`).
+        """Returns the record that keeps a namespace's spending while its QuotaUsage doesn't exist, or None.
 
-        The snapshots only contain a retired record if a change has listed it among its required keys.
+        This is either an *idle* record, which is in the watch cache, or a *retired* one, which is only in
+        etcd (see `spending_ledgers.py`). A retired record is only found if a change in the batch has asked
+        for its key to be read.
         """
         idle_key = idle_spending_key(usage_key)
         if self.read(usage_key) is not None:
@@ -308,7 +316,7 @@ class Balances:
 
     @property
     def guards(self) -> dict[str, int]:
-        """The revision of every key that was read."""
+        """Maps every key that was read to its revision. The transaction fails if any of them has changed."""
         return {key: self._snapshots[key].mod_revision for key in self._guarded}
 
     @property

@@ -58,10 +58,11 @@ _CONFLICTS = metrics.counter(
 
 @dataclass(slots=True)
 class Batch:
-    """A group of pending admission requests (waiters) that are decided together.
+    """A group of waiting requests that are checked against the quotas and committed together.
 
-    `lock` holds all `keys`, and the ones in `exclusive` may be written. The waiters in `again` must have
-    their keys determined again, and be requeued.
+    `keys` are the storage keys that the batch has locked with `lock`, and `exclusive` are the ones that it
+    may write. `again` collects the requests that must go back into the queue, after their keys have been
+    determined again.
     """
 
     waiters: list[Waiter]
@@ -94,7 +95,8 @@ class BatchProcessor:
         self._commit_seconds = 0.005
 
     async def decide(self, batch: Batch) -> None:
-        """Decides every request in the batch, or moves it to `batch.again` to be requeued.
+        """Admits or refuses each request in the batch. Requests that must be requeued are moved to
+        `batch.again`.
 
         If this method raises an error, the error applies to all requests that have no outcome yet.
         """
@@ -127,10 +129,10 @@ class BatchProcessor:
         )
 
     async def _commit(self, batch: Batch, balances: Balances) -> bool:
-        """Commits the batch's decisions, or confirms that they are based on current data if there is nothing
-        to write.
+        """Commits the admitted changes, and reports the outcome to each request in the batch.
 
-        Returns False if the batch must be evaluated again.
+        If there is nothing to write, it only confirms that the decisions were based on current data. Returns
+        False if the data was outdated, in which case the batch must be evaluated again.
         """
         clock = asyncio.get_running_loop().time
         _CLOCK_BEHIND.inc(balances.clock_lag > MAX_CLOCK_LAG)
@@ -166,7 +168,11 @@ class BatchProcessor:
         self._back_off_until.update(dict.fromkeys(lost.current, instant + BACK_OFF_SECONDS))
 
     async def _back_off(self, batch: Batch) -> None:
-        """Keeps the batch's locks a moment longer if another replica is writing the same ledgers."""
+        """Pauses briefly if another replica is writing the same ledgers, so that the other replica gets a
+        turn.
+
+        The batch keeps its locks during the pause.
+        """
         instant = asyncio.get_running_loop().time()
         if any(self._back_off_until.get(key, 0.0) > instant for key in batch.keys):
             await asyncio.sleep(self._pause_seconds())
@@ -191,9 +197,10 @@ class BatchProcessor:
     ) -> tuple[Balances, dict[Waiter, Exception]]:
         """Applies every change in the batch, and returns the resulting balances and any unexpected errors.
 
-        A change that fails unexpectedly may have been partly applied, so the other changes start over without
-        it. The cause is either a corrupt ledger or a mix of revisions, where another replica's write is
-        already known for one key but not for another. Only a check against the store can tell which.
+        A change that fails unexpectedly may have been partly applied, so the evaluation starts over without
+        that change. Such a failure has two possible causes. A ledger may be corrupt, or this replica may have
+        seen another replica's write for one key but not yet for another. `_fail_faulty` asks the store to
+        find out which it is.
         """
         snapshots.update((w.seen.key, w.seen) for w in batch.waiters if w.seen is not None)
         faults: dict[Waiter, Exception] = {}
@@ -247,7 +254,10 @@ class BatchProcessor:
                 waiter.settle(None if waiter.dry_run else committed)
 
     async def _return_stale(self, batch: Batch) -> None:
-        """Fails requests with TransactionConflict if their own object has changed, so that their callers start over."""
+        """Removes each request from the batch whose object has been changed by someone else in the meantime.
+
+        These requests fail with TransactionConflict, which makes their callers start over.
+        """
         own = await self._transactor.newest(
             [waiter.seen.key for waiter in batch.waiters if waiter.seen is not None]
         )
@@ -270,8 +280,10 @@ class BatchProcessor:
 
 
 def _check_fencing_token(balances: Balances, fencing_token: FencingToken) -> None:
-    """Raises 503 if this replica is no longer the leader. The transaction will also check that the leader's
-    key is unchanged.
+    """Raises a 503 error if this replica is no longer the leader.
+
+    It also makes the transaction conditional on the leader's key, so the commit fails if the leader changes
+    later.
     """
     record = balances.read(fencing_token.key)
     if record is None or record.mod_revision != fencing_token.mod_revision:

@@ -66,7 +66,10 @@ class Owners:
 
 @valueclass
 class Day:
-    """The spending of one day, by canonical metric. Amounts are nanos of the metric times hours, and are positive."""
+    """The spending of one day, by canonical metric name.
+
+    The amounts are positive, and are measured in nanos (10^-9) of the metric times hours.
+    """
 
     date: date
     spent: Mapping[str, int]
@@ -75,7 +78,7 @@ class Day:
 
 @valueclass
 class Span:
-    """A range of completed days that each spent the same amounts, `daily`. It includes both `first` and `last`."""
+    """A range of completed days with the same spending, `daily`, on each day. It includes `first` and `last`."""
 
     first: date
     last: date
@@ -102,10 +105,11 @@ class Span:
 
 @valueclass
 class Books:
-    """The daily spending that is still stored in a ledger, up to the time `at` in Unix milliseconds.
+    """A ledger's spending per day, for the days that haven't been moved to the history yet.
 
-    `today` is the spending of the day that contains `at`, and `ended` lists the earlier days in order. After
-    `at`, the ledger spends at the rate given by `used`, and that spending is attributed to `owners`.
+    The amounts are correct as of the time `at`, in Unix milliseconds. `today` is the spending of the day that
+    contains `at`, and `ended` lists the earlier days in order. Spending after `at` is computed from the
+    current usage, `used`, and is attributed to `owners`.
     """
 
     at: int
@@ -120,7 +124,9 @@ class Books:
         return not (self.today or self.ended)
 
     def advanced(self, now_millis: int) -> "Books":
-        """Returns the books advanced to the time `now_millis`. They are unchanged if that is not after `at`."""
+        """Returns the books with the spending up to `now_millis` added. If that time is not after `at`,
+        nothing changes.
+        """
         if now_millis <= self.at:
             return self
         rate = rate_of(self.used)
@@ -132,8 +138,9 @@ class Books:
         return Books(now_millis, self.used, self.owners, today, ended)
 
     def _spans_before(self, now_millis: int, rate: Usage) -> Iterator[Span]:
-        """Yields a span for the day that contains `at`, then one for any whole days between that day and
-        `now_millis`.
+        """Yields the spending of the days that have ended between `at` and `now_millis`.
+
+        The first span is the day that contains `at`. A second span covers any whole days after it.
         """
         midnight = self.at - self.at % DAY + DAY
         if completed := accrued(self.today, rate, midnight - self.at):
@@ -143,9 +150,9 @@ class Books:
             yield Span(day_of(midnight), day_of(now_millis - DAY), daily, self.owners)
 
     def days(self, first: date, last: date) -> Iterator[Day]:
-        """Yields the days from `first` to `last` inclusive that have any spending, in order.
+        """Yields each day from `first` to `last` inclusive on which something was spent, in order.
 
-        The day that contains `at` is incomplete.
+        The last day in the books is still in progress, and only includes the spending up to `at`.
         """
         current = day_of(self.at)
         for span in (*self.ended, Span(current, current, self.today, self.owners)):
@@ -163,12 +170,17 @@ class Books:
         return replace(self, ended=ended)
 
     def trimmed(self, used: Usage, is_named: Callable[[str], bool]) -> "Books":
-        """Returns the books with excess metric names dropped, after a write has changed the usage to `used`."""
+        """Returns the books without today's surplus metric names, so that the stored record stays small.
+
+        `used` is the usage after the current write. `without_excess_names` decides which names are dropped.
+        """
         today = without_excess_names(self.today, used, is_named)
         return self if today is self.today else replace(self, today=today)
 
     def encode(self) -> Object:
-        """Returns the value of `Header.books`, without `used` and `owners`, which the ledger stores itself."""
+        """Encodes the books for `Header.books`. `used` and `owners` are omitted, because the ledger already
+        stores them.
+        """
         stored: Object = {"at": self.at, "today": encode_amounts(self.today)}
         if self.ended:
             stored["ended"] = [span.encode() for span in self.ended]

@@ -14,7 +14,7 @@ from apis.meta.values import Object
 
 
 def budget_uses(budget: QuotaBudget | None, spending: Spending) -> Sequence[BudgetUse]:
-    """Returns how much of each metric's budget is spent, as of the time of `spending`."""
+    """Returns how much of the budget has been spent for each metric, or an empty sequence if there is no budget."""
     if budget is None:
         return ()
     uses = []
@@ -38,7 +38,7 @@ def near_budgets(budget: QuotaBudget | None, spending: Spending, warn_at: int) -
 
 
 def budget_status(budget: QuotaBudget, spending: Spending, warn_at: int) -> Object:
-    """Returns `status.budget` as of the time of `spending`."""
+    """Builds the value of `status.budget`, which shows how much of the budget has been spent."""
     renews = spending.renews_at(budget.period)
     return {
         "asOf": format_rfc3339(moment_of(spending.at)),
@@ -49,11 +49,11 @@ def budget_status(budget: QuotaBudget, spending: Spending, warn_at: int) -> Obje
 
 
 def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
-    """Returns when a stored budget status will become outdated, because the budget reaches a threshold or
-    renews.
+    """Returns the time at which a stored `status.budget` will need to be refreshed, in Unix milliseconds.
 
-    The result is in Unix milliseconds, or None if that will never happen without a write. `ledger` is the
-    header of the Quota or QuotaUsage that shows the budget.
+    That is when the spending reaches the warning threshold or the full budget, or when the budget renews.
+    Returns None if none of this will happen at the current rate. `ledger` is the header of the Quota or
+    QuotaUsage that contains the status.
     """
     budget = granted_budget(quota.budget, ledger.grants)
     spending = spending_of(ledger)
@@ -69,11 +69,12 @@ def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
 
 
 def expiring_metrics(quota: QuotaView, ledger: Header, now_millis: int) -> set[str]:
-    """Returns the metrics whose budget is spent at the time `now_millis`, if the quota has `whenSpent:
-    Expire`.
+    """Returns the metrics whose budget is fully spent at `now_millis`, so that the quota's clusters must
+    expire.
 
-    The result is empty if the ledger's timestamp is in the future. A wrong clock has charged such a ledger in
-    advance, and no cluster should be deleted because of that.
+    The result is empty unless the quota has `whenSpent: Expire`. It is also empty if the ledger's timestamp
+    is in the future. In that case, a wrong clock has charged the ledger in advance, and no cluster should be
+    deleted because of that.
     """
     budget = granted_budget(quota.budget, ledger.grants)
     if budget is None or budget.when_spent is not WhenSpent.EXPIRE:

@@ -18,7 +18,7 @@ NAME_MAX = 253
 
 @dataclass(frozen=True, slots=True)
 class ChargeTarget:
-    """The storage keys of a quota and of its QuotaUsage in the namespace that is charged."""
+    """The storage keys of a quota, and of the QuotaUsage that records one namespace's usage of it."""
 
     quota: str
     usage: str
@@ -34,9 +34,9 @@ class ChargeTarget:
 class ChargeTargets:
     """The ledgers that must be updated when an object is charged through one binding.
 
-    `ledger` is the key of the binding's own ledger. `exclusive` and `shared` have the same meaning as in
-    `RequiredKeys`, and include the key of a missing quota. `fault` explains why nothing may be charged
-    through the binding, and is empty if the binding is usable.
+    `ledger` is the key of the binding's own ledger. `exclusive` contains the keys that are written, and
+    `shared` contains the keys that only have to stay unchanged. A quota's key is included even if that quota
+    is missing. If the binding can't be used, `fault` explains why. Otherwise, it is empty.
     """
 
     ledger: str
@@ -51,8 +51,9 @@ def charge_target(quota: QuotaView, namespace: str) -> ChargeTarget:
 
 
 def targets_of(binding: BindingView, quotas: Sequence[QuotaView]) -> ChargeTargets:
-    """Returns the ledgers that are charged through a binding. `quotas` contains those of the binding's quotas
-    that exist.
+    """Returns the ledgers that must be updated when an object is charged through `binding`.
+
+    `quotas` contains the quotas that the binding refers to, except for any that don't exist.
     """
     _, namespace, _ = split_object_key(binding.key)
     targets = tuple(charge_target(quota, namespace) for quota in quotas if not quota.selects)

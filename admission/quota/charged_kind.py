@@ -40,9 +40,10 @@ Read = Callable[[str], Record | None]
 class Cost:
     """The amounts that an object is charged against quotas.
 
-    `header` is stored with the object, and contains the charge and any spending adjustments (`spending.py`).
-    `must_fit` is an increase that must fit within the quotas even if the charge itself increases by less. If
-    `exempt` is set, the object is still charged, but no limit or objection can refuse the request.
+    `header` is stored with the object. It contains the charge, and any difference between the charge and the
+    amount that the object spends (`spending.py`). `must_fit` is a minimum for the quota check: the quotas
+    must have this much remaining, even if the charge increases by less. If `exempt` is set, the object is
+    charged without being checked against the quotas.
     """
 
     header: Header
@@ -51,12 +52,13 @@ class Cost:
 
 
 class ChargedKind(Protocol):
-    """A kind whose objects are charged against quotas. Like Shoot, its `resource` must have an index named
-    `binding`.
+    """A kind of object that is charged against quotas, such as Shoot.
 
-    Every cost includes one unit of `count_metric`, which distinguishes the kinds in a ledger and ensures that
-    no charge is empty. `binding_field` is the path of the field that refers to the binding, for use in error
-    messages.
+    Its `resource` must have an index named `binding`. `binding_field` is the path of the field that refers to
+    the binding, for use in error messages.
+
+    `count_metric` is the metric that counts objects of this kind, and every object is charged one unit of it.
+    This way, a ledger shows which kinds it includes, and no charge is ever empty.
     """
 
     resource: Resource
@@ -74,8 +76,9 @@ class ChargedKind(Protocol):
         """Returns the storage keys that `cost` may read for this object."""
 
     def needs_check(self, attributes: Attributes, obj: Object, /) -> bool:
-        """Returns whether an update to `obj` must be checked against quotas. If not, the object keeps its
-        stored charge.
+        """Returns whether an update must be checked against quotas. `obj` is the updated object.
+
+        If no check is needed, the object keeps its stored charge.
         """
 
     def cost(self, attributes: Attributes, obj: Object, stored: Header, read: Read, /) -> Cost:
@@ -84,19 +87,20 @@ class ChargedKind(Protocol):
         """
 
     def prolonged(self, attributes: Attributes, obj: Object, charge: Usage, /) -> Usage:
-        """Returns the portion of the new `charge` that an update keeps in use for longer than the quotas had
-        allowed.
+        """Returns the usage whose lifetime an update extends beyond what the quotas allowed before.
 
-        Such an update leads to more spending even if the charge doesn't increase, so a spent budget refuses
-        it.
+        The result is a portion of `charge`, the object's new charge. Keeping usage for longer leads to more
+        spending even if the charge doesn't increase, so the update is refused if a budget is spent.
         """
 
     def objections(
         self, attributes: Attributes, obj: Object, cost: Cost, accounts: Sequence[QuotaAccount], /
     ) -> Sequence[str]:
-        """Returns any reasons for the quotas to refuse `obj`, other than exceeding a limit or budget.
+        """Returns messages that explain why the quotas refuse `obj`, for reasons unrelated to limits and
+        budgets.
 
-        Raises StatusError if the request must fail even when it is exempt.
+        These messages are ignored if the request is exempt from quota checks. For a problem that must fail
+        such a request too, this method raises StatusError.
         """
 
 

@@ -25,7 +25,9 @@ MAX_CHILD_BYTES: Final = 24 * 1024
 
 
 def check_child_size(quota: Object, old: Object | None) -> None:
-    """Raises 413 for a child quota that is too large. An update that doesn't make the quota larger is always allowed."""
+    """Raises a 413 error if a child quota is too large. An update is always allowed unless it makes the quota
+    larger.
+    """
     size = _size(quota)
     if size > MAX_CHILD_BYTES and (old is None or size > _size(old)):
         raise errors.entity_too_large(
@@ -36,8 +38,10 @@ def check_child_size(quota: Object, old: Object | None) -> None:
 
 
 def _size(quota: Object) -> int:
-    """Returns the size in bytes that a child quota would be stored with while unused, or 0 if the quota has
-    no parent.
+    """Returns the stored size of a child quota in bytes, including the status that it has when nothing is in
+    use.
+
+    Returns 0 for a quota that has no parent.
     """
     if parent_of(quota) is None:
         return 0

@@ -1,5 +1,5 @@
-"""Declares the services that quota admission needs from the rest of the server, and the stored keys that a
-change needs.
+"""The inputs of quota admission: the services that the rest of the server provides (`Dependencies`), and the
+storage keys that a decision depends on (`RequiredKeys`).
 """
 
 from collections.abc import Callable, Sequence
@@ -36,15 +36,23 @@ class ReferenceIndex(Protocol):
 
 
 class NamespaceResolver(Protocol):
-    """Finds the quotas that select a namespace, for API requests that cannot wait for the leader to do so."""
+    """Looks up the quotas that select a namespace during an API request.
+
+    The leader does this in the background, but a request in a new namespace can't wait for it.
+    """
 
     async def for_write(self, namespace: str, *, creates: bool, again: bool) -> Resolution | None:
-        """Returns the selection of quotas that a request must store for its namespace, or None if the stored
-        one is usable.
+        """Looks up the quotas that select a namespace, so that a request can store them in the namespace's
+        ledger.
 
-        A new selection is returned in three cases: the namespace has no ledger; the request `creates` an
-        object and the ledger belongs to an earlier namespace with the same name; or the caller is asking
-        `again` because the first answer was outdated. Raises StatusError or Unavailable.
+        Returns None if the ledger's existing list of quotas can be used. A lookup is needed in three cases:
+
+        * The namespace has no ledger.
+        * The request creates an object (`creates`), and the ledger belongs to an earlier namespace with the
+          same name.
+        * The caller is retrying (`again`), because the previous result was outdated.
+
+        Raises StatusError or Unavailable if the lookup fails.
         """
 
 
@@ -70,11 +78,12 @@ class Dependencies:
 
 @valueclass
 class RequiredKeys:
-    """The storage keys that the admission decision for a change depends on, apart from the changed object
-    itself.
+    """The storage keys that must be locked and read to decide on a change, apart from the changed object's
+    own key.
 
-    `exclusive` keys will be written, and `shared` keys only have to stay unchanged. If there are `missing`
-    keys, the other keys aren't known yet: the caller must read the missing ones and ask again.
+    `exclusive` keys will be written, and `shared` keys only have to stay unchanged. Sometimes these keys can
+    only be determined from other records. In that case, `missing` lists the keys of those records, and the
+    caller must read them and ask again.
     """
 
     exclusive: frozenset[str] = frozenset()

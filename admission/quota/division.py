@@ -29,12 +29,13 @@ class Detachment(StrEnum):
 def arrange(
     parents: Mapping[str, str | None], shared: Set[str]
 ) -> tuple[list[str], dict[str, Detachment]]:
-    """Builds the quota tree, and returns the attached quotas and the reason why each of the others is
-    detached.
+    """Builds the tree of parent and child quotas, and finds the children that can't be placed in it.
 
-    The attached quotas are sorted by depth and then by age. `parents` maps every quota that has a selector to
-    its parent or None, oldest quota first. `shared` contains the quotas with `scope: shared`. All quotas are
-    identified by their storage keys.
+    `parents` maps every quota that has a selector to its parent or None, oldest quota first. `shared`
+    contains the quotas with `scope: shared`. All quotas are identified by their storage keys.
+
+    Returns two values: the quotas in the tree, sorted by depth and then by age, and a map from each remaining
+    quota to the reason why it was left out.
     """
     detached: dict[str, Detachment] = {}
     links: dict[str, str] = {}

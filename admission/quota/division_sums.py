@@ -40,11 +40,11 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class DivisionSum:
-    """One limit or budget of a parent quota, compared with the sum over its children. All amounts are in
-    nanos (10^-9).
+    """Compares one limit or budget of a parent quota with the amount that it has given to its children.
 
-    `declared` is the amount in the quota's spec, and `period` is None for a limit. `total` is the quota's own
-    share, which includes `granted`. `given` is the sum of its children's shares.
+    `declared` is the amount in the parent's spec. `total` is the amount that all the parent's namespaces may
+    use together, of which `granted` comes from grants. `given` is the sum of the children's totals. `period`
+    is the budget's period, or None for a limit. All amounts are in nanos (10^-9).
     """
 
     declared: QuotaLimit
@@ -55,12 +55,14 @@ class DivisionSum:
 
     @property
     def key(self) -> tuple[str, Period | None]:
-        """The canonical metric and the period. Only amounts with equal keys are added up."""
+        """The canonical metric and the period. A child's amount only counts towards its parent's if both have
+        the same key.
+        """
         return self.declared.metric, self.period
 
     @property
     def overcommitted(self) -> int:
-        """The amount by which the children's shares exceed the quota's own, or 0."""
+        """The amount by which the children together exceed the parent's total, or 0 if they don't."""
         return max(0, self.given - self.total)
 
 

@@ -77,8 +77,10 @@ def change_of(
 
 
 class QuotaEvaluator:
-    """Admits API requests against quotas, implementing `admission.interface.QuotaAdmission`. It only works
-    while `run` is running.
+    """Checks API requests against quotas and commits them. It implements
+    `admission.interface.FinalAdmission`.
+
+    Batches are only processed while the `run` method is running.
     """
 
     def __init__(
@@ -133,7 +135,7 @@ class QuotaEvaluator:
         return self._scheduler.waiting
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
-        """Checks a request against the quotas and commits it. See `QuotaAdmission.admit` for details."""
+        """Checks a request against the quotas and commits it. See `FinalAdmission.admit` for details."""
         trace.step("admission")
         attributes = write.attributes
         if ends_protection(attributes) and attributes.resource.plural not in self.kinds:
@@ -167,9 +169,10 @@ class QuotaEvaluator:
     def _record_refusal(
         self, write: ObjectWrite, change: ChargedChange | None, outcome: errors.StatusError | None
     ) -> None:
-        """Records a client request in the refusal log if it exceeded a quota.
+        """Adds a client's request to the refusal log if it exceeded a quota.
 
-        This can't be done inside the batch, because a batch may be evaluated more than once.
+        This is done after the batch has finished. A batch may be evaluated more than once, and would
+        otherwise record the same request several times.
         """
         if change is None or write.attributes.dry_run or write.fencing_token is not None:
             return
@@ -184,11 +187,11 @@ class QuotaEvaluator:
         fencing_token: FencingToken,
         path: ChargePath | None = None,
     ) -> Committed | None:
-        """Admits a change made by a controller, batching it with the changes from clients.
+        """Commits a controller's change, using the same batches as the requests from clients.
 
-        `seen` is the object to be written, which the caller has locked, or None if the change only writes
-        ledgers. `path` must be given if the change charges an object. Returns None if there was nothing to
-        write, and raises the same errors as `admit`.
+        `seen` is the stored state of the object to be written, which the caller must have locked. It is None
+        if the change only writes ledgers. `path` must be given if the change charges an object. Returns None
+        if there was nothing to write, and raises the same errors as `admit`.
         """
         waiter = self._waiter(change, seen=seen, fencing_token=fencing_token)
         return await self._resolved(waiter, path)
@@ -207,7 +210,9 @@ class QuotaEvaluator:
         )
 
     async def _resolved(self, waiter: Waiter, path: ChargePath | None) -> Committed | None:
-        """Decides a request, first looking up the quotas that select its namespace if necessary (`selection.py`)."""
+        """Admits or refuses a request. If necessary, it first looks up the quotas that select the request's
+        namespace.
+        """
         if path is None:
             return await self._decided(waiter)
         loop = asyncio.get_running_loop()

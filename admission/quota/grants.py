@@ -69,8 +69,9 @@ def granted_budget(budget: QuotaBudget | None, grants: Grants | None) -> QuotaBu
 def granted_hard(
     hard: Mapping[str, str], limits: Sequence[QuotaLimit], grants: Grants | None
 ) -> dict[str, str]:
-    """Returns the value of `status.hard`, including grants. A limit without grants keeps its original text
-    from `hard`.
+    """Returns the value of `status.hard`, which shows a quota's limits with the granted amounts added.
+
+    `hard` contains the limits as written in the spec. A limit that has no grants keeps that exact text.
     """
     if not grants:
         return dict(hard)
@@ -83,7 +84,7 @@ def granted_hard(
 
 
 def granted_days(grants: Grants | None) -> int:
-    """Returns the days by which a namespace's clusters may outlive the quota's `clusterLifetimeDays`."""
+    """Returns the number of days that the grants add to the quota's `clusterLifetimeDays`."""
     return sum(grant["days"] for grant in grants.values()) if grants else 0
 
 

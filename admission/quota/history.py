@@ -37,8 +37,10 @@ KEPT_DAYS: Final = 400
 
 
 def account_of(ledger_key: str) -> str:
-    """Returns the name of the history account for the key of a namespace ledger, a QuotaUsage or an idle
-    spending record.
+    """Returns the account name under which a ledger's completed days are stored in the history.
+
+    `ledger_key` is the key of a namespace's ledger, of a QuotaUsage, or of the record that keeps the spending
+    of a removed QuotaUsage.
     """
     if ledger_key.startswith(NAMESPACE_LEDGERS):
         return namespace_of_ledger(ledger_key)
@@ -46,8 +48,10 @@ def account_of(ledger_key: str) -> str:
 
 
 def books_of(ledger: Record) -> Books | None:
-    """Returns the daily spending stored in a namespace ledger, a QuotaUsage or an idle record, or None if
-    there is none.
+    """Returns the daily spending that is stored in a ledger, or None if it has none.
+
+    `ledger` is a namespace's ledger, a QuotaUsage, or the record that keeps the spending of a removed
+    QuotaUsage.
     """
     stored = ledger.header.books
     if stored is None or not ledger.key.startswith(NAMESPACE_LEDGERS):
@@ -56,11 +60,12 @@ def books_of(ledger: Record) -> Books | None:
 
 
 def usage_books(header: Header) -> Books | None:
-    """Returns the daily spending stored in the header of a QuotaUsage or an idle record, or None if there is
-    none.
+    """Returns the daily spending in a QuotaUsage's header, or None if it has none.
 
-    Books without owners are closed and contain only completed days. This happens when the quota has been
-    replaced by one that has the same name and a selector.
+    It also accepts the header of the record that keeps the spending after the QuotaUsage is removed.
+
+    If the quota has been replaced by one with the same name and a selector, the books are *closed*. They then
+    have no owners, and contain only completed days.
     """
     if (stored := header.books) is None:
         return None
@@ -70,7 +75,10 @@ def usage_books(header: Header) -> Books | None:
 
 
 def encode_usage_books(books: Books) -> Mapping[str, object] | None:
-    """Returns `Header.books` for a QuotaUsage or an idle record, or None if the books are closed and empty."""
+    """Encodes the daily spending of a QuotaUsage for `Header.books`. This is the inverse of `usage_books`.
+
+    Returns None if there is nothing to store, because the books have neither spending nor owners.
+    """
     if books.owners.quotas:
         return books.encode() | {"owners": books.owners.encode()}
     return None if books.is_empty else books.encode()

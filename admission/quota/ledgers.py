@@ -22,8 +22,8 @@ HIDDEN = b"{}"
 class Ledger(ABC):
     """A stored running sum of charges. The batch writes it back if `touched` is set.
 
-    If only `prepared` is set, the ledger is written only when the batch stores something else as well. This
-    way, a refused request or a dry run causes no transaction.
+    `prepared` marks a modification that isn't worth a transaction of its own. Such a ledger is only written
+    if the batch stores something else as well, so a refused request or a dry run never causes a transaction.
     """
 
     def __init__(self, key: str, record: Record | None, used: Usage | None = None) -> None:
@@ -39,15 +39,14 @@ class Ledger(ABC):
 
     @abstractmethod
     def writes(self) -> Sequence[Write]:
-        """Returns the etcd writes that store the ledger. There are none if the ledger is empty and was not
-        stored before.
-        """
+        """Returns the etcd writes that store the ledger. A new ledger that is still empty needs none."""
 
 
 class CountLedger(Ledger):
-    """An internal record that counts the objects that refer to another object, and adds up their charges.
+    """An internal ledger that counts the objects that depend on something, such as a binding, and sums their
+    charges.
 
-    The record is deleted when the count reaches zero.
+    Its record is deleted when the count reaches zero.
     """
 
     def __init__(self, key: str, record: Record | None) -> None:
@@ -70,10 +69,12 @@ class NamespaceLedger(CountLedger):
     """The ledger of a namespace, which stores its total charges, its daily spending and the quotas that
     select it.
 
-    `selection` lists those quotas, and is None until they have been looked up. The daily spending in `books`
-    is brought up to `now_millis` (Unix milliseconds) using the stored usage and selection, so later changes
-    to either apply from that time on. The ledger is deleted once nothing is charged in the namespace, no
-    quota selects it, and all its days are in the history.
+    `selection` lists those quotas, and is None until they have been looked up. `books` contains the daily
+    spending. When the ledger is loaded, the spending up to `now_millis` (Unix milliseconds) is added, based
+    on the stored usage and quotas. Changes to the usage or the quotas therefore only affect later spending.
+
+    The ledger is deleted once nothing is charged in the namespace, no quota selects it, and all its days have
+    been moved to the history.
     """
 
     def __init__(self, key: str, record: Record | None, views: ViewCache, now_millis: int) -> None:
@@ -93,8 +94,9 @@ class NamespaceLedger(CountLedger):
         return self.books.at
 
     def trim_books(self, is_named: Callable[[str], bool]) -> None:
-        """Drops excess metric names from the books after `used` has changed. Names for which `is_named` is
-        true are kept.
+        """Drops surplus metric names from today's spending, so that the stored record stays small.
+
+        Call it after `used` has changed. A name is never dropped if `is_named` returns true for it.
         """
         self.books = self.books.trimmed(self.used, is_named)
 

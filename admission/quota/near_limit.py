@@ -49,7 +49,7 @@ class NearMetric:
 def near(limits: Sequence[QuotaLimit], used: Usage, percent: int) -> list[NearMetric]:
     """Returns the metrics whose usage is at least `percent` of their limit.
 
-    A limit of 0 is not included as long as it is unused.
+    Unused metrics are never included, even if their limit is 0.
     """
     return [
         NearMetric(limit, amount)
@@ -74,9 +74,11 @@ def set_near_limit(
 ) -> None:
     """Sets the `NearLimit` condition in `status`. `stored` is the status before this write.
 
-    The condition is absent until usage reaches the threshold for the first time. If the state of a budget
-    differs from its stored state, `lastUpdateTime` changes even if the reason stays the same. Otherwise, an
-    exhausted limit would hide the fact that the budget is running out.
+    The condition is only added once usage has reached the warning threshold for the first time.
+
+    `lastUpdateTime` also changes whenever a budget changes its state, even if the condition's reason stays
+    the same. Without this, nobody would notice that a budget is running out while a limit is already
+    exhausted.
     """
     before = find_condition(stored, NEAR_LIMIT)
     others = [other for other in status.get("conditions") or () if other.get("type") != NEAR_LIMIT]

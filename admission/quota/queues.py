@@ -17,8 +17,10 @@ from apis.meta.storage.transaction import Committed, Snapshot
 from apis.meta.trace import Trace
 
 MAX_BATCH_BYTES = 1_000_000
-"""The maximum total size of a batch's objects. It keeps them within etcd's 1.5 MiB, even as base64 and with
-the ledgers.
+"""The maximum total size of the objects in a batch, in bytes.
+
+The transaction must stay within etcd's limit of 1.5 MiB, even after base64 encoding and with the ledgers
+added.
 """
 
 _UNDIVIDED = 4
@@ -32,8 +34,9 @@ LedgerSet = frozenset[str]
 class Waiter:
     """An API request or controller change that is waiting for quota admission.
 
-    `seen` is the object as the caller read it while holding its lock, or None if only ledgers change.
-    `needs_own_batch` is set after the store has refused a batch containing this waiter as too large.
+    `seen` is the stored state of the object, which the caller has read and locked. It is None if the change
+    only writes ledgers. `needs_own_batch` is set if the waiter was in a batch that the store refused as too
+    large.
     """
 
     change: Change
@@ -62,8 +65,8 @@ class Waiter:
 class LedgerQueues:
     """The requests that are waiting for admission, grouped by the ledgers that they write.
 
-    `max_operations` is the maximum number of comparisons in a transaction, and also the maximum number of
-    writes.
+    `max_operations` limits the size of a batch. One transaction may contain that many comparisons, and that
+    many writes.
     """
 
     def __init__(self, max_operations: int) -> None:
@@ -141,11 +144,11 @@ class LedgerQueues:
         return found
 
     def oldest(self, queues: Iterable[LedgerSet], last_batch: int) -> list[Waiter]:
-        """Chooses the requests for the next batch: the oldest ones that fit into one transaction, and always
-        at least one.
+        """Chooses the requests for the next batch. It takes the oldest ones that fit into one transaction,
+        and at least one.
 
-        To even out batch sizes, it takes at most (queued requests + `last_batch`) / 2, where `last_batch` is
-        the size of the previous batch.
+        To keep batches similar in size, it takes no more than the average of the number of queued requests
+        and `last_batch`, the size of the previous batch.
         """
         ordered = sorted(
             itertools.chain.from_iterable(self._queues[queue] for queue in queues),

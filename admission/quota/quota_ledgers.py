@@ -1,6 +1,6 @@
-"""The ledgers of a quota, and the status that they show.
+"""The ledgers that record a quota's usage, and the code that derives the `status` fields from them.
 
-A quota has a ledger for its total, and a QuotaUsage for each namespace.
+A quota has one ledger for its total, and a QuotaUsage for each namespace.
 """
 
 from collections.abc import Callable, Sequence
@@ -179,16 +179,17 @@ def usage_status(
 
 
 def any_time() -> datetime:
-    """Returns a placeholder time, for use as the clock when a status is only computed to compare it with the
+    """Returns a placeholder time. Use it as the clock when you compute a status only to compare it with the
     stored one.
 
-    The time is only used if the statuses differ anyway, so its value doesn't matter.
+    The clock is only read for a status that has changed in some other way, so the time can't affect the
+    comparison.
     """
     return datetime.min.replace(tzinfo=UTC)
 
 
 def shows_limits(usage: Record, quota: QuotaView) -> bool:
-    """Returns whether a QuotaUsage's status is up to date with its stored usage and with its quota's current limits."""
+    """Returns whether a QuotaUsage's status is up to date, which means that it shows the current usage and limits."""
     status = usage.object().get("status")
     header = usage.header
     spending = total_spending(header, quota.uid, 0).for_quota(quota.uid)

@@ -129,11 +129,11 @@ class Recount:
             grants["/".join(split_object_key(record.key)[1:])] = grant
 
     def findings(self) -> Iterator[LedgerDiscrepancy | None]:
-        """Yields a discrepancy for each wrong ledger, and None for each correct one so that the caller can
-        let other tasks run.
+        """Checks the ledgers one at a time, and yields a discrepancy for each wrong one.
 
-        The ledgers of bindings and namespaces come first. The others are only checked if all of those are
-        correct.
+        It yields None for each correct ledger, which gives the caller a chance to let other tasks run. The
+        ledgers of bindings and namespaces are checked first. If any of them is wrong, the quotas' ledgers are
+        not checked.
         """
         sums_wrong = False
         for finding in chain(self._of_bindings(), self._of_namespaces()):
@@ -155,8 +155,10 @@ class Recount:
             yield self._counted(LedgerKind.NAMESPACE, namespace_ledger_key(namespace), total, "")
 
     def _charged_totals(self) -> Iterator[tuple[str, str, _Total | None]]:
-        """Yields (quota key, namespace, total) for each quota of each binding, and for each quota that
-        selects a namespace.
+        """Yields the totals that are charged to quotas, as (quota key, namespace, total).
+
+        A binding's total is yielded for each quota that it refers to, and a namespace's total for each quota
+        that selects it. The total is None if there are no charged objects.
         """
         for binding, quotas in self._bindings.items():
             for quota in quotas:
@@ -250,10 +252,11 @@ class Recount:
         )
 
     def _awaits_removal(self, usage: Record) -> bool:
-        """Returns whether a QuotaUsage belongs to a deleted quota that is still listed in the namespace's
-        selection.
+        """Returns whether a QuotaUsage is left over from a deleted quota, and is about to be removed by the
+        leader.
 
-        In that case, the leader will remove both the QuotaUsage and the entry in the selection.
+        This is the case while the namespace's ledger still lists the deleted quota. The leader removes that
+        entry and the QuotaUsage together.
         """
         quota = object_key("quotas", *quota_of(usage.object()))
         ledger = self._namespace_ledgers.get(split_object_key(usage.key)[1])
@@ -284,7 +287,7 @@ class Recount:
 
 
 def _shows(listed: Mapping[str, str], used: Usage, view: QuotaView | None) -> bool:
-    """Returns whether the amounts in a stored `status.used` match `used`. It doesn't check which metrics are listed."""
+    """Returns whether the amounts in a stored `status.used` match `used`. Missing and extra metrics are ignored."""
     if view is None:
         return True
     right = shown(view.limits, used)

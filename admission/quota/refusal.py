@@ -27,11 +27,10 @@ def exceeded(
     next_steps: NextSteps = NO_NEXT_STEPS,
     currency: str = "",
 ) -> list[ExceededLimit]:
-    """Returns the limits that the increase `asked` would exceed. `quota` is the namespace and name of their
-    quota.
+    """Returns the limits that would be exceeded if the usage increased by `asked`.
 
-    Only increases are checked, so a metric that is already over its limit may stay the same or decrease.
-    Reaching a limit exactly is allowed.
+    `quota` is the namespace and name of the quota. Only increases are checked, so a metric that is already
+    over its limit may stay the same or decrease. Reaching a limit exactly is allowed.
     """
     return [
         ExceededLimit(
@@ -51,10 +50,10 @@ def spent_budgets(
     next_steps: NextSteps,
     currency: str,
 ) -> list[ExhaustedBudget]:
-    """Returns the exhausted budgets among the metrics that `asked` increases.
+    """Returns the budgets that refuse a request because they are fully spent.
 
-    There is no way to know how long the new usage will last, so a budget admits any increase until it is
-    fully spent.
+    Only the metrics that increase in `asked` are checked. There is no way to know how long the new usage will
+    last, so a budget admits an increase as long as any of it remains.
     """
     renewal = spending.renews_at(budget.period)
     renews_at = None if renewal is None else moment_of(renewal)
@@ -71,7 +70,7 @@ def spent_budgets(
 def too_fast(
     quota: tuple[str, str], budget: QuotaBudget, asked: Usage, currency: str
 ) -> list[TooFastForBudget]:
-    """Returns the budgets that the increase `asked` would use up entirely within a minute, all by itself."""
+    """Returns the budgets that are so small that the new usage, `asked`, would use them up within a minute."""
     return [
         TooFastForBudget(quota, limit.shown, limit.format, grown, limit.nanos, currency)
         for limit in budget.limits
@@ -82,7 +81,11 @@ def too_fast(
 def refusal(
     attributes: Attributes, shortages: Sequence[Shortage], objections: Sequence[str] = ()
 ) -> errors.StatusError:
-    """Builds the 403 error for a refused request, with a cause for each exceeded limit or budget and each objection."""
+    """Builds the 403 error for a refused request.
+
+    The error has one cause for each exceeded limit or budget in `shortages`, and one for each message in
+    `objections`.
+    """
     causes = [shortage.cause() for shortage in sorted(shortages, key=lambda found: found.quota)]
     causes += [errors.Cause(OBJECTION, "", text) for text in objections]
     why = refusal_message(shortages, objections, with_advice=True)

@@ -36,7 +36,9 @@ MAX_CAUSES: Final = 8
 """The maximum number of limits and budgets that a row names."""
 
 MAX_REMAINDER_ROWS: Final = 10
-"""The maximum number of rows in the remainder that name quotas."""
+"""The maximum number of summary rows that name quotas. A summary row counts the requests that got no row of
+their own.
+"""
 
 
 class QuotaIdentity(NamedTuple):
@@ -60,9 +62,10 @@ class RecordedCause:
 
 @valueclass
 class Subject:
-    """The properties shared by all requests that are counted in one row of the refusal log.
+    """Identifies a row of the refusal log. Requests with the same subject are counted in the same row.
 
-    `workload` is empty in the remainder rows, which count the requests that didn't get a row of their own.
+    The number of rows is limited. Requests that don't get a row for their workload are counted in *remainder*
+    rows, in which `workload` is empty.
     """
 
     action: Action
@@ -71,7 +74,9 @@ class Subject:
     workload: str = ""
 
     def remainder(self) -> "Subject":
-        """Returns a copy without the workload and metrics, for counting the request in a remainder row."""
+        """Returns a less detailed subject, without the workload and the metrics. It is used when the log is
+        out of rows.
+        """
         lineages = sorted({cause.lineage for cause in self.causes})
         return replace(self, causes=tuple(map(RecordedCause, lineages)), workload="")
 
@@ -161,8 +166,8 @@ def _decode_row(row: Object) -> tuple[Subject, Tally]:
 class Excess:
     """The limits and budgets that one request exceeds.
 
-    `refused` lists the ones from quotas that deny requests, and `tolerated` lists the ones from quotas that
-    only warn. `quotas` contains all quotas that apply to the object, which includes their ancestors.
+    They are listed in `refused` if their quota's action is `Deny`, and in `tolerated` if it is `Warn`.
+    `quotas` contains all quotas that apply to the object, including parent quotas.
     """
 
     refused: Sequence[Shortage]
@@ -171,9 +176,9 @@ class Excess:
     namespace_uid: str
 
     def subject(self, workload: str, *, is_admitted: bool) -> Subject:
-        """Returns the subject of the row in which the request is counted.
+        """Returns the `Subject` that identifies this request's row in the refusal log.
 
-        A quota that only warns is never listed as the cause of a denial.
+        If the request was denied, quotas that only warn are left out, because they didn't cause the denial.
         """
         shortages = [*self.refused, *self.tolerated] if is_admitted else self.refused
         action = Action.WARN if is_admitted else Action.DENY

@@ -76,8 +76,10 @@ _LOCK_ORDER = (*sorted(BINDING_PLURALS.values()), "cloudprofiles", "quotas")
 
 
 def _lockable_objects(keys: Iterable[str]) -> list[str]:
-    """Returns those of `keys` that belong to objects that client requests lock, sorted in the order they must
-    be locked.
+    """Returns the keys in `keys` that belong to bindings, cloud profiles and quotas, which client requests
+    also lock.
+
+    They are sorted in the order in which they must be locked.
     """
     ranked = (
         (_LOCK_ORDER.index(parsed[0]), key)
@@ -90,7 +92,8 @@ def _lockable_objects(keys: Iterable[str]) -> list[str]:
 class BatchScheduler:
     """Groups waiting requests into batches, and runs the batches.
 
-    `plan` is called to determine the keys of a request again when a batch has returned it for requeueing.
+    `plan` determines the storage keys that a request needs. The scheduler calls it whenever a request has to
+    go back into the queue, because its keys may have changed.
     """
 
     def __init__(
@@ -146,7 +149,7 @@ class BatchScheduler:
     async def submit(self, waiter: Waiter) -> Committed | None:
         """Queues a request whose `required_keys` are already set, and waits for its outcome.
 
-        Raises the same errors as `QuotaAdmission.admit`.
+        Raises the same errors as `FinalAdmission.admit`.
         """
         if self._stopped.is_set():
             raise Unavailable("the server is shutting down")
@@ -224,8 +227,10 @@ class BatchScheduler:
         return batch
 
     async def _prevent_starvation(self, head: Waiter) -> None:
-        """Runs the batch of a request that has waited too long, after queueing for the lock of each object
-        that it needs.
+        """Runs a batch for a request that has waited too long.
+
+        Normally, the scheduler only takes locks that are free. Here it waits in line for the lock of each
+        object that the request needs, so that other writers can't keep overtaking the request.
         """
         try:
             required_keys = head.required_keys
@@ -245,7 +250,8 @@ class BatchScheduler:
     async def _lock_rest(
         self, head: Waiter, required_keys: RequiredKeys, held: frozenset[str]
     ) -> Batch | None:
-        """Waits until the keys that are not in `held` can be locked too, and returns the locked batch.
+        """Waits until the rest of a request's keys can be locked, and returns its batch. `held` are the keys
+        that are already locked.
 
         Returns None if the request is no longer queued, or now needs different keys.
         """
@@ -260,10 +266,11 @@ class BatchScheduler:
         return None
 
     def _try(self, waiters: list[Waiter], held: frozenset[str] = frozenset()) -> Batch | None:
-        """Tries to lock the keys for `waiters` and remove them from the queues as a batch. Returns None if a
-        key is taken.
+        """Tries to lock all keys that `waiters` need. On success, it takes the waiters out of the queues and
+        returns them as a batch.
 
-        The caller has already locked the keys in `held`.
+        Returns None if someone else has locked one of the keys. The caller has already locked the keys in
+        `held`.
         """
         exclusive: frozenset[str] = frozenset().union(*(w.required_keys.exclusive for w in waiters))
         shared = frozenset().union(*(w.required_keys.shared for w in waiters)) - exclusive

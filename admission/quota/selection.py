@@ -122,7 +122,10 @@ class Selection:
 
     @cached_property
     def owners(self) -> Owners:
-        """The quotas and billing labels that a day's spending is attributed to if the day ends with this selection."""
+        """The quotas and billing labels that the namespace's spending is attributed to in the bill.
+
+        A day's spending is attributed according to the selection that was stored when the day ended.
+        """
         prefix = resource_prefix(QUOTA.plural)
         quotas = tuple(
             OwningQuota(
@@ -152,19 +155,23 @@ class Selection:
 
     @cached_property
     def shared(self) -> frozenset[str]:
-        """The storage keys that must stay unchanged, but are not written, when an object in the namespace is
-        charged.
+        """The storage keys of the quotas that are only read when an object in the namespace is charged.
+
+        The transaction fails if one of them has changed.
         """
         return frozenset(quota.key for quota in self.quotas) - self.exclusive
 
 
 class Selectors:
-    """The namespace selectors of all quotas, at the time when the key `SELECTORS` contained the record
-    `marker`.
+    """A snapshot of the namespace selectors of all quotas.
 
-    `quotas` is ordered by depth and then by age, and a child's selector includes the selectors of its
-    ancestors. `detached` maps the key of each child that is not attached to the tree, and so selects nothing,
-    to the reason. `billing_labels` are the label keys that a selection records.
+    `marker` identifies the snapshot. It is the record under the key `SELECTORS`, which changes whenever a
+    selector does.
+
+    `quotas` maps each quota to its selector, ordered by depth in the quota tree and then by age. A child's
+    selector includes the selectors of its ancestors. `detached` lists the child quotas that couldn't be
+    placed in the tree, each with the reason. They select nothing. `billing_labels` are the keys of the
+    namespace labels that are recorded for the bill.
     """
 
     def __init__(
@@ -190,15 +197,15 @@ class Selectors:
             self.quotas[SelectingQuota(key, uid, Scope(spec["scope"]), parent or "")] = selector
 
     def matching(self, namespace: Object) -> Sequence[SelectingQuota]:
-        """Returns all quotas that select a Namespace, by depth and then by age."""
+        """Returns all quotas that select a Namespace, sorted by their depth in the quota tree and then by age."""
         labels = namespace["metadata"].get("labels") or {}
         return [quota for quota, selector in self.quotas.items() if selector.matches(labels)]
 
     def select(self, name: str, namespace: Object | None, stored: Selection | None) -> Selection:
-        """Returns the selection of quotas and billing labels that a namespace should have.
+        """Computes which quotas select a namespace, and which billing labels it has.
 
-        If the Namespace no longer exists, it keeps its `stored` billing labels, and any stored quotas that
-        still exist.
+        `namespace` is None if the Namespace no longer exists. The result is then taken from `stored`, the
+        previous selection, without the quotas that have since been deleted.
         """
         if namespace is None:
             stored = stored or Selection(name)
@@ -244,7 +251,10 @@ class SelectorChanges:
     new: Sequence[LabelSelector]
 
     def affect(self, selection: Selection, namespace: Object | None) -> bool:
-        """Returns whether a namespace's selection, which was correct before these changes, may now be wrong."""
+        """Returns whether these changes may affect which quotas select a namespace.
+
+        `selection` is the namespace's selection from before the changes.
+        """
         if selection.excess or any(quota in self.outdated for quota in selection.quotas):
             return True
         if namespace is None:
@@ -260,10 +270,11 @@ def _parent_key(quota: Object) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class Resolution:
-    """A new selection of quotas for a namespace, with the preconditions for storing it.
+    """A newly computed list of the quotas that select a namespace, and the state that it was computed from.
 
-    `replaces` is the selection that must still be stored, or None if the namespace must have no ledger.
-    `marker` is the record that must still be stored under `SELECTORS`.
+    It may only be stored if that state is unchanged. The namespace's ledger must still contain the selection
+    `replaces`, or must not exist if `replaces` is None. The key `SELECTORS` must still contain `marker`,
+    which proves that no selector has changed.
     """
 
     selection: Selection

@@ -68,14 +68,16 @@ MAX_CLOCK_LAG: Final = 60 * SECOND
 """If a ledger's time is more than this far ahead of a replica's clock, then some clock is or was wrong."""
 
 MAX_IDLE_NAMES: Final = 32
-"""The maximum number of idle metric names in a spending sum, as counted by `count_names`.
+"""The maximum number of idle metric names for which a ledger keeps the spending, as counted by `count_names`.
 
-A name is idle if it is not in use, not built in, and not named by a quota. The transaction for a claim stores
-up to 16 such sums, so the size limit in `child_size.py` depends on this number.
+A name is idle unless it is in use, built in, or named by a quota. The transaction for a claim stores the
+spending of up to 16 quotas, so the size limit in `child_size.py` depends on this number.
 """
 
 _FEW_NAMES: Final = MAX_IDLE_NAMES // 3
-"""This many metric names never exceed `MAX_IDLE_NAMES`, because even the longest name only counts as three."""
+"""Up to this many metric names always fit within `MAX_IDLE_NAMES`, because even the longest name counts as
+only three.
+"""
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _LAST_SECOND: Final = 253_402_300_799 * SECOND
@@ -111,7 +113,10 @@ def day_of(millis: int) -> date:
 
 @lru_cache(maxsize=256)
 def _bounds(period: Period, days_since_epoch: int) -> tuple[int, int] | None:
-    """Returns the times at which a day's period starts and renews, or None if the period never renews."""
+    """Returns the start and end of the budget period that contains a day, in Unix milliseconds.
+
+    Returns None if the period never renews.
+    """
     bounds = period.bounds(moment_of(days_since_epoch * DAY))
     return None if bounds is None else (millis_of(bounds[0]), millis_of(bounds[1]))
 
@@ -144,12 +149,14 @@ def _changed(columns: ByPeriod, changes: Mapping[str, Mapping[Period, int]]) -> 
 
 @valueclass
 class Spending:
-    """The amounts that a ledger has spent against the quota with `uid`, from the time `since` until the time
-    `at`.
+    """The amounts that a ledger has spent against one quota, which is identified by `uid`.
 
-    After `at`, the ledger spends at `rate`, which is derived from `used`. For each period that contains `at`,
-    `before` is the value that `total` had at the start of the period, and `corrected` is the sum of the
-    Corrections for its days. Times are Unix milliseconds.
+    `total` is the spending from the time `since` to the time `at`, both in Unix milliseconds. After `at`, it
+    increases at `rate`, which is derived from the current usage, `used`.
+
+    The spending in the current budget period is `total - before + corrected`. `before` is the value that
+    `total` had when the period started, and `corrected` is the sum of the Corrections for the period's days.
+    Both are stored for every type of period.
     """
 
     uid: str
@@ -165,7 +172,9 @@ class Spending:
         return rate_of(self.used)
 
     def advanced(self, now_millis: int) -> "Spending":
-        """Returns the spending advanced to the time `now_millis`. It is unchanged if `now_millis` is not after `at`."""
+        """Returns a copy with the spending up to `now_millis` added. If that time is not after `at`, nothing
+        changes.
+        """
         if now_millis <= self.at:
             return self
         rate = self.rate
@@ -221,18 +230,20 @@ class Spending:
         return reached if reached < (self.renews_at(period) or _LAST_SECOND) else None
 
     def with_used(self, used: Usage) -> "Spending":
-        """Returns a copy whose usage, and therefore whose rate from the time `at` on, is given by `used`."""
+        """Returns a copy with the usage set to `used`. This changes the rate of future spending, but not past
+        spending.
+        """
         return Spending(
             self.uid, self.since, self.at, used, self.total, self.before, self.corrected
         )
 
     def with_correction(self, day: date, amounts: Spent) -> "Spending":
-        """Returns a copy with a correction for `day` applied. Only the current periods that contain that day
+        """Returns a copy with a Correction for `day` applied. Only the current periods that contain that day
         are affected.
 
-        A credit never takes a period below zero. The credit is for a whole day, but a quota that was created
-        during that day has only counted some of the day's spending, and the rest of the credit would become
-        extra budget.
+        A negative correction never takes a period's spending below zero. This matters for a quota that was
+        created during the corrected day. It has counted only some of that day's spending, so subtracting the
+        full amount would give it extra budget.
         """
         today = day_of(self.at)
         periods = [period for period in Period if period.around(day) == period.around(today)]
@@ -247,11 +258,16 @@ class Spending:
         return replace(self, corrected=_changed(self.corrected, changes))
 
     def for_quota(self, uid: str) -> "Spending":
-        """Returns the spending against the quota with `uid`, which is zero if these sums belong to an earlier quota."""
+        """Returns the spending against the quota with the given `uid`.
+
+        If these sums belong to an earlier quota with the same name, the result starts again from zero.
+        """
         return self if uid == self.uid else Spending(uid, self.at, self.at, self.used)
 
     def trimmed(self, is_named: Callable[[str], bool]) -> "Spending":
-        """Returns the spending with excess idle metric names dropped. See `without_excess_names`."""
+        """Returns a copy without surplus metric names, so that the stored record stays small. See
+        `without_excess_names`.
+        """
         total = without_excess_names(self.total, self.used, is_named)
         if total is self.total:
             return self
@@ -305,11 +321,12 @@ def added(first: Spent, second: Spent) -> Spent:
 
 
 def without_excess_names(spent: Spent, used: Usage, is_named: Callable[[str], bool]) -> Spent:
-    """Returns the spent amounts with at most `MAX_IDLE_NAMES` idle metric names.
+    """Drops unused metric names from `spent` if there are too many of them.
 
     Clients choose metric names freely, and could keep using new ones until etcd refuses the record. A name is
-    idle unless it is currently being spent according to `used`, it is built in, or `is_named` returns true
-    for it. The oldest idle names are kept, so a flood of new names erases nothing that was there before.
+    always kept if `used` currently spends it, if it is built in, or if `is_named` returns true for it. The
+    remaining names are *idle*, and only the oldest `MAX_IDLE_NAMES` of them are kept. A flood of new names
+    therefore can't erase earlier spending.
     """
     if len(spent) <= _FEW_NAMES or count_names(spent) <= MAX_IDLE_NAMES:
         return spent

@@ -38,16 +38,19 @@ _USAGES = resource_prefix(QUOTA_USAGE.plural)
 
 
 def idle_spending_keys(keys: Collection[str]) -> list[str]:
-    """Returns the keys of the idle spending records that must be read together with the QuotaUsages in
-    `keys`.
+    """Returns the additional keys that must be read for the QuotaUsages in `keys`.
 
-    These records need no lock of their own, because they are only written while their QuotaUsage is locked.
+    Each is the key of an *idle record*, which keeps a namespace's spending while its QuotaUsage doesn't
+    exist. These records need no lock of their own, because they are only written while the QuotaUsage's key
+    is locked.
     """
     return [idle_spending_key(key) for key in keys if key.startswith(_USAGES)]
 
 
 def total_spending(header: Header, uid: str, now_millis: int) -> Spending:
-    """Returns the spending in a ledger's header. The spending of a new ledger starts at the time `now_millis`."""
+    """Returns the spending in a ledger's header. If there is none yet, returns zero spending that starts at
+    `now_millis`.
+    """
     return spending_of(header) or Spending(uid, now_millis, now_millis, decode(header.charge))
 
 
@@ -58,10 +61,12 @@ def total_header(spending: Spending, quota: QuotaView, grants: Grants) -> Header
 
 
 class SpendingLedger(Ledger):
-    """A ledger that also tracks spending against the quota with `uid`.
+    """A ledger that tracks spending as well as usage. `uid` identifies the quota that the spending counts
+    against.
 
     `now_millis` is the ledger's time in Unix milliseconds, and is never earlier than the stored time.
-    Spending up to `now_millis` always accrues at the stored rate, regardless of how `used` is changed.
+    Spending up to that time is computed from the stored usage, so a change to `used` only affects later
+    spending.
     """
 
     def __init__(
@@ -90,9 +95,11 @@ class SpendingLedger(Ledger):
 class NamespaceSpendingLedger(SpendingLedger):
     """The ledger for one namespace's spending against a quota.
 
-    While there is no QuotaUsage, the sums are read from `spare`, which is an idle or retired record. `quota`
-    is None if the quota no longer exists. This class can only remove the QuotaUsage. Its subclass
-    `UsageLedger` can also store one.
+    The spending is normally stored in the QuotaUsage, `record`. While that doesn't exist, it is read from
+    `spare`, a separate record that is described at the top of this module. `quota` is None if the quota no
+    longer exists.
+
+    Writing this ledger removes the QuotaUsage. To store one, use the subclass `UsageLedger`.
     """
 
     def __init__(
@@ -118,8 +125,9 @@ class NamespaceSpendingLedger(SpendingLedger):
 
     @property
     def is_retired(self) -> bool:
-        """Whether the sums were read from a retired record, in which case writing the ledger makes them
-        active again.
+        """Whether the spending was read from a *retired* record, which is kept outside the watch cache.
+
+        Writing the ledger moves the spending back into the cache.
         """
         return self._spare is not None and self._spare.key != idle_spending_key(self.key)
 
@@ -140,7 +148,7 @@ class NamespaceSpendingLedger(SpendingLedger):
         return [] if self._spare is None else [Delete(self._spare.key)]
 
     def _header_for(self, used: Usage, grants: Grants | None = None) -> Header:
-        """Returns the header to store, with the sums and books advanced to `now_millis`."""
+        """Builds the storage header for this ledger, with its total and daily spending brought up to `now_millis`."""
         spending = None
         if self._keeps_sums:
             spending = self.spending.with_used(used).trimmed(self._is_named).encode()
@@ -152,8 +160,9 @@ class NamespaceSpendingLedger(SpendingLedger):
         return self._owner is None or self._owner.restricts(metric)
 
     def _current_books(self) -> Books | None:
-        """Returns the daily spending advanced to `now_millis`, with the owners that later days will be
-        attributed to.
+        """Returns the daily spending, brought up to `now_millis`, or None if this ledger has none.
+
+        It also sets the quota that future spending will be attributed to.
         """
         quota = self._owner
         books = self._books and self._books.advanced(self.now_millis)

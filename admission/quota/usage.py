@@ -11,7 +11,7 @@ from apis.meta.types.quantity import Format, nanos_of, text_of
 Usage = dict[str, int]
 """Maps canonical metric names to amounts in nanos (10^-9). A missing metric is zero.
 
-Stored charges and ledgers may also contain the entries that `adjustments` returns.
+Stored charges and ledgers may also contain entries such as `-cpu` and `+cpu`. See `adjustments`.
 """
 
 _SIGNS: Final = "+-"
@@ -79,11 +79,11 @@ def add(usage: Usage, delta: Usage) -> None:
 
 
 def adjustments(charge: Usage, spends: Usage) -> Usage:
-    """Returns the extra entries to store with a charge when the object spends a different amount than it is
-    charged.
+    """Returns extra entries for a charge, which record how the object's spending (`spends`) differs from the
+    charge.
 
-    For example, `-cpu` is the CPU that is charged but not spent, and `+cpu` is the CPU that is spent beyond
-    the charge. See `spending.py`.
+    For example, a pending pod is charged for its CPUs but doesn't spend them, so it gets the entry `-cpu`. An
+    entry such as `+storage` is an amount that is spent in addition to the charge. See `spending.py`.
     """
     changes = difference(spends, charge).items()
     return {f"{'+' if nanos > 0 else '-'}{metric}": abs(nanos) for metric, nanos in changes}
@@ -97,8 +97,9 @@ def without_adjustments(stored: Mapping[str, _Amount]) -> dict[str, _Amount]:
 
 
 def rate_of(stored: Usage) -> Usage:
-    """Returns the rate at which a stored charge or ledger spends, by applying its `+` and `-` adjustments to
-    its metrics.
+    """Returns the amounts that a stored charge or ledger is currently spending.
+
+    For example, the result for `cpu` is the charged amount, minus the entry `-cpu`, plus the entry `+cpu`.
     """
     signed = [name for name in stored if name[0] in _SIGNS]
     if not signed:
@@ -110,7 +111,9 @@ def rate_of(stored: Usage) -> Usage:
 
 
 def pending_of(stored: Usage) -> Usage:
-    """Returns the amounts in a stored charge or ledger that are reserved but not running."""
+    """Returns the amounts in a stored charge or ledger that are reserved but not being spent, such as the
+    CPUs of pending pods.
+    """
     return {name[1:]: nanos for name, nanos in stored.items() if name[0] == "-"}
 
 

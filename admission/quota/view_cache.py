@@ -36,8 +36,10 @@ class ViewCache:
         return found[1]
 
     def wrote(self, body: bytes, view: QuotaView) -> None:
-        """Caches `view` for a newly written `body` that differs from the previous one only in its usage, to
-        avoid decoding it.
+        """Caches `view` as the decoded form of `body`, a quota that is being written, so that it needn't be
+        decoded again.
+
+        The new body may only differ from the previous one in its usage.
         """
         self._quotas[view.key] = (body, view)
 
@@ -56,8 +58,10 @@ class ViewCache:
     def charge_targets(
         self, record: Record, known: Mapping[str, Snapshot]
     ) -> ChargeTargets | frozenset[str]:
-        """Returns the ledgers that a binding charges, or the keys of its quotas that must first be read into
-        `known`.
+        """Returns the ledgers that must be updated when an object is charged through the binding in `record`.
+
+        This depends on the binding's quotas. If some of them are missing from `known`, it returns their keys
+        instead, and the caller must read them and call again.
         """
         found = self._targets.get(record.key)
         if found and found[0].body == record.body and self._agree(found[1], known):
@@ -72,10 +76,10 @@ class ViewCache:
         return targets
 
     def _agree(self, cached: ChargeTargets, known: Mapping[str, Snapshot]) -> bool:
-        """Returns whether cached charge targets still match their quotas.
+        """Returns whether cached charge targets are still valid, as a quota may have been deleted or replaced
+        since.
 
-        The targets may have been computed from a quota that has since been deleted or replaced. Only the
-        quotas in `known` are compared, which inside a batch is all of them.
+        Only the quotas in `known` are checked. Inside a batch, `known` contains all of them.
         """
         for target in cached.targets:
             if (snapshot := known.get(target.quota)) is not None:

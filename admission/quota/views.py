@@ -27,8 +27,9 @@ class QuotaLifetime:
 class QuotaBudget:
     """A decoded `spec.budget`. The amounts in `limits` are in nanos (10^-9) of the metric times hours.
 
-    `when_spent` is the behaviour that is currently in effect. `declared_when_spent` is the value in the spec,
-    even if it is switched off.
+    `declared_when_spent` is the value of `whenSpent` in the spec, and `when_spent` is the behaviour that is
+    currently in effect. They can differ, because a quota with `action: Warn` or one that is being deleted
+    doesn't evict pods.
     """
 
     limits: tuple[QuotaLimit, ...]
@@ -81,7 +82,7 @@ class BindingView:
 
 
 def quota_view(key: str, obj: Object) -> QuotaView:
-    """Decodes a quota. The view shares its map of metrics with `obj`."""
+    """Decodes a quota. The view's `hard` is the same dictionary as the quota's `spec.metrics`, and not a copy."""
     metadata = obj["metadata"]
     spec = obj["spec"]
     types = spec.get("machineTypes")

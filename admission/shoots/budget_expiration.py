@@ -1,10 +1,12 @@
 """Reads and writes the annotations that make a shoot expire early because a budget is spent (`whenSpent:
 Expire`).
 
-The earlier time is stored in the ordinary expiration annotation, so the code for lifetimes also displays it,
-announces it and deletes the shoot. Two more annotations, which only the server writes, record how that time
-was derived. One lists the *deadline* that each spent budget has set. The other saves the *regular
-expiration*, which is restored when no deadline remains.
+The time at which the shoot will be deleted is always stored in the ordinary expiration annotation. This way,
+the existing code for lifetimes displays it, announces it and deletes the shoot.
+
+Two more annotations, which only the server writes, record where that time came from. One lists the *deadline*
+that each spent budget has set. The other saves the *regular expiration*, which the shoot had before. It is
+restored when no deadline remains.
 """
 
 from collections.abc import Mapping
@@ -18,9 +20,7 @@ from apis.meta.values import Object
 Annotations = Mapping[str, str]
 
 Deadlines = Mapping[tuple[str, str], datetime]
-"""Maps the (namespace, name) of each quota with a spent budget to the time at which the shoot is deleted
-because of it.
-"""
+"""The times at which a shoot must be deleted because of spent budgets, keyed by the quota's (namespace, name)."""
 
 
 def annotations_of(shoot: Object) -> Annotations:
@@ -48,8 +48,10 @@ def regular_expiration(annotations: Annotations) -> str | None:
 def with_expiration(
     annotations: Annotations, regular: str | None, deadlines: Deadlines
 ) -> dict[str, str]:
-    """Returns a shoot's annotations, updated so that it expires at the earliest of `regular` and the budget
-    `deadlines`.
+    """Returns a copy of a shoot's annotations with its expiration set.
+
+    `regular` is the expiration that applies if no budget is spent, and `deadlines` are the times that spent
+    budgets have set. The shoot expires at the earliest of them all.
     """
     own = (EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS)
     changed = {name: value for name, value in annotations.items() if name not in own}

@@ -1,4 +1,7 @@
-"""Sets a deletion deadline on a stored shoot for each spent budget with `whenSpent: Expire`, and withdraws it later."""
+"""Schedules a shoot for deletion when a budget with `whenSpent: Expire` is spent.
+
+The deadline is withdrawn when the budget is no longer spent.
+"""
 
 from collections.abc import Collection, Mapping
 from datetime import datetime
@@ -25,12 +28,14 @@ from apis.meta.values import Object
 
 
 class DeadlineChange(ExpirationChange):
-    """A change that rechecks a shoot's budget deadlines, and adds `deadline` for each of `quotas` whose
-    budget is spent.
+    """A change that updates the deadlines at which a shoot is deleted because of spent budgets.
 
-    A deadline remains as long as the budget is spent and the shoot is charged for its metric, even if the
-    quota no longer applies to the shoot. Otherwise, changing the binding or the namespace's labels would
-    remove it.
+    For each quota in `quotas` whose budget is spent, it adds `deadline`. It also removes existing deadlines
+    that no longer apply.
+
+    A deadline applies as long as the budget is spent and the shoot is charged for its metric. This is true
+    even if the quota no longer covers the shoot. Otherwise, a user could escape the deadline by changing the
+    binding or the namespace's labels.
     """
 
     def __init__(

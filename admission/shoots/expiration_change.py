@@ -28,9 +28,9 @@ _MANAGED_FIELDS: Final = ManagedFieldsUpdater(SHOOT)
 class ExpirationChange(ABC):
     """A change that sets a shoot's expiration annotations based on stored records, such as its quotas.
 
-    It only stores the result that `propose` returned, because that is the version that validating admission
-    has seen. If the records have changed and now give a different result, it stores nothing and sets
-    `outdated`.
+    It works in two steps. `propose` computes the updated shoot, so that validating admission can check it,
+    and `apply` then stores it. If the records have changed in between and now give a different result,
+    `apply` stores nothing and sets `outdated`.
     """
 
     goes_alone = False
@@ -50,7 +50,11 @@ class ExpirationChange(ABC):
 
     @abstractmethod
     def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
-        """Returns the storage keys that `_annotations` reads, as far as the records in `known` determine them."""
+        """Returns the storage keys that `_annotations` reads.
+
+        `known` contains the records that have been read so far. If more are needed to determine the keys, the
+        result lists them in `missing`.
+        """
 
     @abstractmethod
     def _annotations(self, read: Read) -> Annotations:

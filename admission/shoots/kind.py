@@ -148,8 +148,10 @@ def _missing_prices(quota: QuotaView, shoot: Object, types: Set[TypeName]) -> It
 
 
 def _check_lifetimes(attributes: Attributes, accounts: Sequence[QuotaAccount]) -> None:
-    """Raises a 504 if the quotas' lifetimes have changed since a plugin read them, which it did without
-    locking them.
+    """Raises a 504 error if the quotas' cluster lifetimes have changed while the request was being processed.
+
+    An admission plugin checked the shoot's expiration against these lifetimes earlier, but didn't lock the
+    quotas.
     """
     relied_on = attributes.relied_on.get(LIFETIMES)
     if relied_on is not None and relied_on != tuple(filter(None, (a.lifetime for a in accounts))):
@@ -161,11 +163,11 @@ def _check_lifetimes(attributes: Attributes, accounts: Sequence[QuotaAccount]) -
 
 
 def repriced_header(record: Record, shoot: Object, profile: Record | None) -> Header | None:
-    """Returns a stored shoot's header with its charge recomputed at the prices in `profile`, or None if
-    nothing changes.
+    """Recomputes a stored shoot's charge at the current prices in `profile`, and returns its new storage
+    header.
 
-    A type that the profile no longer lists keeps its stored price. If the profile is gone or cannot price the
-    shoot, all prices stay the same.
+    Returns None if nothing changes. A machine or volume type that the profile no longer lists keeps its
+    stored price. If the profile is gone or cannot price the shoot, all prices stay the same.
     """
     stored = record.header
     try:

@@ -27,11 +27,13 @@ def search(
     first: Callable[[], Iterable[int]],
     admitted: int | None = None,
 ) -> Iterator[int | None]:
-    """Searches for the largest number from `least` to `most` that `admits` accepts, assuming it accepts all
-    smaller ones.
+    """Searches for the largest number from `least` to `most` for which `admits` returns true.
 
-    Yields the best answer so far, once at the start and again after each call of `admits`. `first()` returns
-    the numbers to try first. `admitted` is a number that is already known to be accepted.
+    It assumes that if a number is admitted, all smaller ones are too. `first()` returns the numbers to try
+    first, and `admitted` is a number that is already known to be admitted.
+
+    This generator yields the best answer so far, or None if there is none yet. It does so at the start and
+    after each call of `admits`, so the last value is the result.
     """
     low = least - 1 if admitted is None else admitted
     high = most + 1
@@ -55,9 +57,9 @@ class ReviewedShoot:
     """A shoot in a QuotaReview, together with all the state that is needed to decide whether it would be
     admitted.
 
-    `allowed` says whether it is admitted as it is. `bounds` is None if the namespace has no ShootLimitRanges.
-    `follows` contains the indexes of the worker groups that don't specify autoScalerMin, so that it equals
-    autoScalerMax.
+    `allowed` is true if the shoot would be admitted unchanged. `bounds` is None if the namespace has no
+    ShootLimitRanges. `follows` contains the indexes of the worker groups that omit autoScalerMin. In those
+    groups, autoScalerMin always equals autoScalerMax.
     """
 
     shoot: Object
@@ -87,9 +89,10 @@ class WorkerGroup:
         self._upper_bounds = reviewed.bounds and reviewed.bounds.without(*helped)
 
     def largest(self) -> Iterator[int | None]:
-        """Searches for the largest admitted machine count, yielding the best answer so far as `search` does.
+        """Searches for the largest number of machines that would be admitted for this group.
 
-        The search ignores minimums, so confirm the final answer with `is_allowed`.
+        It yields the best answer so far after each step, so the last value is the result. The search ignores
+        the minimums in ShootLimitRanges, so confirm the result with `is_allowed`.
         """
         admitted = self._machines if self._reviewed.allowed else None
         return search(self._is_within, self._least, MAX_MACHINES, self._first, admitted)

@@ -24,15 +24,16 @@ from apis.meta.values import Object
 
 
 class LifetimeChange(ExpirationChange):
-    """A change that gives a stored shoot an earlier expiration if it would outlive what a quota now allows.
+    """A change that brings a stored shoot's expiration forward, if the shoot would outlive a quota's current
+    lifetime.
 
-    The transaction is conditional on the quota, its grants and the shoot's binding. So a shoot is never
-    shortened by a lifetime that has been extended in the meantime, or by a quota that its binding no longer
-    refers to.
+    The transaction fails if the quota, its grants or the shoot's binding have changed. So an outdated
+    lifetime is never applied, and neither is a quota that the binding no longer refers to.
 
-    When a shoot gets its first expiration, all quotas of its binding are taken into account. Otherwise, if
-    two of them got a lifetime at once, `was_extended` would mistake the end of the longer one for a sponsor's
-    decision.
+    If the shoot has no expiration yet, the shortest lifetime among all of its binding's quotas is used. This
+    matters when two quotas get a lifetime at the same time. If the longer one were applied first,
+    `was_extended` would mistake that new expiration for a sponsor's extension, and the shorter one would
+    never be applied.
     """
 
     def __init__(
@@ -71,15 +72,20 @@ class LifetimeChange(ExpirationChange):
         return with_expiration(annotations, expires, deadlines_of(annotations))
 
     def _quota_keys(self, binding: Record | None) -> Sequence[str]:
-        """Returns the keys of the quotas whose lifetimes are applied."""
+        """Returns the keys of the quotas whose lifetimes this change applies to the shoot.
+
+        This is normally just the change's own quota. It is all of the binding's quotas if the shoot has no
+        expiration yet, and none if the binding no longer refers to the change's quota.
+        """
         named = () if binding is None else tuple(self._views.binding(binding).quota_keys)
         if self._quota not in named:
             return ()
         return named if regular_expiration_of(self._shoot) is None else (self._quota,)
 
     def _expiration(self, read: Read) -> str | None:
-        """Returns the earlier expiration that the quotas and the namespace's grants require, or None if the
-        current one is fine.
+        """Returns the shoot's new expiration, or None if the current one is already early enough.
+
+        It is computed from the shortest lifetime among the quotas, including any days that grants have added.
         """
         lifetimes = []
         for quota in filter(None, map(read, self._quota_keys(read(self._binding)))):
@@ -97,8 +103,10 @@ class LifetimeChange(ExpirationChange):
 
 
 class LifetimeApplied:
-    """A change that removes the work item for a shortened lifetime, unless the lifetime has been shortened
-    again since.
+    """A change that records that a shortened lifetime has been applied to all existing shoots.
+
+    It removes `work`, the record that told the leader to do this. The record is kept if the lifetime has been
+    shortened again in the meantime.
     """
 
     goes_alone = True
@@ -118,11 +126,13 @@ class LifetimeApplied:
 
 
 def was_extended(shoot: Object, before: Object | None) -> bool:
-    """Returns whether a user has extended the shoot's lifetime since the version `before`, which is None if
-    it didn't exist.
+    """Returns whether a shoot's expiration has been set or postponed since its earlier version, `before`.
 
-    Admission has checked any new or postponed expiration against the current lifetime, so if it exceeds that
-    lifetime, a sponsor must have set it. Moving an expiration earlier is not checked, and so proves nothing.
+    `before` is None if the shoot didn't exist yet, and the result is then true.
+
+    Such a shoot must not be shortened. Admission has already checked its new expiration against the current
+    lifetime, so if it exceeds that lifetime, a sponsor must have set it. An expiration that was brought
+    forward doesn't count, because admission doesn't check those.
     """
     if before is None or before["metadata"]["uid"] != shoot["metadata"]["uid"]:
         return True

@@ -23,17 +23,18 @@ _LATEST = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
 
 
 LIFETIMES: Final = "lifetimes"
-"""The key in `Attributes.relied_on` for the lifetimes that the binding's quotas allow, in the order of the
-quotas.
+"""A key in `Attributes.relied_on`. Its value lists the cluster lifetimes that the binding's quotas allow.
 
-The shoot's expiration was computed from these lifetimes, or validated against them.
+They are in the order of the quotas. The shoot's expiration was computed from these lifetimes, or validated
+against them.
 """
 
 
 @valueclass
 class ExceededLifetime:
-    """An expiration that is later than `quota` allows. It is refused with `refusal` unless the user may
-    update that quota.
+    """Records that a requested expiration is later than `quota` allows.
+
+    Only a user who may update that quota can set it. Anyone else gets the error `refusal`.
     """
 
     quota: tuple[str, str]
@@ -53,8 +54,9 @@ class ExpirationDecision:
 
 
 def end_of_life(began: datetime, days: int) -> datetime:
-    """Returns the latest expiration that a lifetime of `days` allows. It is in whole seconds, and capped at
-    the year 9999.
+    """Returns the time at which a lifetime of `days` ends, if it started at `began`.
+
+    The result is in whole seconds, and capped at the year 9999.
     """
     try:
         return began + timedelta(days, 0, -began.microsecond)
@@ -67,8 +69,8 @@ def on_create(
 ) -> ExpirationDecision:
     """Checks the expiration of a new shoot. If it has none, it gets the latest one that its quotas allow.
 
-    If the creation time annotation is earlier than `created`, the lifetime starts then, so that a recreated
-    cluster keeps its age.
+    The lifetime normally starts at `created`. If the shoot has an annotation with an earlier creation time,
+    it starts at that time instead, so that a recreated cluster keeps its age.
     """
     errors: list[FieldError] = []
     expires = _parsed(EXPIRATION, annotations, errors)
@@ -92,10 +94,12 @@ def on_update(
 ) -> ExpirationDecision:
     """Checks the expiration in an update of a shoot. Lifetimes are counted from the shoot's creation.
 
-    An earlier expiration is always allowed. An annotation that the update omits is kept, and the creation
-    time cannot be moved later, because either change would extend the shoot's life. Unchanged values are not
-    checked, so one that is invalid or too late doesn't block other updates. These rules don't apply if no
-    quota sets a lifetime.
+    If any quota sets a lifetime, these rules apply:
+
+    * The expiration may always be brought forward.
+    * If the update omits the expiration or the creation time annotation, the stored value is kept.
+    * The creation time cannot be moved later, because that would extend the shoot's life.
+    * Unchanged values are not checked, so an invalid or overly late value doesn't block other updates.
     """
     errors: list[FieldError] = []
     given = annotations.get(EXPIRATION)
@@ -144,11 +148,15 @@ def on_terminating_update(
 def with_deadlines(
     annotations: Annotations, old_annotations: Annotations
 ) -> tuple[dict[str, str], tuple[ExceededLifetime, ...]]:
-    """Merges the deadlines that spent budgets have set into a client's annotations.
+    """Carries a shoot's budget deadlines over from `old_annotations` into the annotations that a client has
+    sent.
 
-    Returns the merged annotations, and the deadlines that the client is trying to postpone. Clients can
-    neither add nor remove a deadline. If the expiration has changed, it must be a valid time. If it postpones
-    no deadline, it counts as the client's own choice, and remains after the budget has renewed.
+    A *deadline* is the time at which the shoot is deleted because a budget is spent. Clients can neither add
+    nor remove one, but they can ask to postpone one by setting a later expiration. Returns the merged
+    annotations, and the deadlines that the client is trying to postpone.
+
+    If the client has changed the expiration, it must be a valid time. A new expiration that postpones no
+    deadline becomes the shoot's regular expiration, and so remains after the budget has renewed.
     """
     deadlines = deadlines_of(old_annotations)
     given = annotations.get(EXPIRATION)
@@ -171,10 +179,10 @@ def with_deadlines(
 
 
 def earlier_expiration(shoot: Object, lifetime: QuotaLifetime, not_before: datetime) -> str | None:
-    """Returns a new regular expiration for a stored shoot that would outlive `lifetime`, or None if it needs
-    no change.
+    """Returns the expiration that a stored shoot needs in order to comply with `lifetime`.
 
-    The result is never earlier than `not_before`. A shoot that is being deleted keeps its expiration.
+    Returns None if the shoot already expires early enough, or is being deleted. The result is never earlier
+    than `not_before`. Deadlines from spent budgets are ignored.
     """
     metadata = shoot["metadata"]
     if "deletionTimestamp" in metadata:
@@ -193,8 +201,9 @@ def expiration_of(shoot: Object) -> datetime | None:
 
 
 def regular_expiration_of(shoot: Object) -> datetime | None:
-    """Returns the expiration that a stored shoot would have if no budget were spent, or None if it is missing
-    or invalid.
+    """Returns the expiration that a stored shoot would have if no budget were spent.
+
+    Returns None if that annotation is missing or invalid.
     """
     regular = regular_expiration(annotations_of(shoot))
     return None if regular is None else _parsed(EXPIRATION, {EXPIRATION: regular}, [])

@@ -21,7 +21,10 @@ from apis.meta.storage.transactor import Transactor
 from apis.meta.values import Object, valueclass
 
 ATTEMPTS = 5
-"""The maximum number of attempts to read the records for a review. Each read may show that more keys are needed."""
+"""The maximum number of attempts to read the records for a review.
+
+One attempt may not be enough, because a record can refer to other records that must be read too.
+"""
 
 
 @valueclass
@@ -38,9 +41,10 @@ class Reviewed:
 
 
 class ShootReviewer:
-    """Makes the same admission decision as `QuotaEvaluator`, from records that are all read at one revision.
+    """Decides whether quotas would admit a request, in the same way as `QuotaEvaluator`, but without storing
+    anything.
 
-    It writes nothing, so it neither takes locks nor waits for other requests.
+    It reads all records at one etcd revision, so it neither takes locks nor waits for other requests.
     """
 
     def __init__(
@@ -59,7 +63,7 @@ class ShootReviewer:
     async def review(self, write: ObjectWrite, kind: ChargedKind = SHOOT_KIND) -> Reviewed:
         """Checks a request against the quotas without committing it.
 
-        A refusal is returned as part of the result. Other errors are raised, as in `QuotaAdmission.admit`.
+        A refusal is returned as part of the result. Other errors are raised, as in `FinalAdmission.admit`.
         """
         change = ChargedChange(write, kind, self._views)
         check_size(write, change.size_bytes, self._max_object_bytes)
@@ -109,7 +113,10 @@ class ShootReviewer:
 
 
 def quota_figures(judgement: Judgement) -> list[Object]:
-    """Returns `status.quotas` of a QuotaReview, sorted by namespace and name."""
+    """Builds a QuotaReview's `status.quotas`, which shows how the request would affect each quota.
+
+    The entries are sorted by namespace and name.
+    """
     accounts = sorted(
         judgement.accounts, key=lambda account: (account.quota.namespace, account.quota.name)
     )

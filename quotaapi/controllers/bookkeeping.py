@@ -1,10 +1,13 @@
-"""Moves completed days of spending from the ledgers to the history, and removes unneeded idle spending
-records from memory.
+"""Keeps the ledgers small, by moving old spending data out of them and out of memory.
+
+It has two tasks. It moves each completed day of spending from the ledgers to the history. It also cleans up
+*idle spending records*, which keep a namespace's spending against a quota while there is no QuotaUsage.
 
 Neither task is urgent. The bill also reads days from the ledgers, and no admission decision depends on where
-they are stored. But once the last day of a deleted namespace has been recorded, its ledger can be removed, so
-that a server's memory use depends only on the namespaces that exist. The controller runs just after midnight
-(UTC), and then once a minute.
+they are stored. But the ledger of a deleted namespace can only be removed once its last day is in the
+history. Without this controller, deleted namespaces would therefore keep using the server's memory.
+
+The controller runs just after midnight (UTC), and then once a minute.
 """
 
 import asyncio
@@ -73,7 +76,11 @@ async def _record_ledger(context: ControllerContext, now_millis: int, key: str) 
 
 
 async def dispose_of_idle_records(context: ControllerContext) -> None:
-    """Retires or deletes the idle spending records that admission no longer needs."""
+    """Cleans up the spending records that removed QuotaUsages have left behind, once admission no longer
+    needs them.
+
+    Each record is either deleted or moved out of the watch cache.
+    """
     # Read the records before the quotas, so that if a record's quota is missing here, it has really been
     # deleted.
     idle_records = context.cached(IDLE_SPENDING)

@@ -1,12 +1,12 @@
-"""Implements `whenSpent: Expire`, by giving shoots a deletion deadline while a budget is spent and
-withdrawing it afterwards.
+"""Implements `whenSpent: Expire`, which schedules shoots for deletion while a budget is spent.
 
-The controller compares the spent budgets with the shoots that have deadlines, and finds both through watch
-cache indexes. As long as there are any of either, it repeats the comparison every few seconds, because shoots
-are created and changed, and a budget can renew just through the passing of time. The grace period starts when
-the shoot is updated, so its users get the full period even after downtime.
+The controller gives each affected shoot a deadline, and withdraws it when the budget is no longer spent. It
+finds the spent budgets and the shoots with deadlines through watch cache indexes, and compares the two. While
+there is any such budget or shoot, it repeats the comparison every few seconds. This is necessary because
+shoots are created and changed, and because a budget can renew without any write.
 
-The expiration controller deletes the shoot, after checking that the deadline still applies.
+The grace period starts when the shoot gets its deadline, so its users get the full period even after
+downtime. The expiration controller deletes the shoot, after checking that the deadline still applies.
 """
 
 from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
@@ -54,7 +54,10 @@ _CHANGED = metrics.counter(
 
 
 def budget_deadlines(context: ControllerContext, grace: timedelta) -> Controller:
-    """Returns the controller for budget deadlines. After getting a deadline, a shoot is kept for at least `grace`."""
+    """Returns the controller that schedules shoots for deletion when a budget is spent.
+
+    `grace` is the time between setting a shoot's deadline and deleting the shoot.
+    """
 
     def concerned(event: Event) -> Sequence[str]:
         return (ALL,) if indexes_changed(event) else ()
@@ -78,9 +81,11 @@ async def update_deadlines(
     quotas: Collection[tuple[str, str]] = (),
     grace: timedelta = timedelta(),
 ) -> bool:
-    """Withdraws a shoot's budget deadlines that no longer apply, and returns whether the shoot was updated.
+    """Updates the deadlines that spent budgets have set on the shoot stored under `key`.
 
-    It also adds a deadline, `grace` from now, for each (namespace, name) in `quotas` whose budget is spent.
+    Deadlines that no longer apply are removed. For each quota in `quotas` whose budget is spent, a deadline
+    is added that is `grace` from now. Quotas are given as (namespace, name). Returns whether the shoot was
+    changed.
     """
 
     async def propose(record: Record, shoot: Object) -> Proposal:

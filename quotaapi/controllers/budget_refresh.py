@@ -1,9 +1,9 @@
-"""Updates a Quota or QuotaUsage when the state of its budget has changed just through the passing of time.
+"""Keeps the budget status of Quotas and QuotaUsages up to date as time passes.
 
-That happens when a metric reaches `warnAtPercent` or runs out, and when the period ends. These times can be
-computed from the stored ledger, so a new leader also finds any that passed while there was no leader. Each
-one costs a single write, which changes the NearLimit condition and so triggers its event. Nothing is written
-in between.
+A budget can change its state without any API request: a metric reaches `warnAtPercent` or runs out, or the
+period ends. The controller computes these times from the stored ledger, so a new leader also catches up on
+any that passed while there was no leader. At each of these times it writes the object once, which updates the
+NearLimit condition and triggers an event. Nothing is written in between.
 """
 
 from functools import partial
@@ -20,7 +20,10 @@ from quotaapi.controllers.usage_refresh import ledger_and_quota, usages_of_chang
 from quotaapi.kube.controller_loop import Again
 
 _SETTLE_SECONDS: Final = 0.5
-"""The delay that batches watch events. Every charge changes the ledger, and with it the time of the next refresh."""
+"""How long to wait after a watch event, so that a burst of events is handled only once.
+
+Events are frequent, because every charge changes the ledger.
+"""
 
 
 def budget_refresh(context: ControllerContext) -> Controller:

@@ -33,7 +33,10 @@ from storage.interface import Event
 USER: Final = controller_user("claim-release")
 
 _SETTLE_SECONDS: Final = 0.5
-"""The delay that batches watch events, because every write of a metered claim queues its owners."""
+"""How long to wait after a watch event, so that a burst of events is handled only once.
+
+Events are frequent, because every write of a metered claim causes one.
+"""
 
 _CLAIMS_RELEASED = metrics.counter(
     "quotaapi_claims_released_total",
@@ -89,7 +92,9 @@ def _is_owner(record: Record | None, owner: Owner) -> bool:
 
 
 async def _release(context: ControllerContext, claim: Record) -> None:
-    """Deletes a claim and removes the meter's finalizer, unless the claim has changed."""
+    """Deletes a claim and removes the meter's finalizer from it. This fails if the claim has changed since it
+    was read.
+    """
     unchanged = DeleteOptions(resource_version=str(claim.resource_version), release_finalizer=True)
     await context.delete(USER, claim.key, unchanged)
     _CLAIMS_RELEASED.inc()

@@ -25,8 +25,10 @@ def condition_events(
     due: Callable[[Object, datetime], ClusterEvent | None],
     recorder: EventRecorder,
 ) -> Controller:
-    """Returns a controller that creates events for one resource. `due` returns the event to create for an
-    object, if any.
+    """Returns a controller that creates Kubernetes events when the conditions of one resource's objects
+    change.
+
+    `due` is called with an object and the current time, and returns the event to create, or None.
     """
 
     def report(record: Record) -> bool:

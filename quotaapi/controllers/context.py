@@ -41,11 +41,11 @@ def controller_user(name: str) -> UserInfo:
 
 @dataclass(frozen=True, slots=True)
 class ControllerContext:
-    """Gives controllers access to storage. Every write uses a fencing token, so it fails if this replica is
-    no longer the leader.
+    """Gives controllers access to storage. Every write fails if this replica is no longer the leader.
 
-    `stores` contains the REST storage of each stored kind, by plural resource name. These stores add the
-    token themselves. `fencing_token` raises StatusError if this replica is no longer the leader.
+    To ensure this, each write carries a proof of leadership, which the function `fencing_token` returns. That
+    function raises StatusError if this replica isn't the leader. `stores` contains the REST storage of each
+    stored kind, by plural resource name. These stores add the token automatically.
     """
 
     backend: Backend
@@ -77,11 +77,13 @@ class ControllerContext:
     async def delete_if_due(
         self, user: UserInfo, record: Record, due_at: Callable[[Object], datetime | None]
     ) -> None:
-        """Deletes an object if the time that `due_at` returns for its latest version has passed, and
-        otherwise raises a Conflict.
+        """Deletes an object, provided that its deletion is still due.
 
-        The conflict is raised as a StatusError. A precondition on the resourceVersion would not work here,
-        because an object that is updated all the time would never be deleted.
+        `due_at` is called with the latest version of the object, and returns the time at which to delete it.
+        If that is None or in the future, this method raises a StatusError with the reason Conflict.
+
+        It doesn't use a precondition on the resourceVersion, because an object that is updated all the time
+        would then never be deleted.
         """
 
         def is_due(newest: Object) -> bool:

@@ -48,8 +48,9 @@ _IDLE_SECONDS: Final = 3600.0
 class Watch:
     """Specifies a resource for a controller to watch.
 
-    `keys` maps an event to the keys to reconcile, and by default returns the key of the event's object. If
-    `index` is set, only objects that have or had a value in that watch cache index are watched.
+    `keys` is a function that returns the keys to reconcile after an event. By default, this is the storage
+    key of the changed object. If `index` names a watch cache index, only the objects in that index are
+    watched, including an object that is just leaving it.
     """
 
     plural: str
@@ -80,9 +81,12 @@ async def _all() -> Iterable[str]:
 class Controller:
     """A reconcile function, together with the triggers that cause it to be called.
 
-    `keys` lists all keys. It is called at the start, and then every `resync_seconds` if that is set.
-    `subscribe` connects an event source other than the watch cache, and is passed a function that queues a
-    key. A key is reconciled `settle_seconds` after an event, so that a burst of events causes only one call.
+    `keys` returns all keys to reconcile. It is called at the start, and then every `resync_seconds` if that
+    is set. After a watch event, the controller waits for `settle_seconds`, so that a burst of events causes
+    only one call.
+
+    `subscribe` is for event sources other than the watch cache. It is called at the start, with a function
+    that the source can use to queue a key.
     """
 
     name: str
@@ -129,7 +133,10 @@ class Controller:
     async def _follow(
         self, context: ControllerContext, loop: ControllerLoop[str], _key: str
     ) -> Again:
-        """Queues all keys, and then queues the keys affected by each watch event until a watch ends."""
+        """Feeds the work queue: it adds all keys once, and then the keys that each watch event affects.
+
+        It returns when a watch ends, and is then called again.
+        """
         async with AsyncExitStack() as stack:
             subscriptions = [
                 await stack.enter_async_context(
@@ -178,8 +185,9 @@ def object_controller(
     watch: Watch,
     reconcile: Callable[[Record], Awaitable[Again]],
 ) -> Controller:
-    """Returns a controller that calls `reconcile` for each watched object, once at the start and again after
-    each change.
+    """Returns a controller that calls `reconcile` for each watched object.
+
+    Every object is reconciled when the controller starts, and again whenever the object changes.
     """
 
     async def reconcile_key(key: str) -> Again:

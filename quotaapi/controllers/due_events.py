@@ -26,8 +26,8 @@ from quotaapi.kube.events import ClusterEvent, reference_to
 RECENT: Final = timedelta(minutes=50)
 """How long after a change its event may still be created.
 
-This is less than the hour for which kube-apiserver keeps an event (`--event-ttl`), so duplicates are always
-recognised.
+kube-apiserver keeps an event for an hour (`--event-ttl`). This time is shorter, so if a new leader creates an
+event again, the original still exists and the duplicate is recognised.
 """
 
 NOTICE_HOURS: Final = (72, 24, 1)
@@ -35,10 +35,10 @@ NOTICE_HOURS: Final = (72, 24, 1)
 
 
 def limit_event(obj: Object, now: datetime) -> ClusterEvent | None:
-    """Returns the event for a recent change to the NearLimit condition of a Quota or QuotaUsage, or None.
+    """Returns the event for a recent change to the NearLimit condition of a Quota or QuotaUsage.
 
-    A Quota with `scope: project` gets no event. The server does not set its condition, so any such condition
-    came from a client.
+    Returns None if there was no recent change. It also returns None for a Quota with `scope: project`. The
+    server never sets the condition on such a Quota, so it can only have come from a client.
     """
     if obj["kind"] == QUOTA.kind and at(obj, "spec", "scope") == Scope.PROJECT:
         return None
@@ -66,7 +66,7 @@ def request_event(request: Object, now: datetime) -> ClusterEvent | None:
 def _change_event(
     obj: Object, condition: Object, now: datetime, *, warning: bool, occurrence: str = ""
 ) -> ClusterEvent | None:
-    """Returns the event for the last change of a condition, if that was recent."""
+    """Returns the event that reports the last change of a condition, or None if that change is older than `RECENT`."""
     changed = parse_rfc3339(condition.get("lastUpdateTime") or condition["lastTransitionTime"])
     if changed + RECENT <= now:
         return None
@@ -82,13 +82,19 @@ def _change_event(
 
 
 def next_notice(expires: datetime, now: datetime) -> datetime | None:
-    """Returns when the next warning about a future expiration is due; None after the last one."""
+    """Returns the time of the next warning about a shoot that expires at `expires`, or None if no more
+    warnings are left.
+    """
     times = (expires - timedelta(hours=hours) for hours in NOTICE_HOURS)
     return min((time for time in times if time > now), default=None)
 
 
 def _due_notice(expires: datetime, now: datetime) -> int:
-    """Returns the entry of NOTICE_HOURS whose warning is currently due for a future expiration, or 0 if none is."""
+    """Determines which warning about an upcoming expiration should be sent now.
+
+    Returns the number of hours that the warning announces, which is one of `NOTICE_HOURS`. Each warning is
+    due for the duration `RECENT`. Returns 0 if no warning is due.
+    """
     for hours in NOTICE_HOURS:
         if timedelta() <= now - (expires - timedelta(hours=hours)) < RECENT:
             return hours
@@ -134,8 +140,9 @@ def expired_event(shoot: Object, expires: datetime, now: datetime) -> ClusterEve
 
 
 def _spent_budget(shoot: Object) -> str:
-    """Describes the spent budget that has set a shoot's expiration, for a message. Returns an empty string if
-    there is none.
+    """Returns text such as "the budget of quota ns/name" if a shoot expires because that budget is spent.
+
+    Returns an empty string if the shoot expires for another reason.
     """
     annotations = annotations_of(shoot)
     if not (expires_by_budget(annotations) and (deadlines := deadlines_of(annotations))):

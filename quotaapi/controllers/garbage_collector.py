@@ -126,7 +126,8 @@ class _GarbageCollector:
     async def _owner_states(self, node: GraphNode) -> dict[str, _OwnerState]:
         """Returns the state of each of an object's owners, by uid.
 
-        Each name is read only once, because thousands of references may point to the same large object.
+        If several owner references have the same kind and name, that object is only read once. An object can
+        have thousands of such references, and the owner may be large.
         """
         states: dict[str, _OwnerState] = {}
         read: dict[tuple[str, str], dict[str, _OwnerState]] = {}

@@ -1,7 +1,7 @@
-"""Expires QuotaRequests at their `until` time. The same write removes their grants from the limits.
+"""Expires QuotaRequests at their `until` time. The same write lowers the quota's limits again.
 
-A granted request also expires if it has been deleted but is kept by a finalizer. Its grant has already ended,
-and its status must not say otherwise.
+It also marks a granted QuotaRequest as expired if the request has been deleted but a finalizer still keeps
+it. The deletion has already ended the grant, and the status should show that.
 """
 
 import logging
@@ -39,8 +39,9 @@ async def _expire(context: ControllerContext, request: Record) -> Again:
 
 
 async def end_request(context: ControllerContext, record: Record) -> None:
-    """Sets a QuotaRequest's phase to `Expired`, unless its decision or its end time has changed since
-    `record` was read.
+    """Sets a QuotaRequest's phase to `Expired`.
+
+    It leaves the QuotaRequest unchanged if its status or its end time has changed since `record` was read.
     """
     seen = _terms(record.object())
 

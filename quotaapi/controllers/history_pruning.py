@@ -40,7 +40,7 @@ from quotaapi.kube.controller_loop import Again
 from storage.paging import read_pages
 
 DATES_PER_DAY: Final = 7
-"""The maximum number of dates that are removed in one day."""
+"""The maximum number of days of history that the leader removes in one day."""
 
 
 def history_pruning(context: ControllerContext) -> Controller:
@@ -52,7 +52,7 @@ class _HistoryPruning:
         self._context = context
         self._today: date | None = None
         self._dates_left = 0
-        """How many more dates may be removed today. A retry after a failure continues with the rest."""
+        """How many more days of history may be removed today. A retry after a failure doesn't reset this number."""
 
     async def reconcile(self, _key: str) -> Again:
         today = day_of(millis_of(self._context.clock()))
@@ -68,7 +68,11 @@ class _HistoryPruning:
         return (midnight - self._context.clock()).total_seconds() + 1
 
     async def _prune(self, first_kept: date) -> None:
-        """Removes the oldest dates before `first_kept`, and then the index entries and retired spending of those dates."""
+        """Removes history from before `first_kept`, oldest date first, until today's maximum is reached.
+
+        It then removes the index entries for those dates, and any retired spending records (see the top of
+        this module) that were last updated by then.
+        """
         while (oldest := await self._oldest_date()) is not None and oldest < first_kept:
             if not self._dates_left:
                 first_kept = oldest
@@ -83,8 +87,10 @@ class _HistoryPruning:
         return parse_day_key(page.records[0].key)[0] if page.records else None
 
     async def _remove_date(self, day: date) -> None:
-        """Removes all records for one date. The daily records go last, because a retry uses them to find an
-        unfinished date.
+        """Removes the spending history and the Corrections for one date.
+
+        The spending records are removed last. If this method fails partway, they let the retry find the date
+        again.
         """
         reader = self._context.reader
         await reader.current_version()

@@ -66,14 +66,15 @@ class LeaseStore(Protocol):
 
 
 class LeaderElector:
-    """Takes part in leader election for as long as `run` is running.
+    """Competes with the other replicas to become the leader. Call `run` to start.
 
-    `confirm` asks etcd whether keys are at the given revisions. It also updates this process's view of those
-    keys. Otherwise, transactions would fail if their fencing token had not yet reached the watch cache.
+    `confirm` asks etcd whether keys are at the given revisions, and updates this process's cached view of
+    them. The elector calls it for the leader key. Without that, the new leader's transactions would fail
+    until the key had reached the watch cache.
 
-    `unfit` returns the reason why this replica must not be the leader, or an empty string. For example, a
-    replica that cannot read the records of a newer release would do nothing as the leader, and would keep
-    others from doing the work.
+    `unfit` returns the reason why this replica must not be the leader, or an empty string if it may be. For
+    example, a replica may be unable to read the records of a newer release. As the leader, it would do no
+    work, and would keep the other replicas from doing it.
     """
 
     def __init__(
@@ -108,8 +109,9 @@ class LeaderElector:
         return self._fencing_token
 
     async def run(self, controllers: Sequence[LeaderTask]) -> None:
-        """Keeps trying to become the leader, and runs the controllers whenever this replica is. Runs until it
-        is cancelled.
+        """Tries to become the leader, and runs the controllers for as long as this replica leads.
+
+        After losing the leadership, it tries again. It only ends when it is cancelled.
         """
         while True:
             lease = await self._campaign()
@@ -124,7 +126,7 @@ class LeaderElector:
             _log.warning("%s is no longer the leader", self._name)
 
     async def _campaign(self) -> str | None:
-        """Tries to become the leader. Returns the lease on success."""
+        """Tries once to become the leader. Returns the etcd lease on success, and None otherwise."""
         lease = ""
         try:
             if self._unfit() or await self._leases.holder(KEY):

@@ -64,9 +64,10 @@ _SHORTENED = metrics.counter(
 
 
 def lifetime_shortening(context: ControllerContext, grace: timedelta) -> Controller:
-    """Returns the controller that applies shortened lifetimes. Its keys are the storage keys of work items.
+    """Returns the controller that makes existing shoots expire earlier when a quota's lifetime is shortened.
 
-    Every affected shoot is kept for at least `grace`.
+    Every affected shoot is kept for at least `grace`. The controller's keys are the storage keys of the work
+    items that are described at the top of this module.
     """
 
     async def work_items() -> Iterable[str]:
@@ -120,7 +121,12 @@ class _Shortening:
     async def _outliving(
         self, bindings: set[str], lifetime: QuotaLifetime, work: Record
     ) -> Sequence[Record]:
-        """Returns the shoots of these bindings that would outlive `lifetime`, even if a grant allows them to."""
+        """Returns the shoots that use one of these bindings and currently expire later than `lifetime`
+        allows.
+
+        Grants that extend the lifetime are ignored here. They are taken into account when each shoot is
+        updated.
+        """
         paths = {key.removeprefix(f"{GROUP}/") for key in bindings}
         not_before = self._context.clock() + self._grace
         found: list[Record] = []
@@ -131,7 +137,10 @@ class _Shortening:
     async def _select(
         self, plural: str, index: str, values: set[str], work: Record
     ) -> Sequence[Record]:
-        """Returns the objects with one of these index values, at the revision of the work item or later."""
+        """Returns the objects of the resource `plural` that have one of `values` in a watch cache index.
+
+        The result is at least as recent as the record `work`.
+        """
 
         def selected(facts: Facts) -> bool:
             return not values.isdisjoint(facts.indexes.get(index, ()))

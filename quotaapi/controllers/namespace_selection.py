@@ -1,9 +1,11 @@
-"""Keeps each namespace's stored selection of quotas in sync with labels and selectors. See
+"""Keeps track of which quotas select each namespace, as labels and selectors change.
+
+The list of these quotas is called the namespace's *selection*, and is stored in its ledger. See
 `admission.quota.selection`.
 
 Each round compares every namespace's ledger with the cached labels, updates the ledgers that differ, and then
-sets the quotas' `Ready` and `Enforced` conditions. The controller's only state is a record of the comparisons
-that it doesn't need to repeat.
+sets the quotas' `Ready` and `Enforced` conditions. The controller only remembers which namespaces it has
+found to be correct, so that it needn't compare them again.
 
 A change to a quota, a namespace, a Meter or a CloudProfile triggers a round. The ledgers cannot be watched,
 so there is also a round every few seconds. It runs even if there are no quotas, because the billing labels
@@ -58,11 +60,11 @@ CONCURRENT_NAMESPACES: Final = 32
 
 
 class _Seen(NamedTuple):
-    """The state of a namespace that, together with the selectors, determines whether its stored selection is
-    up to date.
+    """The state of a namespace as one round of the controller saw it.
 
-    `selection` is the body of its ledger, which is only decoded if something has changed. `is_used` is true
-    while the namespace has charged objects, bindings, or days that are not in the history yet.
+    If neither this state nor the selectors have changed, the namespace doesn't need to be compared again.
+    `selection` is the undecoded body of its ledger, which lists the quotas that select it. `is_used` is true
+    while the namespace has charged objects, bindings, or spending that hasn't been moved to the history yet.
     """
 
     namespace: Object | None
@@ -94,8 +96,10 @@ def namespace_selection(
 
 
 class _Selections:
-    """Moves a namespace's usage between quotas when its selection changes, and removes the ledgers of deleted
-    namespaces.
+    """Updates each namespace's ledger when the quotas that select the namespace change.
+
+    This moves the namespace's usage from the old quotas to the new ones. It also removes the ledgers of
+    deleted namespaces.
     """
 
     def __init__(
@@ -110,18 +114,21 @@ class _Selections:
         self._right: dict[str, _Seen] = {}
         """The namespaces whose stored selection is known to match `_selectors`."""
         self._left_out: dict[str, Sequence[str]] = {}
-        """For each namespace, the keys of the quotas that select it but are left out because they exceed
-        `MAX_QUOTAS`.
+        """For each namespace that more than `MAX_QUOTAS` quotas select, the keys of the quotas that can't be
+        applied.
         """
         self._selected: dict[str, Selection] = {}
         """The selection of quotas that each namespace should have."""
         self._compared: dict[str, Object | None] = {}
-        """The Namespace object that each selection was computed from. It may have been fetched directly
-        rather than cached.
+        """The Namespace object that each entry in `_selected` was computed from.
+
+        It may have been fetched directly from the cluster, rather than from the cache.
         """
 
     async def reconcile(self, _key: str) -> Again:
-        """Updates the namespaces' selections, and then the quotas' conditions."""
+        """Updates the list of quotas in each namespace's ledger, and then the quotas' `Ready` and `Enforced`
+        conditions.
+        """
         # The order of these reads ensures that the selectors are at least as new as the quotas, and the
         # ledgers at least as new as the selectors.
         quotas = [
@@ -160,8 +167,10 @@ class _Selections:
         return _SWEEP_SECONDS if is_settled and not has_reported else _SETTLE_SECONDS
 
     def _forget_affected(self, selectors: Selectors) -> None:
-        """Switches to new selectors, and marks only the namespaces that the changes can affect for another
-        comparison.
+        """Starts using a new set of selectors.
+
+        Namespaces that the changed selectors may affect will be compared again. The results for the others
+        are kept.
         """
         changes = selectors.changed_since(self._selectors)
         self._selectors = selectors
@@ -172,8 +181,9 @@ class _Selections:
         }
 
     def _look(self, selectors: Selectors) -> Mapping[str, _Seen] | None:
-        """Returns the state of every namespace that exists or has a ledger or a binding, or None if a cache
-        is not up to date.
+        """Returns the current state of each namespace, or None if a cache is not up to date.
+
+        Deleted namespaces are included if they still have a ledger or a binding.
         """
         version = selectors.marker.resource_version if selectors.marker is not None else 0
         records = self._reader.cached(NAMESPACE_LEDGERS, not_older_than=version)
@@ -191,7 +201,11 @@ class _Selections:
         }
 
     async def _follow(self, name: str, seen: _Seen, selectors: Selectors, behind: set[str]) -> None:
-        """Updates one namespace's selection. If that fails, adds the keys of the affected quotas to `behind`."""
+        """Updates the list of quotas in one namespace's ledger to match the namespace's labels.
+
+        If the update doesn't succeed, it adds the keys of the affected quotas to `behind`, so that they don't
+        become `Ready`.
+        """
         namespace = seen.namespace
         waiting = {quota.key for quota in selectors.quotas} if namespace is None else set()
         try:
@@ -225,9 +239,7 @@ class _Selections:
         behind: set[str],
         selectors: Selectors,
     ) -> bool:
-        """Updates the `Ready` and `Enforced` conditions of the quotas where needed, and returns whether any
-        were updated.
-        """
+        """Sets the `Ready` and `Enforced` conditions of the quotas. Returns whether any quota had to be updated."""
         has_reported = False
         crowded: dict[str, list[str]] = {}
         for namespace, keys in self._left_out.items():
@@ -255,7 +267,9 @@ class _Selections:
         return has_reported
 
     def _members(self, seen: Mapping[str, _Seen]) -> Mapping[str, Mapping[str, Object]]:
-        """Maps the key of each quota to the Namespaces that it selects, omitting any whose labels are unknown."""
+        """Maps the key of each quota to the Namespaces that it selects. Namespaces that aren't in the cache
+        are left out.
+        """
         members: dict[str, dict[str, Object]] = {}
         for name, selection in self._selected.items():
             if (namespace := seen[name].namespace) is not None:

@@ -32,8 +32,10 @@ _ORPHANED = metrics.gauge(
 async def report_orphaned_objects(
     context: ControllerContext, namespaces: NamespaceLookup, interval_seconds: float
 ) -> None:
-    """Periodically checks the watch cache for objects in namespaces that don't exist, while this replica is
-    the leader.
+    """Periodically looks for objects whose namespace no longer exists, and reports them in the log and in a
+    metric.
+
+    It runs while this replica is the leader.
     """
 
     async def reconcile(_key: str) -> Again:

@@ -45,10 +45,11 @@ def protection(context: ControllerContext) -> Controller:
 
 
 def _watch_users(plural: str, index: str, prefix: str) -> Watch:
-    """Returns a watch that queues a quota or binding whenever an object of the resource `plural` may have
-    stopped using it.
+    """Returns a watch for objects that use a quota or binding, such as the shoots of a binding.
 
-    The key to queue is `prefix` followed by the object's previous value in `index`.
+    When such an object is deleted or changes its references, the watch queues the quota or binding that it
+    used before, because it may now be unused. `index` contains the references, and `prefix` turns one into a
+    storage key.
     """
 
     def formerly_used(event: Event) -> Iterator[str]:

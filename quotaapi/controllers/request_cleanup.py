@@ -32,8 +32,9 @@ async def _clean_up(context: ControllerContext, request: Record) -> Again:
 
 
 def _kept_until(request: Object) -> datetime | None:
-    """Returns the time at which a QuotaRequest should be deleted, or None if it has not ended or is already
-    being deleted.
+    """Returns the time at which a denied or expired QuotaRequest should be deleted.
+
+    Returns None if the QuotaRequest is in any other phase, or is already being deleted.
     """
     metadata = request["metadata"]
     phase = text_at(request, "status", "phase")

@@ -101,7 +101,10 @@ async def _recount(context: ControllerContext) -> Sequence[LedgerDiscrepancy]:
 
 
 def _report(findings: Sequence[LedgerDiscrepancy], reported: set[str]) -> None:
-    """Logs and counts each wrong ledger once per round, even if several comparisons find it."""
+    """Logs each wrong ledger and counts it in the drift metric.
+
+    `reported` contains the ledgers that this round has already reported, so that none is counted twice.
+    """
     for finding in findings:
         if finding.drift and finding.key not in reported:
             reported.add(finding.key)

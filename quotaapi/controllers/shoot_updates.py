@@ -20,9 +20,10 @@ from quotaapi.controllers.context import WRITE_OPTIONS, ControllerContext, contr
 LIFETIME_USER: Final = controller_user("lifetime")
 
 Proposal = tuple[Object | None, Commit[bool]]
-"""A proposed update of a shoot, consisting of the new shoot and a function that commits the change.
+"""A proposed update of a shoot, as a pair of the updated shoot and a function that commits it.
 
-The shoot is None if no write is expected. The function returns whether it wrote anything.
+The first item is None if the shoot doesn't seem to need a change. The function returns whether it wrote
+anything.
 """
 
 

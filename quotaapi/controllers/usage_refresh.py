@@ -1,8 +1,8 @@
 """Updates QuotaUsages so that they show the current limits of their quota.
 
-The transaction that changes a quota can only include a limited number of them
-(`admission.quota.write_rules.quota_change`). The others show outdated limits in the meantime, but no
-admission decision depends on that.
+When a quota's limits change, only some of its QuotaUsages fit into the same transaction
+(`admission.quota.write_rules.quota_change`). This controller updates the rest. Until then they show outdated
+limits, but admission decisions are not affected.
 """
 
 from collections.abc import Iterable
@@ -37,7 +37,10 @@ async def _refresh(context: ControllerContext, key: str) -> None:
 
 
 def usages_of_changed_quota(context: ControllerContext, event: Event) -> Iterable[str]:
-    """Returns the keys of a quota's QuotaUsages if the event may have changed its spec, and not only its usage."""
+    """Returns the keys of the QuotaUsages that may need a refresh after a watch event for their Quota.
+
+    The result is empty if the event only changed the quota's usage, and not its spec.
+    """
     if not indexes_changed(event):
         return ()
     name = event.record.key.removeprefix(_QUOTAS)
@@ -45,8 +48,10 @@ def usages_of_changed_quota(context: ControllerContext, event: Event) -> Iterabl
 
 
 async def ledger_and_quota(context: ControllerContext, key: str) -> tuple[Record, QuotaView] | None:
-    """Returns a Quota or QuotaUsage from the cache together with the quota that it belongs to, or None if
-    either is missing.
+    """Reads the Quota or QuotaUsage under `key` from the cache, and returns its record and the decoded quota.
+
+    For a QuotaUsage, this is the quota that it refers to. Returns None if the record or the quota doesn't
+    exist.
     """
     ledger = quota = await context.get(key)
     if ledger is not None and not key.startswith(_QUOTAS):

@@ -70,7 +70,9 @@ def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
 
 
 def _charged_quotas(balances: Balances, keys: Sequence[str]) -> list[QuotaView]:
-    """Returns the quotas that a binding can charge among `keys`, which are the ones that exist and have no selector."""
+    """Returns the quotas in `keys` that can be charged through a binding. It skips missing quotas and quotas
+    with a selector.
+    """
     return [quota for quota in map(balances.quota, keys) if quota is not None and not quota.selects]
 
 

@@ -1,8 +1,7 @@
-"""Rewrites a ledger whose status has become outdated over time, because its budget has reached a threshold or
-renewed.
+"""Refreshes the stored `status.budget` when a budget reaches a threshold or renews.
 
-Admission decisions don't depend on this write. It exists for clients that read or watch the stored status,
-and for events.
+Both happen just because time passes, so no API request would update the status. Admission decisions don't
+depend on the refresh. It exists for events, and for clients that read or watch the stored status.
 """
 
 from collections.abc import Mapping

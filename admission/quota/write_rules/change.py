@@ -1,4 +1,4 @@
-"""Defines `Change`, the form in which an admission batch evaluates one intended write."""
+"""Defines `Change`, the common interface of all writes that an admission batch evaluates."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
@@ -28,7 +28,11 @@ class Change(Protocol):
     goes_alone: bool
 
     def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
-        """Returns the storage keys that the decision depends on, as far as the records in `known` determine them."""
+        """Returns the storage keys that must be locked and read to decide on this change.
+
+        `known` contains the records that have been read so far. If more are needed to determine the keys, the
+        result lists them in `missing`.
+        """
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
         """Checks the change against the batch's balances, and also updates the balances if `enter` is set.
@@ -71,10 +75,10 @@ class ObjectChange:
 
 
 def check_size(write: ObjectWrite, size_bytes: int, max_bytes: int) -> None:
-    """Raises TooLarge if a client makes an object nearly as large as `max_bytes`, which is etcd's limit.
+    """Raises TooLarge if a client's object comes too close to `max_bytes`, which is etcd's size limit.
 
-    The server would be unable to mark such an object for deletion or to shorten its lifetime, because both
-    add fields. An object that is already too large may keep its size.
+    Some space must stay free, because the server adds fields when it marks an object for deletion or shortens
+    its lifetime. An object that is already too large may keep its size.
     """
     obj = write.attributes.obj
     stored = write.stored

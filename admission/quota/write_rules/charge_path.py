@@ -16,9 +16,10 @@ from apis.meta.storage.transaction import Snapshot
 
 
 class UnresolvedError(errors.StatusError):
-    """Raised when the quotas that select a namespace must be looked up again.
+    """Raised when the list of quotas that select a namespace is outdated, and must be looked up again.
 
-    The evaluator retries the request, so a client only receives this 504 if it keeps happening.
+    The evaluator catches it and retries the request. It only reaches the client, as a 504 error, if the
+    retries keep failing.
     """
 
     def __init__(self, namespace: str) -> None:
@@ -89,7 +90,8 @@ class ChargePath:
 
     def charge(self, balances: Balances, delta: Usage, *, count: int) -> None:
         """Adds `delta` to the usage in all of the object's ledgers, and `count` to their object counts.
-        Raises UnresolvedError.
+
+        Raises UnresolvedError if the namespace's quotas must be looked up again.
         """
         accounts = self.accounts(balances)
         for account in accounts:
@@ -109,8 +111,10 @@ class ChargePath:
         namespace.trim_books(is_named)
 
     def excess(self, balances: Balances) -> str:
-        """Returns the refusal message if too many quotas select the namespace for usage to increase, or else
-        an empty string.
+        """Returns an error message if more than `MAX_QUOTAS` quotas select the namespace, and an empty string
+        otherwise.
+
+        Usage in such a namespace may not increase.
         """
         selection = self._open_namespace(balances).selection
         if selection is None or not selection.excess:
@@ -122,10 +126,11 @@ class ChargePath:
         )
 
     def _open_namespace(self, balances: Balances) -> NamespaceLedger:
-        """Returns the namespace's ledger.
+        """Returns the namespace's ledger, after making sure that it lists the quotas that select the
+        namespace.
 
-        If the ledger is new, or belongs to an earlier namespace with the same name, it first gets the
-        selection in `resolution`.
+        The list is taken from `self.resolution` if the ledger is new, or belongs to an earlier namespace with
+        the same name.
         """
         ledger = balances.namespace_ledger(self.namespace)
         resolution = self.resolution

@@ -30,7 +30,7 @@ from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object, valueclass
 
 CHECKED_BINDINGS: Final = "checked bindings"
-"""The key in `Attributes.relied_on` for the uids of the bindings whose secrets an admission plugin has checked."""
+"""A key in `Attributes.relied_on`. Its value is the set of uids of the bindings whose secrets a plugin has checked."""
 
 _BINDING_KINDS = {plural: kind for kind, plural in BINDING_PLURALS.items()}
 
@@ -40,9 +40,10 @@ class Judgement:
     """The result of checking an API request against the quotas.
 
     `cost` is None if no cost was computed. `asked` is the increase that is checked against the limits, and
-    `added` is the difference that is added to the ledgers. `refusal` is a function that builds the error, or
-    None if the quotas allow the request. `refused` lists the exceeded limits and budgets behind that error,
-    and `tolerated` lists the exceeded ones of quotas that only warn.
+    `added` is the difference that is added to the ledgers.
+
+    `refusal` is a function that builds the error, or None if the request is allowed. The exceeded limits and
+    budgets are listed in `refused` if their quota denies requests, and in `tolerated` if it only warns.
     """
 
     cost: Cost | None
@@ -103,10 +104,11 @@ class ChargedChange(ObjectChange):
             self._store(balances, self._header if judgement.cost is None else judgement.cost.header)
 
     def excess(self, outcome: StatusError | None) -> Excess | None:
-        """Returns the limits and budgets that the request exceeded, if any.
+        """Returns the limits and budgets that the request exceeded in its last evaluation, for the refusal
+        log.
 
-        `outcome` is the request's error, or None if it succeeded. Only the last evaluation counts, and only
-        if the request did not fail for another reason afterwards.
+        `outcome` is the request's error, or None if it succeeded. Returns None if nothing was exceeded, or if
+        the request later failed for an unrelated reason.
         """
         return self._excess if outcome is self._refusal else None
 
@@ -187,8 +189,10 @@ class ChargedChange(ObjectChange):
                 )
 
     def _blocked(self, balances: Balances, *, needs_quota: bool) -> str:
-        """Returns the reason why a binding or the namespace refuses the request regardless of limits, or else
-        an empty string.
+        """Checks for problems that block the request regardless of limits, such as a binding that is being
+        deleted.
+
+        Returns the message for the refusal, or an empty string if there is no such problem.
         """
         for key in self._bindings:
             binding = balances.binding(key)

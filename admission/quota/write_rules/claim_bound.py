@@ -20,7 +20,8 @@ from apis.meta.types.quantity import NANOS
 def too_many_claims(
     added: Usage, own: Usage, accounts: Iterable[QuotaAccount], max_claims: int
 ) -> Iterator[str]:
-    """Yields an objection if `added` would give a namespace more than `max_claims` claims.
+    """Yields a refusal message if the namespace would have more than `max_claims` claims after adding
+    `added`.
 
     `own` is the namespace's current usage. A `max_claims` of 0 allows any number.
     """

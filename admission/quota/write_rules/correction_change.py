@@ -60,8 +60,9 @@ class CorrectionChange(ObjectChange):
         return RequiredKeys(frozenset(keys))
 
     def _owning_quotas(self, known: Mapping[str, Snapshot]) -> tuple[OwningQuota, ...]:
-        """Returns the quotas that the corrected day is attributed to. `apply` checks separately that the day
-        has spending.
+        """Returns the quotas that the corrected day's spending is attributed to.
+
+        It doesn't check that anything was spent on that day, because `apply` does.
         """
         if (recorded := known[self._day_key].record) is not None:
             return read_day(recorded).owners.quotas

@@ -46,11 +46,10 @@ def has_ended_days(ledger: Record, now_millis: int) -> bool:
 
 
 class DayRecording:
-    """A change that moves a ledger's completed days to the history, oldest first and as many as fit into one
-    transaction.
+    """A change that moves a ledger's completed days to the history.
 
-    A day is completed if it has ended by `now_millis`. The ledger can be a namespace ledger, a QuotaUsage or
-    an idle record.
+    It moves the days that have ended by `now_millis`, oldest first, until the transaction is full. The ledger
+    can be a namespace's ledger, a QuotaUsage, or the record that keeps the spending of a removed QuotaUsage.
     """
 
     goes_alone = True
@@ -93,7 +92,10 @@ class DayRecording:
         return books and books.advanced(self._now_millis)
 
     def _plan(self, books: Books) -> tuple[list[Day], date]:
-        """Returns the days to record, and the last date that can then be removed from the books."""
+        """Chooses the days that one transaction moves to the history.
+
+        Returns those days, and the date up to which the ledger's days can then be removed.
+        """
         yesterday = day_of(self._now_millis) - timedelta(1)
         days: list[Day] = []
         keys: set[str] = set()

@@ -1,4 +1,8 @@
-"""Removes idle spending records from the watch cache once admission no longer needs them. See `spending_ledgers.py`."""
+"""Removes idle spending records from the watch cache once admission no longer needs them.
+
+An *idle spending record* keeps a namespace's spending against a quota while there is no QuotaUsage. To
+*retire* it means to move it to a key outside the watch cache. See `spending_ledgers.py`.
+"""
 
 from collections.abc import Mapping
 from enum import Enum, auto
@@ -18,7 +22,9 @@ from apis.meta.storage.transaction import Snapshot
 
 
 class Disposal(Enum):
-    """The possible actions for an idle spending record."""
+    """The ways to handle the leftover spending of a removed QuotaUsage: keep it, move it out of the cache, or
+    delete it.
+    """
 
     KEEP = auto()
     RETIRE = auto()
@@ -26,7 +32,10 @@ class Disposal(Enum):
 
 
 def disposal_of(idle: Record, quota: QuotaView | None, selection: Selection | None) -> Disposal:
-    """Decides whether an idle spending record should be kept, retired or deleted.
+    """Decides what to do with `idle`, a record that keeps the spending of a removed QuotaUsage.
+
+    The record is kept while it contains days that aren't in the history yet. After that, it is deleted if its
+    quota is gone, and retired (moved out of the watch cache) if the quota no longer selects the namespace.
 
     `quota` is the quota that currently has the name in the record's key. `selection` lists the quotas that
     select the record's namespace.
@@ -43,15 +52,17 @@ def disposal_of(idle: Record, quota: QuotaView | None, selection: Selection | No
 
 
 def ledger_key_of(idle_key: str) -> str:
-    """Returns the key of the ledger for the namespace that an idle spending record belongs to."""
+    """Returns the storage key of a namespace's ledger, given the key of one of that namespace's idle spending
+    records.
+    """
     return namespace_ledger_key(account_of(idle_key).partition("/")[0])
 
 
 class IdleDisposal:
-    """A change that retires or deletes an idle spending record, unless the record has changed since it was
-    read.
+    """A change that cleans up `idle`, a record that keeps the spending of a removed QuotaUsage.
 
-    `quota_key` is empty if the record's quota no longer exists.
+    It moves the record out of the watch cache or deletes it, as decided by `disposal_of`. It does nothing if
+    the record has changed since it was read. `quota_key` is empty if the record's quota no longer exists.
     """
 
     goes_alone = True

@@ -50,8 +50,9 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
 
 
 def _beyond(most: int, used: Usage, names: Collection[str]) -> str:
-    """Returns one of the new names if adding `names` would give `used` more than `most` names, or else an
-    empty string.
+    """Checks whether adding `names` to `used` would bring the number of metric names above `most`.
+
+    If so, returns one of the new names, for use in the error message. Otherwise, returns an empty string.
     """
     new = [name for name in names if name not in used]
     return min(new) if new and count_names((*without_adjustments(used), *new)) > most else ""

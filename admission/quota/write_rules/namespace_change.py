@@ -29,11 +29,12 @@ def resolution_keys(resolution: Resolution) -> RequiredKeys:
 
 
 def resolve(balances: Balances, resolution: Resolution) -> bool:
-    """Gives a namespace its new selection of quotas. Returns False and changes nothing if the resolution is
-    outdated.
+    """Updates the list of quotas that select a namespace, and moves its usage from the old quotas to the new
+    ones.
 
-    The change is only stored if the batch writes something else too, or if the caller marks the ledger as
-    `touched`.
+    Returns False and changes nothing if the list or a selector has changed since `resolution` was computed.
+    The update doesn't cause a transaction by itself. It is only stored if the batch writes something else
+    too, or if the caller marks the ledger as `touched`.
     """
     ledger = balances.namespace_ledger(resolution.selection.namespace)
     if ledger.selection != resolution.replaces or balances.read(SELECTORS) != resolution.marker:
@@ -63,9 +64,9 @@ def _move(balances: Balances, ledger: NamespaceLedger, new: Selection) -> None:
 
 
 class NamespaceChange:
-    """A change that stores the selection of quotas that the leader has computed for a namespace.
+    """A change that stores the list of quotas that select a namespace, as computed by the leader.
 
-    Afterwards, `applied` is true unless the selection was outdated.
+    Afterwards, `applied` tells whether it took effect. It is false if the list was already outdated.
     """
 
     goes_alone = False
@@ -87,10 +88,10 @@ class NamespaceChange:
 
 
 class NamespaceRemoval:
-    """A change that removes a namespace's ledger, if nothing is charged in it and all its days are in the
-    history.
+    """A change that removes a namespace's ledger if it is no longer needed.
 
-    This is always safe, because the next request in the namespace looks up its quotas again.
+    That is the case when nothing is charged in the namespace, and all its days have been moved to the
+    history. Removing it is always safe, because the next request in the namespace looks up its quotas again.
     """
 
     goes_alone = False

@@ -56,10 +56,11 @@ def whole_number(quantity: str) -> int:
 
 
 def hard_count(quota: Object, resource: Resource) -> str | None:
-    """Returns a ResourceQuota's object count limit for a resource, as a quantity, or None if it doesn't count
-    the resource.
+    """Returns a ResourceQuota's `count/...` limit for a resource, as a quantity, or None if it has no such
+    limit.
 
-    As in kube-apiserver, a ResourceQuota with scopes never matches an object that is only counted.
+    It also returns None for a ResourceQuota with scopes. As in kube-apiserver, scopes never match the objects
+    of a resource that is only counted.
     """
     spec = quota.get("spec", {})
     if spec.get("scopes") or spec.get("scopeSelector", {}).get("matchExpressions"):
@@ -135,6 +136,9 @@ class CountedCreate:
 
 
 async def count_objects(changes: Iterable[Change]) -> dict[str, int]:
-    """Counts the stored objects for the counted creates of a batch, and returns the counts by key prefix."""
+    """Counts the existing objects for each create in the batch that is subject to a count limit.
+
+    Returns the counts by key prefix.
+    """
     counts = {c.limits.prefix: c.limits.count for c in changes if isinstance(c, CountedCreate)}
     return {prefix: await count(prefix) for prefix, count in counts.items()}

@@ -39,8 +39,9 @@ GRANTS: Final = "quotarequests"
 
 
 def ends_protection(attributes: Attributes) -> bool:
-    """Returns whether a request removes an object or its in-use finalizer, which is only allowed if nothing
-    uses the object.
+    """Returns whether a request removes an object, or leaves it terminating without its in-use finalizer.
+
+    Such a request is only allowed if nothing uses the object.
     """
     obj = attributes.obj
     old = attributes.old

@@ -40,9 +40,10 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 
 REFRESHED_USAGES = 50
-"""The maximum number of QuotaUsages that are rewritten together with their quota, to show its new limits.
+"""The maximum number of QuotaUsages that are updated in the same transaction as their quota's limits.
 
-The leader updates the rest (`UsageRefresh`). Admission is not affected, because it reads the quota itself.
+The leader updates the rest later (`UsageRefresh`). The delay doesn't affect admission, which reads the limits
+from the quota itself.
 """
 
 

@@ -50,14 +50,17 @@ _DETACHMENTS: Final = {
 
 
 def detached(reason: Detachment) -> Object:
-    """Returns the `Ready` condition for a child quota that is not attached to a top-level quota."""
+    """Returns the `Ready` condition for a child quota that selects nothing, for example because its parent is
+    missing.
+    """
     message = f"the quota selects nothing, because {_DETACHMENTS[reason]}"
     return {"status": "False", "reason": reason.value, "message": message}
 
 
 def too_many_quotas(namespaces: Sequence[str]) -> Object:
-    """Returns the `Ready` condition for a quota that isn't applied to `namespaces` because too many quotas
-    select them.
+    """Returns the `Ready` condition for a quota that can't be applied to some namespaces.
+
+    `namespaces` are their names. Each of them is selected by more than the maximum number of quotas.
     """
     return {
         "status": "False",
@@ -70,10 +73,10 @@ def too_many_quotas(namespaces: Sequence[str]) -> Object:
 def set_conditions(
     quota: Object, stored: Object | None, ready: Object, enforced: Object, now: datetime
 ) -> None:
-    """Sets a quota's `Ready` and `Enforced` conditions to the status, reason and message in `ready` and
-    `enforced`.
+    """Sets a quota's `Ready` and `Enforced` conditions.
 
-    `stored` is the quota before this write.
+    `ready` and `enforced` each contain the condition's status, reason and message. `stored` is the quota
+    before this write.
     """
     generation = quota["metadata"].get("generation", 1)
 

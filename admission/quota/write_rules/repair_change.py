@@ -36,13 +36,13 @@ class LedgerKind(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class LedgerDiscrepancy:
-    """A ledger that had a wrong value at `mod_revision`.
+    """A ledger in which a recount has found a wrong value. `mod_revision` is the revision that was checked.
 
     `used`, `count` and `grants` are the correct values, and `quota` is the key of the affected quota.
     `quota_uid` is that quota's uid, if the quota exists and the ledger is a QuotaUsage.
 
-    `drift` is true if a sum is wrong. Otherwise only the displayed limits are outdated, which happens when a
-    very large number of namespaces use a quota.
+    `drift` is true if a sum is wrong. If it is false, the status merely shows outdated limits. That happens
+    after the limits change on a quota that a very large number of namespaces use.
     """
 
     kind: LedgerKind

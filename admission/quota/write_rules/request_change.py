@@ -1,9 +1,11 @@
-"""Writes of QuotaRequests: a grant raises the limits in the transaction of the decision.
+"""Handles changes to QuotaRequests. Approving a request raises the quota's limits in the same transaction.
 
-While it lasts, the grant is in the header of a ledger (`admission.quota.grants`); a QuotaUsage then exists even
-if nothing is used. The grant counts as a reference to the quota, which is removed only after its grants have
-ended (`protection.py`). It does not depend on the selector, so it stays if its namespace leaves the quota.
-A lowered limit evicts nothing.
+The approved increase is called a *grant*. While it lasts, it is stored in the header of a ledger
+(`admission.quota.grants`). If that ledger is a QuotaUsage, the QuotaUsage exists even when nothing is in use.
+
+A grant counts as a reference to its quota, so the quota is only removed after its grants have ended
+(`protection.py`). A grant doesn't depend on the quota's selector, so it remains even if the quota stops
+selecting its namespace. When a grant ends, the limit goes back down, but nothing is evicted.
 """
 
 from collections.abc import Iterator, Mapping
@@ -34,7 +36,7 @@ QUOTA_REF = "spec.quotaRef"
 
 
 class RequestChange(ObjectChange):
-    """Creates, decides, ends or removes a QuotaRequest."""
+    """Creates, updates or removes a QuotaRequest, and starts or ends its grant accordingly."""
 
     def __init__(self, write: ObjectWrite) -> None:
         super().__init__(write)
@@ -78,7 +80,7 @@ class RequestChange(ObjectChange):
         return quota
 
     def _faults(self, quota: QuotaView, balances: Balances) -> Iterator[field_errors.FieldError]:
-        """Yields the reasons why the request cannot be granted on this quota."""
+        """Yields the reasons why the QuotaRequest can't be granted, for example because the quota is being deleted."""
         where = f"quota {quota.namespace}/{quota.name}"
         if not quota.scope.is_requestable:
             detail = f"{where} has scope {quota.scope.value}, so only its owner can raise it"
@@ -105,7 +107,9 @@ class RequestChange(ObjectChange):
         return size > max(MAX_CHILD_GRANT_BYTES, len(codec.encode(ledger.grants)))
 
     def _recurring(self, quota: QuotaView, now: datetime) -> Iterator[str]:
-        """Warns the approver of a grant that raises the budget of later periods too."""
+        """Yields a warning if a budget grant lasts beyond the current period, and so also raises the budget
+        of later periods.
+        """
         if quota.budget is None or (renewal := quota.budget.period.renewal(now)) is None:
             return
         until = text_at(self._obj, "status", "granted", "until")

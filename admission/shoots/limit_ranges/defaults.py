@@ -51,8 +51,9 @@ def fill_in(shoot: Object, ranges: Iterable[LimitRange], class_of: ClassOf) -> M
 def _fill_worker(
     worker: dict[str, Any], ranges: list[LimitRange], provider: str, class_of: ClassOf
 ) -> list[tuple[str, str]]:
-    """Fills in the missing fields of one worker group. Returns the name of each filled field and the range
-    that supplied it.
+    """Fills in the missing fields of one worker group.
+
+    Returns a (field name, ShootLimitRange name) pair for each field that was filled in.
     """
     filled: list[tuple[str, str]] = []
 
@@ -109,8 +110,10 @@ def _amounts(
     metric: str,
     whole: Callable[[int], int | None],
 ) -> list[Found]:
-    """Returns the value of one setting from each range, in order, skipping values that are invalid for a
-    worker group.
+    """Collects one setting, such as the `default` for a metric, from each ShootLimitRange that has it.
+
+    Returns (value, range name) pairs in the order of `ranges`. `whole` converts each amount, and returns None
+    to skip one that isn't valid for a worker group.
     """
     amounts = ((item.amount(limit_type, name, metric), item.name) for item in ranges)
     return [

@@ -34,8 +34,9 @@ class LimitRange:
     limits: tuple[LimitRangeItem, ...]
 
     def amount(self, limit_type: str, name: str, metric: str) -> int | None:
-        """Returns a metric's `min`, `max` or other setting given by `name`, in nanos (10^-9), or None if it
-        isn't set.
+        """Returns one setting for a metric in nanos (10^-9), or None if it isn't set.
+
+        `name` is the setting, such as `min` or `max`. `limit_type` is `Shoot`, `Worker` or `Machine`.
         """
         for limit in self.limits:
             if limit.type == limit_type and metric in limit.amounts[name]:
@@ -59,14 +60,15 @@ def parse_limit_range(obj: Object) -> LimitRange:
 
 
 def by_name(ranges: Iterable[LimitRange]) -> list[LimitRange]:
-    """Sorts a namespace's ranges by name, which is their order of precedence and also their order in messages."""
+    """Sorts a namespace's ShootLimitRanges by name. Defaults take precedence in this order, and messages use it too."""
     return sorted(ranges, key=lambda item: item.name)
 
 
 def contradictions(own: LimitRange, others: Iterable[LimitRange]) -> Iterator[str]:
-    """Yields a message for each conflict between `own` and another range in its namespace.
+    """Yields a message for each conflict between the ShootLimitRange `own` and another one in its namespace.
 
-    Amounts that must be in order within one range (`ORDER`) must also be in order across the two ranges.
+    For example, it is a conflict if one range's `min` is greater than the other's `max`. `ORDER` lists the
+    pairs of settings that are compared.
     """
     for other in by_name(others):
         for mine in own.limits:

@@ -58,19 +58,18 @@ def violations(
 
 
 def same_bounds(new: Object, old: Object) -> bool:
-    """Returns whether two versions of a shoot are equal in everything that ShootLimitRanges check, given the
-    same prices.
+    """Returns whether an update leaves everything unchanged that ShootLimitRanges check.
 
-    Both must be valid.
+    Both versions of the shoot must be valid. Changes in the profile's prices are not considered.
     """
     return new["spec"] == old["spec"] or _bounded(new) == _bounded(old)
 
 
 def same_workers(new: Demand, old: Demand) -> list[int | None]:
-    """Matches each worker group in `new` to one in `old`, and returns the old indexes, with None for a new
-    group.
+    """Finds the previous version of each worker group in an updated shoot.
 
-    Groups are matched by name, or by content if they were only renamed.
+    For each group in `new`, it returns the group's index in `old`, or None if the group was added. Groups are
+    matched by name. A renamed group is matched by its other fields.
     """
     by_names = {pool.name: index for index, pool in enumerate(old.pools)}
     found = [by_names.pop(pool.name, None) for pool in new.pools]
@@ -82,8 +81,9 @@ def same_workers(new: Demand, old: Demand) -> list[int | None]:
 
 
 Subject = tuple[int | None, ResourceUsage, ResourceUsage | None]
-"""One thing to check against a limit: the worker group's index (None for the shoot), its usage, and its
-previous usage.
+"""A shoot, worker group or machine to check against a limit, as (worker index, usage, previous usage).
+
+The index is None for the shoot as a whole.
 """
 
 
@@ -143,8 +143,10 @@ def _violations(
 
 
 def _is_steeper(metric: str, usage: ResourceUsage, before: ResourceUsage) -> bool:
-    """Returns whether the ratio of limit to request has increased. If both requests are zero, it compares the
-    limits instead.
+    """Returns whether an update has increased a metric's ratio of limit to request.
+
+    If the old and the new request are both zero, there is no ratio, so it returns whether the limit has
+    increased.
     """
     old_request = before.requests.get(metric)
     old_limit = before.limits.get(metric)
@@ -164,7 +166,9 @@ def _provided(limit: int, request: int) -> str:
 
 
 def _decimal(numerator: int, denominator: int) -> str:
-    """Formats a ratio with up to six decimals. It rounds up, so that an excessive ratio never looks allowed."""
+    """Formats a ratio with up to six decimals. It rounds up, so a ratio just above the maximum doesn't look
+    equal to it.
+    """
     micros = -(-numerator * _MICROS // denominator)
     whole, fraction = divmod(micros, _MICROS)
     return f"{whole}.{fraction:06d}".rstrip("0").rstrip(".")
@@ -176,15 +180,17 @@ def _bounded(shoot: Object) -> tuple[object, ...]:
 
 
 def _pool_key(pool: WorkerPool) -> tuple[str, str, int, int, int]:
-    """Returns the properties of a worker group that ShootLimitRanges check, which don't include its name."""
+    """Returns the properties of a worker group that ShootLimitRanges check. The group's name is not one of them."""
     size = pool.volume_size or 0
     return pool.machine_type, pool.volume_type, size, pool.minimum, pool.maximum
 
 
 @valueclass
 class ShootBounds:
-    """Checks a shoot against its namespace's ShootLimitRanges, using the profile's prices and the ones stored
-    with the shoot.
+    """Checks a shoot against its namespace's ShootLimitRanges.
+
+    The shoot's usage is computed from its CloudProfile, `profile`, and from the prices that were stored with
+    the shoot.
     """
 
     ranges: Sequence[LimitRange]

@@ -23,12 +23,14 @@ from apis.meta.values import Object, valueclass
 
 @valueclass
 class ShootCharge:
-    """The charge of a shoot, as canonical quantities in `charge` and as integers in `nanos`. Zero amounts are
-    omitted.
+    """The amounts that a shoot is charged, and the prices that they were computed from.
+
+    `charge` contains the amounts as quantity strings, and `nanos` contains them as integers. Both omit zero
+    amounts.
 
     `prices` contains the entries of the price list that were used. It is stored with the shoot, and must not
     be modified. `machines` describes one machine from each worker group, in order. `unknown_cost` contains
-    the types that have no cost in the price list.
+    the machine and volume types that have no price in money.
     """
 
     charge: dict[str, str]
@@ -64,12 +66,14 @@ def charge(
     *,
     as_admitted: bool = False,
 ) -> ShootCharge:
-    """Returns the charge of a shoot. Raises TypesNotOffered, which lists all unknown types.
+    """Computes the charge of a shoot. Raises TypesNotOffered if it uses machine or volume types that aren't
+    available.
 
-    A usable type is priced according to the profile. If the profile marks a type as not usable or no longer
-    lists it, or if `profile` is None because it was deleted, the type is only accepted if `stored_prices`
-    shows that the shoot was admitted with it. A type that is no longer listed keeps its stored price. With
-    `as_admitted`, stored prices take precedence over the profile.
+    Types are normally priced according to `profile`, which is None if the CloudProfile has been deleted.
+    `stored_prices` are the prices at which an existing shoot was admitted. They let the shoot keep using a
+    type that the profile has since removed or marked as not usable. A removed type keeps its stored price.
+
+    With `as_admitted`, the stored prices always take precedence over the profile.
     """
     demand = demand_of(shoot)
     pricing = Pricing(demand, _lists(profile), stored_prices, as_admitted=as_admitted)
@@ -83,8 +87,10 @@ def charge(
 
 
 def has_new_prices(prices: Mapping[str, Any], stored_prices: Mapping[str, Any] | None) -> bool:
-    """Returns whether any type has a different price in `prices` (see `ShootCharge`) than in the shoot's
-    stored prices.
+    """Returns whether the price of any of a shoot's machine or volume types has changed since the shoot was
+    charged.
+
+    `prices` are the current prices, from `ShootCharge.prices`.
     """
     return any(
         stored.get(name, price) != price

@@ -14,9 +14,7 @@ from apis.meta.field_errors import MAX_ERRORS, FieldError, not_supported
 from apis.meta.values import Object, valueclass
 
 TypeName = tuple[str, str]
-"""A machine or volume type, as the name of the worker's field (`machineType` or `volumeType`) and the name of
-the type.
-"""
+"""Identifies a machine type or a volume type, for example `("machineType", "m4.large")`."""
 
 
 @valueclass
@@ -24,8 +22,10 @@ class WorkerPool:
     """A shoot's worker pool, found at the field path `path`. String fields that aren't set are empty.
 
     `volume_size` is in nanos (10^-9) of bytes. It is None if it isn't set, or if the machine type includes
-    the volume. `charged` is the number of machines that count against quotas, which is `maximum` plus the
-    surge that isn't free.
+    the volume.
+
+    `charged` is the number of machines that count against quotas. This is `maximum` plus the extra machines
+    of a rolling update (`maxSurge`), except that the first extra machine is free.
     """
 
     path: str
@@ -96,10 +96,11 @@ def same_demand(new: Object, old: Object) -> bool:
 
 
 def is_reduction(new: Object, old: Object) -> bool:
-    """Returns whether the shoot `new` asks for no more of anything than `old` does, regardless of prices.
+    """Returns whether an update from `old` to `new` only shrinks a shoot or leaves its size unchanged.
 
-    A charge is linear in the number of machines of each machine type and in the storage of each volume type.
-    So if none of these increases, no metric does. Using a type that `old` does not use is never a reduction.
+    This is the case if the number of machines of each machine type, the storage of each volume type and the
+    number of load balancers don't increase. The charge then can't increase either, whatever the prices are.
+    An update that adds a new type is never a reduction.
     """
     a = demand_of(new)
     b = demand_of(old)
@@ -113,11 +114,10 @@ def is_reduction(new: Object, old: Object) -> bool:
 def forbidden_machine_types(
     shoot: Object, old: Object | None, allowed: Collection[str]
 ) -> list[FieldError]:
-    """Returns an error for each new or enlarged worker pool whose machine type is not in a quota's `allowed`
-    list.
+    """Returns an error for each worker pool that uses a machine type that a quota doesn't allow.
 
-    A pool that keeps its name and type may stay the same size or shrink, even if its type has since been
-    removed from the list.
+    `allowed` is the quota's list of machine types. Only new and enlarged pools are checked. So an existing
+    pool may keep its size or shrink, even if its type has since been removed from the list.
     """
     kept: dict[tuple[str, str], int] = {}
     if old is not None:
@@ -139,7 +139,10 @@ def forbidden_machine_types(
 
 
 def grown_types(shoot: Object, old: Object | None) -> set[TypeName]:
-    """Returns the machine and volume types of which `shoot` demands more than `old`."""
+    """Returns the machine and volume types whose usage increases when a shoot changes from `old` to `shoot`.
+
+    `old` is None for a new shoot.
+    """
     before = ({}, {}) if old is None else _totals(demand_of(old))
     fields = zip(("machineType", "volumeType"), _totals(demand_of(shoot)), before, strict=True)
     return {
@@ -151,11 +154,11 @@ def grown_types(shoot: Object, old: Object | None) -> set[TypeName]:
 
 
 def _charged_machines(worker: Mapping[str, Any]) -> int:
-    """Returns the maximum number of machines in a pool during a rolling update, not counting the first surge
-    machine.
+    """Returns the number of machines that a worker pool is charged for.
 
-    That machine is free. As for a Deployment, a percentage is rounded up, and an update adds no more machines
-    than it replaces.
+    This is `autoScalerMax` plus the extra machines of a rolling update (`maxSurge`), except that the first
+    extra machine is free. As in a Deployment, a percentage in `maxSurge` is rounded up, and an update never
+    adds more machines than it replaces.
     """
     maximum: int = worker.get("autoScalerMax") or 0
     given = worker.get("maxSurge") or 0

@@ -30,8 +30,8 @@ _QUANTITIES = ("cpu", "gpu", "memory", "volumeSize")
 class MachinePrice:
     """The resources and price of one machine type, in nanos (10^-9).
 
-    `listed` is the form that is stored with a shoot that uses the type. `per_hour` is the price in money, or
-    None if the profile doesn't give one.
+    `listed` contains the same data as strings, and is stored with each shoot that uses the type. `per_hour`
+    is the price in money, or None if the profile doesn't give one.
     """
 
     cpu: int
@@ -46,8 +46,10 @@ class MachinePrice:
 
 @dataclass(frozen=True, slots=True)
 class VolumePrice:
-    """The class and price of a volume type. `per_gibi_hour` is money in nanos (10^-9), or None if the profile
-    gives no price.
+    """The class and price of a volume type.
+
+    `per_gibi_hour` is the price of one GiB for one hour, in nanos (10^-9). It is None if the profile gives no
+    price.
     """
 
     storage_class: str
@@ -56,7 +58,7 @@ class VolumePrice:
 
     @property
     def listed(self) -> str | Mapping[str, str]:
-        """The form that is stored with a shoot that uses the type."""
+        """The volume type's class and price, in the format in which they are stored with each shoot that uses it."""
         if self.per_gibi_hour is None:
             return self.storage_class
         return {"class": self.storage_class, VOLUME_PRICE: text_of(self.per_gibi_hour, "DecimalSI")}
@@ -73,7 +75,7 @@ class PriceList:
     classes: Mapping[str, VolumePrice] = field(default_factory=dict)
 
     def volume(self, name: str) -> VolumePrice | None:
-        """Returns the volume type of this name or, if there is none, the class of this name."""
+        """Looks up a volume type by name. If there is no such type, `name` is treated as the name of a volume class."""
         return self.volumes.get(name) or self.classes.get(name)
 
     def usable_machines(self) -> list[str]:
@@ -133,10 +135,12 @@ def _list(provider: Mapping[str, Any] | None) -> PriceList:
 
 
 def _precedence(price: VolumePrice) -> tuple[bool, bool, int]:
-    """Returns a sort key for the volume types of a class. The type that sorts last represents the class.
+    """Returns the sort key that decides which volume type stands for its whole class. The type that sorts
+    last wins.
 
-    A class is usable as long as one of its types is. It costs as much as the most expensive usable type, and
-    has no price if one of those has none. So naming the class is never cheaper than naming a type.
+    A shoot may name a volume class instead of a type, and that must never be cheaper. So a class costs as
+    much as its most expensive usable type. If one of its usable types has no price, the class has none
+    either. A class is usable as long as one of its types is.
     """
     return price.usable, price.per_gibi_hour is None, price.per_gibi_hour or 0
 

@@ -1,4 +1,4 @@
-"""Looks up the prices of a shoot's machines and volumes, or reports all fields whose type is not offered."""
+"""Looks up the prices of a shoot's machines and volumes, and reports any types that its CloudProfile doesn't offer."""
 
 from collections.abc import Mapping
 from typing import Any, TypeVar
@@ -137,10 +137,12 @@ def _as_admitted(listed: Price | None, kept: Price | None) -> Price | None:
 
 
 def _current(listed: Price | None, kept: Price | None) -> Price | None:
-    """Chooses between the profile's price (`listed`) and the one stored with the shoot (`kept`).
+    """Chooses between a type's price in the profile (`listed`) and its price as stored with the shoot
+    (`kept`).
 
-    The profile's price applies if the type is usable or the shoot already uses it. The stored price applies
-    if the profile doesn't list the type. Otherwise the result is None.
+    The profile's price is used if there is one, and the stored price otherwise. Returns None if the shoot may
+    not use the type. That is the case if the type is new to the shoot, and the profile omits it or marks it
+    as not usable.
     """
     if listed is None:
         return kept
