@@ -19,7 +19,7 @@ class PolicyConfigurationError(Exception):
 class UnknownParamKind(Exception):
     """Raised when a policy's `paramKind` doesn't exist.
 
-    The error is attributed to the policy, even though it is detected while applying a binding.
+    This is detected while applying a binding, but it is reported as an error in the policy.
     """
 
 

@@ -67,7 +67,11 @@ class Enforcement:
             trace.annotate(key, codec.encode([failure]).decode())
 
     def annotate(self, policy: AdmissionPolicy, key: str, value: str) -> None:
-        """Records an audit annotation. If several bindings or parameters produce different values, they are joined."""
+        """Records an audit annotation for the request.
+
+        A policy may be evaluated for several bindings or parameter objects. If they produce different values
+        for the same key, the values are joined with commas.
+        """
         self._annotations.setdefault(f"{policy.name}/{key}", {})[value] = None
 
     def conclude(self) -> None:

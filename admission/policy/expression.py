@@ -25,13 +25,19 @@ COST_LIMIT: Final = 2_000_000
 """The maximum cost of one expression. It corresponds to at most about one second and 100 MB."""
 
 _INLINE_COST: Final = 16_000
-"""The maximum cost of one expression on the event loop, which takes less than 10 ms. Costlier ones run in a thread."""
+"""The maximum cost that one expression may use on the event loop.
+
+This much work takes less than 10 ms. An expression that needs more is restarted in a thread.
+"""
 
 _INLINE_BUDGET: Final = 5 * _INLINE_COST
 """The maximum total cost that the expressions of one `Activation` may use on the event loop."""
 
 _MAX_ACCESS_CHECKS: Final = 16
-"""An authorization check may need a call to the cluster, so its cost is set so that this many exceed the cost limit."""
+"""Limits the number of authorization checks in one expression, because each may need a call to the cluster.
+
+Each check is charged the cost limit divided by this number.
+"""
 
 
 def _inputs(*names: str) -> Declarations:
@@ -92,8 +98,9 @@ def lazy_variable(name: str, expression: Expression) -> Evaluate:
 
 
 class ExpressionError(Exception):
-    """Raised when an expression can't be evaluated. `error_type` is the matching label value in
-    kube-apiserver's metrics.
+    """Raised when an expression can't be evaluated.
+
+    `error_type` classifies the error for metrics, using the same label values as kube-apiserver.
     """
 
     def __init__(self, message: str, error_type: str = "invalid_error") -> None:
@@ -120,7 +127,10 @@ class Threads(Protocol):
     """The server's thread pool for long computations."""
 
     async def run(self, size: int, function: Callable[[Frame], Any], frame: Frame, /) -> Any:
-        """Calls the function in a thread. `size` is the number of bytes that the call adds to the pool's backlog."""
+        """Calls `function(frame)` in a thread and returns its result.
+
+        `size` is the size of the input in bytes. The pool uses it to keep track of how much work is waiting.
+        """
         ...
 
 

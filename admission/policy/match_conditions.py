@@ -30,7 +30,7 @@ _EXCLUSIONS = metrics.counter(
 
 
 class MatchConditions:
-    """The match conditions of a webhook or policy. `labels` contains the name, kind and type to use in metrics."""
+    """The match conditions of a webhook or policy. `labels` gives the `name`, `kind` and `type` labels for metrics."""
 
     def __init__(
         self,
@@ -45,8 +45,9 @@ class MatchConditions:
     async def hold(self, activation: Activation) -> bool:
         """Returns whether all conditions are true.
 
-        Raises ExpressionError if no condition is false but some can't be evaluated. The `failurePolicy` of
-        the webhook or policy then decides what happens.
+        If any condition is false, the result is False, and errors in other conditions are ignored. Otherwise,
+        a condition that can't be evaluated raises ExpressionError, and the `failurePolicy` of the webhook or
+        policy decides what happens.
         """
         labels = (*self._labels, activation.attributes.operation)
         error_types: dict[str, str] = {}  # Keyed by error message.

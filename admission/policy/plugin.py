@@ -1,13 +1,15 @@
 """Applies ValidatingAdmissionPolicies, following k8s.io/apiserver/pkg/admission/plugin/policy/validating.
 
 A policy is evaluated once for each matching binding and each parameter object that the binding selects.
-Evaluation continues after a denial, so that every warning and audit annotation is reported, and the client
-gets the first denial. The outcomes are as follows:
+Evaluation continues after a denial, so that every warning and audit annotation is reported. The client gets
+the first denial.
 
-* If an expression is false, the binding's validationActions apply.
-* If an expression can't be evaluated, they also apply, unless the failurePolicy is Ignore.
+If an expression is false, the binding's validationActions apply. Errors are ignored if the policy's
+failurePolicy is Ignore. Otherwise, they are handled as follows:
+
+* If an expression can't be evaluated, the validationActions apply as if it were false.
 * If the parameters can't be found or an audit annotation fails, the request is denied regardless of the
-  validationActions, unless the failurePolicy is Ignore.
+  validationActions.
 """
 
 import asyncio

@@ -25,11 +25,11 @@ _MAX_ANNOTATION_LENGTH: Final = 10 * 1024
 
 @valueclass
 class FailedCheck:
-    """An expression that evaluated to false or couldn't be evaluated.
+    """An expression of a policy that evaluated to false or couldn't be evaluated.
 
-    `index` is its position in the policy's validations. It is 0 for a match condition, and None for an audit
-    annotation. `error_type` comes from the ExpressionError, and is empty if the expression evaluated to
-    false.
+    `index` is the expression's position in the policy's `validations`. Match conditions aren't in that list
+    and use 0, and audit annotations use None. `error_type` is copied from the ExpressionError, and is empty
+    if the expression simply evaluated to false.
     """
 
     index: int | None
@@ -49,8 +49,10 @@ class _Validation:
         self._message_expression = Expression(text, scope) if text else None
 
     async def message(self, activation: Activation) -> str:
-        """Returns the failure message: the result of `messageExpression` if that is a single line, or else
-        `message`.
+        """Returns the message to report when this validation fails.
+
+        This is the result of the validation's `messageExpression`, provided that it is a single line.
+        Otherwise, the static `message` field is used.
         """
         if self._message_expression is not None:
             with suppress(ExpressionError):

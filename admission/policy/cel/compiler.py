@@ -40,11 +40,11 @@ from admission.policy.cel.syntax import Expr, parse
 
 @dataclass(frozen=True, slots=True)
 class Dialect:
-    """A variant of CEL, defined by the functions that expressions may call, keyed by name and number of
-    parameters.
+    """A variant of CEL, which determines the functions that expressions may call.
 
-    If `full_paths` is set, an error names a missing field by its full path, such as `object.spec.size`.
-    Otherwise it names only `size`, as cel-go does.
+    `functions` is keyed by function name and number of parameters. If `full_paths` is set, an error about a
+    missing field gives its full path, such as `object.spec.size`. Otherwise it gives only `size`, as cel-go
+    does.
     """
 
     functions: Mapping[tuple[str, int], Function]
@@ -154,10 +154,10 @@ def _conditional(node: Expr, scope: _Scope) -> Evaluate:
 
 
 def _alternative(node: Expr, scope: _Scope) -> Evaluate:
-    """Compiles `or` and `orValue`, which evaluate their argument only if the target is absent.
+    """Compiles `target.or(argument)` and `target.orValue(argument)`.
 
-    As in cel-go, a target that isn't an optional value is returned unchanged. `a.b.orValue(c)` relies on this
-    when `a.b` is dynamically typed.
+    The argument is evaluated only if the target is an empty optional. As in cel-go, a target that isn't an
+    optional at all is returned unchanged. `a.b.orValue(c)` relies on this when `a.b` is dynamically typed.
     """
     first, otherwise = (_compile(operand, scope) for operand in node.operands)
     unwrap = node.value == ".orValue"
@@ -172,7 +172,7 @@ def _alternative(node: Expr, scope: _Scope) -> Evaluate:
 
 
 def _item(node: Expr, scope: _Scope) -> tuple[Evaluate, bool]:
-    """Compiles a list item or a map key, and also returns whether it is marked as optional with `?`."""
+    """Compiles a list item or a map key. Returns the compiled item, and whether it is marked as optional with `?`."""
     marked = node.kind == "optional_item"
     return _compile(node.operands[0] if marked else node, scope), marked
 

@@ -24,7 +24,7 @@ class CompilationError(Exception):
 
 
 class EvaluationError(Exception):
-    """An error during evaluation. This is how CEL's error value is represented."""
+    """Raised when evaluating an expression fails. It corresponds to the error value in the CEL specification."""
 
 
 class NoSuchField(EvaluationError):
@@ -123,7 +123,10 @@ def map_key(frame: Frame, key: Any) -> Any:
 
 
 def equal(frame: Frame, left: Any, right: Any) -> bool:
-    """Returns whether two values are equal. Values of different types are unequal unless both are numbers."""
+    """Returns whether two values are equal.
+
+    Numbers are compared by value, whatever their types. Any other values must have the same type to be equal.
+    """
     kind = type(left)
     frame.charge(3 + len(left) // 256 if kind is str or kind is bytes else 3)
     if kind is not type(right):

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sized
 from typing import Any, Final
 
 CAUGHT_ERROR: Final = 20
-"""The cost of an error that `||`, `&&`, `all` or `exists` catches."""
+"""The cost of catching an error, which `||`, `&&`, `all` and `exists` can do."""
 
 
 class CostLimitExceeded(Exception):
@@ -21,7 +21,7 @@ class CostLimitExceeded(Exception):
 
 
 class Frame:
-    """The state of one evaluation."""
+    """The state of one evaluation of an expression, including its variables and its remaining cost budget."""
 
     __slots__ = ("bound", "inputs", "left", "patterns")
 

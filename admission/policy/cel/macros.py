@@ -137,6 +137,8 @@ MACROS: Final[Mapping[tuple[str, int], tuple[int, Callable[..., Any], Callable[.
     (".optMap", 2): (1, _if_present, _opt_map),
     (".optFlatMap", 2): (1, _if_present, _opt_flat_map),
 }
-"""Maps a macro's (name, number of arguments) to its (number of variables, function that creates `steps`,
-implementation).
+"""The supported macros, keyed by name and number of arguments.
+
+Each value contains the number of variables that the macro binds, the function that creates its `steps`
+iterator, and its implementation.
 """

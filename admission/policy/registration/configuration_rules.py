@@ -1,4 +1,4 @@
-"""Validation rules for webhook and policy configurations that can't be expressed in their schemas.
+"""Validates webhook and policy configurations, covering the rules that their schemas can't express.
 
 The functions assume that the objects have already passed schema validation.
 """

@@ -57,8 +57,8 @@ class ConfigurationSource(Protocol):
     def follow(self, kind: str, changed: Changed) -> None:
         """Calls `changed` as soon as the objects of `kind` have been loaded, and again after each change.
 
-        `kind` is one of `KINDS`. The caller must refuse requests until the first call, because it doesn't
-        know yet which configurations apply to them. `changed` must not raise exceptions or modify the
+        `kind` is one of `KINDS`. Until `changed` is first called, the plugin doesn't know which webhooks or
+        policies apply, so it must refuse all API requests. `changed` must not raise exceptions or modify the
         objects.
         """
         ...

@@ -94,10 +94,10 @@ class MatchCriteria:
         return cls(rules, *_selectors(match), _rules(match.get("excludeResourceRules")))
 
     def matches(self, attributes: Attributes) -> bool:
-        """Returns whether the request matches all criteria except the namespace selector (see
-        `matches_namespace`).
+        """Returns whether the request matches the rules and the object selector.
 
-        The object selector matches if either the old or the new object has matching labels.
+        The object selector matches if either the old or the new object has matching labels. The namespace
+        selector is checked separately, by `matches_namespace`.
         """
         return (
             any(rule.matches(attributes) for rule in self.rules)
@@ -121,8 +121,9 @@ class MatchCriteria:
 
 
 def is_for_group(group: str, rules: Iterable[Object] | None) -> bool:
-    """Returns whether any rule covers the API group. Most rules in a cluster are for other groups and can be
-    ignored.
+    """Returns whether any of the rules covers the API group.
+
+    Most webhooks and policies in a cluster are for other groups, and this check lets the server skip them.
     """
     return any(_lists(rule.groups, group) for rule in _rules(rules))
 

@@ -17,7 +17,11 @@ from apis.meta.values import valueclass
 
 @valueclass
 class AccessCheck:
-    """An authorization check for the requesting user, or for `service_account` (namespace and name) if that is set."""
+    """An action that an expression asks the authorizer about.
+
+    The check is normally for the user who sent the request. If `service_account` is set to a namespace and
+    name, it is for that service account instead.
+    """
 
     service_account: tuple[str, str] | None = None
     verb: str = ""

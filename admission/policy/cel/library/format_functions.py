@@ -1,7 +1,7 @@
-"""Kubernetes' library of named formats.
+"""Kubernetes' CEL library for validating strings against named formats.
 
-For example, `format.dns1123Label().validate(text)` returns an optional list of error messages, which is empty
-(`optional.none()`) if the text is valid.
+For example, `format.dns1123Label().validate(text)` returns `optional.none()` if the text is valid. Otherwise,
+it returns an optional that contains a list of error messages.
 """
 
 import re

@@ -23,8 +23,10 @@ from admission.policy.cel.library.overloads import Overload
 
 
 def _ordered(frame: Frame, items: list[Any], passes: int = 1) -> list[Any]:
-    """Checks that the items are comparable, charges the cost of `passes` comparisons per item, and returns
-    the items.
+    """Checks that the items can be compared with each other, and returns them unchanged.
+
+    It also charges for the comparisons that the caller is about to make, which is `passes` comparisons per
+    item.
     """
     frame.charge(12 + len(items) * (2 + passes) // 3)
     kinds = set(map(type, items))

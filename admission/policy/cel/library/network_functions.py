@@ -25,7 +25,7 @@ class _IP:
 
 @valueclass
 class _CIDR:
-    """A CIDR range. Its address may have bits set beyond the prefix."""
+    """A CIDR range. The address is kept as written, so its host bits aren't necessarily zero."""
 
     type_name: ClassVar = "net.CIDR"
     address: IPv4Address | IPv6Address

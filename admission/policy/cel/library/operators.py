@@ -32,7 +32,7 @@ _ZERO_TIME: Final = -62_135_596_800 * 10**9
 
 
 def optional_index(frame: Frame, target: Any, key: Any) -> OptionalValue:
-    """Evaluates `target[?key]`. As in cel-go, the result is absent if the target isn't a container."""
+    """Evaluates `target[?key]`. As in cel-go, the result is `ABSENT` if the target isn't a list or map."""
     frame.charge(4)
     if type(target) is OptionalValue:
         target = target.value
@@ -112,9 +112,10 @@ def _value(given: OptionalValue) -> Any:
 
 
 def _of_non_zero(value: Any) -> OptionalValue:
-    """Wraps a value in an optional, or returns `ABSENT` if it is the Go zero value of its type.
+    """Implements `optional.ofNonZeroValue`, which wraps a value in an optional.
 
-    The types from Kubernetes' libraries have no zero value.
+    Returns `ABSENT` for Go's zero values, such as 0 or an empty string. The types from Kubernetes' libraries
+    have no zero value, so they are always wrapped.
     """
     if type(value) is Timestamp:
         return ABSENT if value == _ZERO_TIME else OptionalValue(value)

@@ -12,10 +12,13 @@ from apis.meta.values import valueclass
 class Overload:
     """One signature of a CEL function, with its implementation and cost.
 
-    A method's name starts with a dot. `parameters` are exact types, or `object` to accept any type. `run`
-    must not modify its arguments, and may raise EvaluationError, ValueError or OverflowError. `cost` is
-    charged before `run` is called, in addition to the base cost of any call. If `metered` is set, `run`
-    receives the Frame as its first argument and charges further costs as it works.
+    * `name` starts with a dot if the function is a method.
+    * `parameters` lists the exact type of each argument. `object` accepts any type.
+    * `run` is the implementation. It must not modify its arguments, and may raise EvaluationError, ValueError
+      or OverflowError.
+    * `cost` is charged before `run` is called, in addition to the base cost of any call.
+    * If `metered` is set, `run` receives the Frame as its first argument and charges further costs as it
+      works.
     """
 
     name: str

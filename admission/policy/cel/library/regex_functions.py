@@ -22,8 +22,10 @@ _FOLDS_CASE: Final = re.compile(r"\(\?[msU]*i")
 _WIDE_RANGE: Final = re.compile(r"-(?:\\x|[^\x00-\x7f])")
 _COMPUTED_PATTERN_BYTES: Final = 12 * 1024
 _LARGEST_PATTERN_COST: Final = 6000
-"""The cost of compiling the largest pattern that is allowed at run time. Compile time can be quadratic in the
-number of instructions, and about 1,000 instructions fit in _COMPUTED_PATTERN_BYTES.
+"""The cost of compiling the largest pattern that an expression may build at run time.
+
+Such a pattern must fit in _COMPUTED_PATTERN_BYTES, which is about 1,000 RE2 instructions. Compile time can be
+quadratic in the number of instructions.
 """
 _MAX_PARSING_COST: Final = 10_000
 """The maximum cost of parsing one pattern. Parsing needs its own limit, because it is a single call that may
@@ -72,7 +74,10 @@ class Regex:
 
 
 def _expansion_cost(pattern: str) -> int:
-    """Returns the cost of expanding repetitions and classes, which RE2 does before it applies its memory limit."""
+    """Returns the cost of expanding a pattern's repetitions and character classes.
+
+    RE2 expands them before it applies its memory limit, so that limit doesn't protect us from this work.
+    """
     classes = len(_UNICODE_CLASS.findall(pattern))
     if _FOLDS_CASE.search(pattern):
         classes += len(_WIDE_RANGE.findall(pattern))
