@@ -29,7 +29,10 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 LARGE_BYTES: Final = 16 * 1024
-"""An object counts as large if its JSON is at least this long. In the worst case, processing takes 1.6 ms per KiB."""
+"""The JSON size at which an object counts as large and is processed in a thread.
+
+In the worst case, processing an object takes 1.6 ms per KiB.
+"""
 
 MAX_ARRIVING_BYTES: Final = 48 * 1024 * 1024
 """The maximum total size of the large request bodies that are still being received."""
@@ -40,8 +43,10 @@ in memory.
 """
 
 _THREADS: Final = 2
-"""The number of threads. They share one interpreter, so the second one only serves to let a 100 KiB body
-overtake a 3 MiB one.
+"""The number of threads in the pool.
+
+More threads don't increase throughput, because of Python's global interpreter lock. The second thread is
+there so that a 100 KiB body doesn't have to wait for a 3 MiB one.
 """
 
 _SWITCH_SECONDS: Final = 0.001
@@ -66,7 +71,8 @@ class ThreadOffload:
     ) -> T:
         """Like `run`, but first checks that the pool has capacity for a new request.
 
-        Raises a 429 error if too many bytes are waiting, and a 503 error after `close`.
+        Raises a 429 error if the large requests in progress already use too much memory, and a 503 error
+        after `close`.
         """
         if self._closed:
             raise errors.service_unavailable("the server is shutting down")
@@ -77,8 +83,10 @@ class ThreadOffload:
     async def run(
         self, size: int, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Runs a function in a thread, counting `size` bytes as waiting until it returns. Raises
-        ConnectionError after `close`.
+        """Runs a function in a thread and returns its result.
+
+        Until it returns, `size` bytes are added to `waiting_bytes`, which `begin` uses to limit the pool's
+        backlog. Raises ConnectionError if the pool has been closed.
         """
         with self.count_waiting(size):
             async with self._free_threads:
@@ -98,10 +106,10 @@ class ThreadOffload:
         return await self.run(size, function, *args, **kwargs)
 
     def count_arriving(self, size: int) -> None:
-        """Adds to the count of bytes in large bodies that are being received. Raises a 429 error if that
-        exceeds the limit.
+        """Records that another `size` bytes of a large request body have been received.
 
-        Once the body is complete or abandoned, call this again with the negated total.
+        Raises a 429 error if all partially received bodies together would exceed MAX_ARRIVING_BYTES. Once the
+        body is complete or abandoned, call this with the negative of its total to release the bytes.
         """
         if size > 0 and self.arriving_bytes + size > MAX_ARRIVING_BYTES:
             raise errors.too_many_requests(_TOO_MANY)
@@ -142,9 +150,9 @@ async def in_parts(
 
 
 def shorten_switch_interval() -> None:
-    """Makes threads release the interpreter lock sooner, because each request needs the event loop several
-    times.
+    """Makes Python switch between threads more often, so that a busy thread delays the event loop less.
 
-    This affects the whole process, but has no cost while only one thread is computing.
+    This matters because each request needs the event loop several times. The setting affects the whole
+    process, but has no cost while only one thread is computing.
     """
     sys.setswitchinterval(_SWITCH_SECONDS)

@@ -9,7 +9,10 @@ from quotaapi.kube.keys import Key
 
 
 class ClusterCollection(Informer[Object]):
-    """An informer that keeps whole objects, indexed by namespace. It is empty until the cluster serves the resource."""
+    """An informer that caches complete objects and indexes them by namespace.
+
+    If the cluster doesn't serve the resource yet, the collection is simply empty.
+    """
 
     def __init__(
         self, client: KubeClient, path: str, updated: Callable[[], None] = lambda: None

@@ -1,10 +1,11 @@
-"""Watches the parameter objects (params) of admission policies, which can be of any kind that the cluster
+"""Watches the parameter objects (params) of admission policies. Params can be of any kind that the cluster
 serves.
 
-Most policies in a cluster are for other API groups, so nothing is watched until a request needs it. Params
-usually live in a single namespace, and caching all ConfigMaps in a cluster takes a lot of memory, so the
-first few namespaces each get their own watch. But every watch uses a connection, so any further namespaces
-share one cluster-wide watch.
+Most policies in a cluster are for other API groups, so nothing is watched until a request needs it.
+
+For each kind, the first few namespaces each get their own watch. This saves memory, because params usually
+live in a single namespace, and a cluster-wide watch might cache all of the cluster's ConfigMaps. Every watch
+uses a connection, however, so any further namespaces share one cluster-wide watch.
 """
 
 import asyncio
@@ -30,7 +31,10 @@ SYNC_SECONDS: Final = 10.0
 _DISCOVERED_KINDS: Final = 1000
 
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
-"""A function that starts a task, which is cancelled when the server stops. Once stopped, it raises StatusError."""
+"""A function that starts a background task, which is cancelled when the server stops.
+
+It raises StatusError if the server has already stopped.
+"""
 
 
 class ClusterParams:

@@ -83,8 +83,9 @@ class ManifestSource(Followers):
         return {name: self._namespace(name) for name in self._manifests.named(NAMESPACE)}
 
     def _namespace(self, name: str) -> Object:
-        """Returns the named Namespace from the folder, or a blank one if there is none, with kube-apiserver's
-        defaults.
+        """Returns the Namespace with this name, with kube-apiserver's defaults applied.
+
+        If the folder doesn't define the namespace, a minimal one is made up.
         """
         given = self._manifests.named(NAMESPACE).get(name, {})
         metadata = given.get("metadata", {})

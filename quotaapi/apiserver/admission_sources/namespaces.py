@@ -1,7 +1,8 @@
 """Caches the cluster's namespaces for the admission plugins that need them.
 
-The watch can lag behind the cluster. So, like kube-apiserver's NamespaceLifecycle plugin, we do a live lookup
-if a namespace isn't in the cache, or if one that recently terminated appears to be active again.
+The cache can lag behind the cluster. Like kube-apiserver's NamespaceLifecycle plugin, we therefore ask the
+cluster directly in two cases: when a namespace isn't in the cache, and when the cache shows a recently
+terminated namespace as active again.
 """
 
 from collections.abc import Callable, Mapping
@@ -25,8 +26,10 @@ if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library
 PATH: Final = "/api/v1/namespaces"
 
 FORCE_LIVE_LOOKUP_SECONDS: Final = 30.0
-"""For this long after a namespace terminates, we don't trust the cache if it says "active". kube-apiserver
-does the same.
+"""How long a namespace counts as recently terminated.
+
+If the cache shows the namespace as active during this time, we ask the cluster to confirm it, as
+kube-apiserver does.
 """
 MAX_TERMINATED: Final = 1000
 

@@ -1,6 +1,8 @@
-"""Serves policy params from the local watch cache when they are of a kind that this server stores.
+"""Serves the parameter objects (params) of admission policies when they are of one of this server's own
+kinds.
 
-Reading them through kube-apiserver would make the server watch itself.
+They are read from the local watch cache, because reading them through kube-apiserver would make the server
+watch itself.
 """
 
 from collections.abc import Iterable, Mapping

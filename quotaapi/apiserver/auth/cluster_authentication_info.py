@@ -25,7 +25,11 @@ NAMESPACE: Final = "kube-system"
 NAME: Final = "extension-apiserver-authentication"
 COLLECTION: Final = f"/api/v1/namespaces/{NAMESPACE}/configmaps"
 REREAD_SECONDS: Final = 60
-"""How often the ConfigMap is reread. Each read also updates `KubeApiserverHealth`, even when the server is idle."""
+"""How often the ConfigMap is reread.
+
+Each read also updates `KubeApiserverHealth`, so even an idle server notices when kube-apiserver is
+unreachable.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,8 +55,9 @@ def parse(
 ) -> tuple[ClusterAuthenticationInfo, str]:
     """Parses the ConfigMap's data, and returns the result along with a description of any errors.
 
-    The client CAs and the front proxy's settings are parsed independently, and a malformed one keeps its
-    value from `before`. If there is no requestheader CA, request headers don't authenticate anyone.
+    The client CAs and the front proxy's settings are parsed independently. If either part is malformed, its
+    previous value is taken from `before`. If the ConfigMap has no requestheader CA, authentication by request
+    headers is turned off.
     """
     client = before.client
     proxy = before.proxy
@@ -70,10 +75,10 @@ def parse(
 
 
 def _front_proxy(data: Mapping[str, str]) -> tuple[Authorities, RequestHeaders | None]:
-    """Parses the front proxy's CAs and headers. Raises MalformedConfigMap if any of them is invalid.
+    """Parses the front proxy's CAs, allowed certificate names and header names.
 
-    They must be updated together, because using the CAs without their allowed names would trust too many
-    certificates.
+    Raises MalformedConfigMap if any of them is invalid. They must be updated together, because using the CAs
+    without the list of allowed names would trust too many certificates.
     """
     proxy = _authorities(data, "requestheader-client-ca-file")
     if not proxy.pem:
@@ -133,8 +138,9 @@ class ClusterAuthenticationWatcher:
         self._data: Mapping[str, str] | None = None
         self._trust = NO_AUTHORITIES
         self._unready = "not read yet"
-        """Why the server isn't ready. Once the whole ConfigMap has been valid, this stays empty despite later
-        errors.
+        """The reason why the server isn't ready, or an empty string if it is.
+
+        Once a fully valid ConfigMap has been read, later errors don't make the server unready again.
         """
 
     def headers(self) -> RequestHeaders | None:

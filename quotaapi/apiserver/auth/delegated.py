@@ -36,8 +36,8 @@ from quotaapi.kube.availability import KubeApiserverHealth, MonitoredKubeApi
 class AnonymousAuthenticator:
     """Authenticates a request without credentials as `system:anonymous`.
 
-    This authenticator runs last. Like kube-apiserver, it rejects a request whose client certificate wasn't
-    accepted by any of the earlier authenticators.
+    This authenticator runs last. If a request with a client certificate gets this far, no other authenticator
+    has accepted the certificate, so the request is rejected, as in kube-apiserver.
     """
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
@@ -63,11 +63,11 @@ class DelegatedAuth:
         spawn: Spawn,
         trust_in_tls: Callable[[bytes], None],
     ) -> None:
-        """Sets up the authenticators and the authorizer. Raises OSError or TokenFileError if the token file
-        is unusable.
+        """Sets up the authenticators and the authorizer.
 
-        `spawn` runs each review as a task. `trust_in_tls` sets the CAs (in DER format) whose client
-        certificates the TLS handshake accepts.
+        `spawn` starts a task for each TokenReview or SubjectAccessReview. `trust_in_tls` is called with the
+        CAs (in DER format) that the TLS handshake should trust for client certificates. Raises OSError or
+        TokenFileError if the token file is unusable.
         """
         self._token_file = config.token_auth_file
         self._trust_in_tls = trust_in_tls
@@ -127,8 +127,10 @@ class DelegatedAuth:
         self._trust()
 
     def _trust(self) -> None:
-        """Makes TLS accept certificates from all of the CAs. `PeerVerifier` later determines which CA signed
-        each one.
+        """Passes the current client CAs and front proxy CAs to the TLS layer and to the `PeerVerifier`.
+
+        TLS accepts certificates from all of them alike. The verifier later determines which CA signed a
+        certificate.
         """
         client = Authorities(b"\n".join((self._client_ca.pem, self._cluster.client.pem)))
         proxy = self._cluster.proxy

@@ -22,11 +22,11 @@ Subject = tuple[str, tuple[str, ...]]
 
 @valueclass
 class PeerIdentity:
-    """The subject of a connection's client certificate, classified by which CA signed it.
+    """The subject of a connection's client certificate, classified by the CA that signed it.
 
-    `client` is set if a client CA signed it, which identifies a user. `proxy` is set if the requestheader CA
-    signed it, which identifies a front proxy. Both are set only if one CA serves both purposes. If neither CA
-    signed the certificate, `untrusted` is true.
+    If a client CA signed the certificate, it belongs to a user, and `client` is set. If the requestheader CA
+    signed it, it belongs to a front proxy, and `proxy` is set. Both are set only if one CA serves both
+    purposes. If neither CA signed the certificate, `untrusted` is true.
     """
 
     client: Subject | None = None
@@ -102,15 +102,20 @@ def authenticated(
     uid: str = "",
     extra: Mapping[str, tuple[str, ...]] | None = None,
 ) -> UserInfo:
-    """Builds a UserInfo, adding the `system:authenticated` group unless the credentials name the anonymous user."""
+    """Builds the UserInfo of an authenticated user, adding the `system:authenticated` group.
+
+    The group isn't added for the anonymous user, or for a user in `system:unauthenticated`.
+    """
     if name != ANONYMOUS.name and AUTHENTICATED not in groups and UNAUTHENTICATED not in groups:
         groups = (*groups, AUTHENTICATED)
     return UserInfo(name, groups, uid, extra or {})
 
 
 def is_text(header: str) -> bool:
-    """Returns whether a header is valid UTF-8. Invalid bytes arrive as lone surrogates, which can't be
-    encoded as JSON.
+    """Returns whether a header value is valid UTF-8.
+
+    Invalid bytes reach us as lone surrogate characters, which would make it impossible to encode the value as
+    JSON later.
     """
     try:
         header.encode()

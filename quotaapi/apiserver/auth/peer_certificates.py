@@ -1,9 +1,10 @@
 """Verifies the client certificates of connections, and determines which CA signed each one.
 
 The TLS layer accepts certificates from all configured CAs. The signing CA determines what a certificate can
-be used for: a client CA identifies users, and the requestheader CA identifies front proxies. A certificate
-only counts as an identity if it passes both OpenSSL's verification and the verification here, which uses the
-currently trusted CAs.
+be used for: a client CA identifies users, and the requestheader CA identifies front proxies.
+
+A certificate therefore has to pass two checks. OpenSSL verifies it during the handshake, and this module
+verifies it again, against the CAs that are currently trusted.
 """
 
 import logging
@@ -46,7 +47,10 @@ _CERTIFICATE_EXPIRATION = metrics.histogram(
 
 @valueclass
 class _Verified:
-    """A cached verification result. It is valid until `expires`, and only for this `generation` of the trusted CAs."""
+    """The cached result of verifying a connection's client certificate.
+
+    It is valid until `expires`, or until the trusted CAs change. `generation` counts those changes.
+    """
 
     peer: PeerIdentity
     generation: int
@@ -135,8 +139,9 @@ def _expiry(
 def _sent_chain(connection: ssl.SSLObject) -> list[bytes]:
     """Returns the certificates that the client sent, in DER format, starting with its own.
 
-    Before Python 3.13, the intermediate certificates are only available through a private attribute. If they
-    are unavailable, verification may fail, but it will never accept an untrusted certificate.
+    Before Python 3.13, the intermediate certificates are only available through a private attribute. If that
+    attribute is missing, only the client's own certificate is returned. That is safe: a valid client may be
+    rejected, but an untrusted one is never accepted.
     """
     leaf = connection.getpeercert(binary_form=True)
     if leaf is None:

@@ -27,7 +27,11 @@ _MAX_LOGGED: Final = 100
 
 @dataclass(frozen=True, slots=True)
 class RequestHeaders:
-    """The names of the front proxy's headers, and the CNs that may set them. An empty `allowed_names` allows any CN."""
+    """The names of the headers that the front proxy uses to identify a user.
+
+    `allowed_names` lists the common names (CNs) that the proxy's certificate may have. If it is empty, any
+    name is allowed.
+    """
 
     allowed_names: frozenset[str] = frozenset()
     user: tuple[str, ...] = ()
@@ -46,7 +50,8 @@ class RequestHeaderAuthenticator:
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
         """Returns the user named in the front proxy's headers, or None if there are no trusted headers.
 
-        Raises a 400 error for invalid UTF-8, which couldn't be sent in a SubjectAccessReview.
+        Raises a 400 error if a header isn't valid UTF-8, because we couldn't pass such a value on in a
+        SubjectAccessReview.
         """
         proxy = credentials.peer.proxy
         names = self._names() if proxy is not None else None
@@ -80,8 +85,9 @@ class RequestHeaderAuthenticator:
 
 
 def _first(headers: MultiMapping[str], names: Sequence[str]) -> str:
-    """Returns the first non-empty value of the named headers. Like Go's `Header.Get`, it ignores repeats of a
-    header.
+    """Returns the first non-empty value among the headers in `names`, or an empty string if there is none.
+
+    If a header is repeated, only its first occurrence is used, as with Go's `Header.Get`.
     """
     for name in names:
         if values := headers.getall(name, ()):
@@ -96,8 +102,9 @@ def _all(headers: MultiMapping[str], names: Sequence[str]) -> list[str]:
 
 
 def _extra(headers: MultiMapping[str], prefixes: Sequence[str]) -> dict[str, tuple[str, ...]]:
-    """Returns the user's extra fields from the headers. Each key's values are ordered by the prefix that they
-    matched.
+    """Returns the user's `extra` fields, which come from the headers that start with one of `prefixes`.
+
+    If a key appears under several prefixes, its values are listed in the order of `prefixes`.
     """
     found: dict[str, tuple[str, ...]] = {}
     for prefix in map(str.lower, prefixes):

@@ -43,7 +43,10 @@ class AllowAuthenticated:
 
 
 class UncheckedReferences:
-    """A `ReferenceChecker` that allows any authenticated user's references, and can't tell whether a secret exists."""
+    """The `ReferenceChecker` of a stand-alone server, which lets any authenticated user refer to any object.
+
+    Without a cluster, it can't tell whether a secret exists, so `secret_exists` returns None.
+    """
 
     async def may(
         self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str
@@ -59,7 +62,7 @@ class UncheckedReferences:
 
 
 class UnknownNamespaces:
-    """A `NamespaceLookup` that accepts every name."""
+    """The `NamespaceLookup` of a stand-alone server, which accepts any namespace name."""
 
     async def phase(self, name: str) -> NamespacePhase | None:
         del name

@@ -1,4 +1,7 @@
-"""Delegates authorization to kube-apiserver, using a SubjectAccessReview for each request and object reference."""
+"""Delegates authorization to kube-apiserver by sending it SubjectAccessReviews.
+
+This covers both API requests and the references that one object makes to another.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -71,7 +74,7 @@ class SubjectAccessReviewAuthorizer:
     async def may(
         self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str
     ) -> bool:
-        """Implements `admission.plugins.lookups.Rights`."""
+        """Returns whether the user may perform `verb` on an object. Implements `admission.plugins.lookups.Rights`."""
         if MASTERS in user.groups:
             return True
         version = "v1" if not group else "v1beta1"
@@ -136,7 +139,7 @@ def _ttl_seconds(review: Review) -> float:
 
 
 def _weight(review: Review) -> int:
-    """Returns how many cache slots a review uses: one per thousand characters, which can take up to 4 KB."""
+    """Returns how many cache slots a review uses. Each slot is for 1,000 characters, or at most 4 KB of memory."""
     return 1 + review.length // 1000
 
 

@@ -1,12 +1,13 @@
 """Manages the certificates in the data directory, which are created at the first startup and reused
 afterwards.
 
-    ca.crt ca.key            the CA that signs the other two; it is valid for ten years, the others for one
+    ca.crt ca.key            the CA that signs the two certificates below
     server.crt server.key    the serving certificate for localhost, the loopback addresses and the bind address
     admin.crt admin.key      the administrator's client certificate (CN admin, O system:masters)
 
-Certificates that have expired, are about to expire, or don't cover the bind address are renewed, both at
-startup and while the server runs. The directory has mode 0700, and the files have mode 0600.
+The CA is valid for ten years, and the other certificates for one year. Certificates that have expired, are
+about to expire, or don't cover the bind address are renewed, both at startup and while the server runs. The
+directory has mode 0700, and the files have mode 0600.
 """
 
 import ipaddress
@@ -73,7 +74,7 @@ def ensure_certificates(
 
 
 def write_private(path: Path, content: bytes) -> None:
-    """Writes a file atomically, with permissions that let only its owner read it, even while it is being written."""
+    """Writes a file atomically. Only the file's owner can read it, even while it is being written."""
     temporary = path.with_name(f".{path.name}.new")
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(descriptor, "wb") as file:

@@ -25,11 +25,11 @@ Contents = Mapping[Path, bytes]
 
 
 class FileReloader:
-    """Calls `load` with the contents of some files, first immediately and then whenever `reload` finds a
-    change.
+    """Passes the contents of some files to a `load` callback, and does so again when the files change.
 
-    `load` should raise OSError if it can't use the files. The constructor propagates that error. Later
-    failures are only logged, as in kube-apiserver, because a partially written file must not lock anyone out.
+    The constructor makes the first call, and `reload` checks for changes. `load` should raise OSError if it
+    can't use the files. The constructor propagates that error, but `reload` only logs it, as kube-apiserver
+    does. This way, a partially written file can't lock anyone out.
     """
 
     def __init__(self, name: str, paths: Sequence[Path], load: Callable[[Contents], None]) -> None:
@@ -80,8 +80,9 @@ class DynamicServingCertificate(ServingContext):
         super().__init__(self.current)
 
     def trust(self, client_cas: bytes) -> None:
-        """Sets the CAs (DER) whose client certificates the TLS handshake accepts. Raises OSError if they are
-        invalid.
+        """Sets the CAs that the TLS handshake trusts for client certificates.
+
+        `client_cas` is in DER format. Raises OSError if it is invalid.
         """
         try:
             self.current = server_context(self._cert, self._key, client_cas)

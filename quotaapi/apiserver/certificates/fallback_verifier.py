@@ -1,9 +1,11 @@
-"""Verifies certificate chains that Go, and therefore kube-apiserver, accepts but the `cryptography` library
+"""A second certificate verifier, for chains that kube-apiserver accepts but the `cryptography` library
 rejects.
 
-These are chains whose CA has an Ed25519 key, and chains with X.509 version 1 certificates, which `openssl
-x509 -req` issues when it is given no extensions. This module follows Go's rules, except that it rejects name
-constraints and unknown critical extensions. Decision 11 lists the other differences.
+There are two such cases: a CA with an Ed25519 key, and X.509 version 1 certificates. `openssl x509 -req`
+issues version 1 certificates when it is given no extensions.
+
+This module follows the rules of Go, which kube-apiserver uses, except that it rejects name constraints and
+unknown critical extensions. Decision 11 lists the other differences.
 """
 
 from collections.abc import Sequence
@@ -28,7 +30,10 @@ MALFORMED: Final = (
     x509.InvalidVersion,
     x509.UnsupportedGeneralNameType,
 )
-"""The exceptions that the library can raise for a malformed name or extension, which it parses lazily."""
+"""The exceptions that `cryptography` raises for a malformed name or extension in a certificate.
+
+It parses these fields lazily, so the exceptions can occur whenever one is read.
+"""
 
 _Extension = TypeVar("_Extension", bound=x509.ExtensionType)
 
@@ -43,9 +48,11 @@ def valid_until(
     now: datetime,
     purpose: x509.ObjectIdentifier,
 ) -> datetime | None:
-    """Returns the earliest expiry time in the certificate chain from `leaf` to one of `roots`.
+    """Verifies the certificate chain from `leaf` to one of `roots`, and returns the chain's earliest expiry
+    time.
 
-    Returns None if there is no chain that is currently valid for `purpose`, which is an extended key usage.
+    `sent` contains the intermediate certificates, and `purpose` is the required extended key usage. Returns
+    None if no valid chain is found.
     """
     if len(sent) > MAX_SENT or not _is_valid(leaf, now) or not _allows(leaf, purpose):
         return None
@@ -74,10 +81,10 @@ def _is_valid(certificate: x509.Certificate, now: datetime) -> bool:
 
 
 def _may_issue(issuer: x509.Certificate, below: int, now: datetime, *, trusted: bool) -> bool:
-    """Returns whether `issuer` is a valid CA for a chain with `below` certificates between it and the leaf.
+    """Returns whether `issuer` may act as a CA at this position in a chain.
 
-    A version 1 certificate has no basic constraints, so it is accepted as a CA only if it is a `trusted`
-    root.
+    `below` is the number of certificates between the issuer and the leaf. A version 1 certificate has no
+    basic constraints to mark it as a CA, so it is accepted only if it is a `trusted` root.
     """
     if not _is_valid(issuer, now):
         return False
@@ -105,15 +112,16 @@ def _allows(certificate: x509.Certificate, purpose: x509.ObjectIdentifier) -> bo
 
 
 def is_for(certificate: x509.Certificate, purpose: x509.ObjectIdentifier) -> bool:
-    """Returns whether the certificate may be used for `purpose`. Without extended key usages, any purpose is
-    allowed.
+    """Returns whether the certificate may be used for `purpose`, which is an extended key usage.
+
+    A certificate that lists no extended key usages may be used for any purpose.
     """
     usage = _extension(certificate, x509.ExtendedKeyUsage)
     return usage is None or purpose in usage or ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE in usage
 
 
 def may_sign(issuer: x509.Certificate) -> bool:
-    """Returns whether the issuer's key usages allow it to sign certificates. Without key usages, it may."""
+    """Returns whether the issuer may sign certificates. This is also true if it has no key usage extension."""
     usage = _extension(issuer, x509.KeyUsage)
     return usage is None or usage.key_cert_sign
 

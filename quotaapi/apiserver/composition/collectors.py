@@ -141,7 +141,7 @@ class TlsCollector:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class EtcdCollector:
-    """Reports the size of etcd's database, and statistics from the etcd client and the group commit."""
+    """Reports the size of etcd's database, and statistics about the calls and transactions that are sent to etcd."""
 
     storage: Storage
 

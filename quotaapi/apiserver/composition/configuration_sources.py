@@ -1,4 +1,7 @@
-"""Sets up the source of webhook configurations, policies, params and namespaces, which is the cluster or a folder."""
+"""Sets up the sources of webhook configurations, admission policies, their parameter objects and namespaces.
+
+These are read from the cluster or, on a stand-alone server, from a folder of manifests.
+"""
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,6 +1,6 @@
 """Starts a server and shuts it down.
 
-The port opens before the watch cache has synced, and /readyz fails until it has.
+At startup, the port opens without waiting for the watch cache. /readyz fails until the cache has synced.
 
 Shutdown happens in the following order, so that no accepted change is lost:
 
@@ -8,7 +8,8 @@ Shutdown happens in the following order, so that no accepted change is lost:
    final bookmark. No new connections are accepted, and open ones have one second to send a last request.
 2. Running requests get `--shutdown-grace` to finish, and then their connections are closed. Mutating requests
    that are still running get the same amount of time again. The Helm chart relies on these two grace periods.
-3. Admission finishes its batches, and then the tasks that read from and write to etcd are cancelled.
+3. Admission finishes the changes that it is still processing, and then the tasks that read from and write to
+   etcd are cancelled.
 4. The connections to etcd are closed, and the embedded etcd is stopped.
 """
 
@@ -47,8 +48,8 @@ async def serve(
 ) -> None:
     """Serves an API group until `stop` is set, or until one of the server's tasks fails.
 
-    `implement` is called once, before the port opens. `clock` provides the timestamps that are recorded in
-    objects.
+    `implement` builds the group's handlers and hooks. It is called once, before the port opens. `clock`
+    provides the timestamps that are recorded in objects.
     """
     async with AsyncExitStack() as at_exit:
         endpoints = config.etcd_servers

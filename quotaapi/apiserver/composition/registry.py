@@ -1,4 +1,4 @@
-"""Builds the dependencies that the registry stores of all kinds share."""
+"""Builds the dependencies that all registry stores share. There is one store for each kind of object."""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
@@ -17,8 +17,10 @@ from quotaapi.apiserver.webhooks.https_client import WebhookClient
 from storage.stack import Stack
 
 _WEBHOOK_CALLS = 256
-"""The maximum number of concurrent calls to one webhook, unless the in-flight limit is higher. For
-comparison, one deletecollection request makes 32 calls at a time.
+"""The maximum number of concurrent calls to one webhook.
+
+If the in-flight limit for mutating requests is higher, that limit is used instead. For comparison, one
+deletecollection request makes 32 calls at a time.
 """
 
 

@@ -54,7 +54,7 @@ class SecureServing:
 
 
 class ClusterTasks:
-    """Owns the tasks that wait for kube-apiserver, such as reviews and watches. `cancel` ends them at shutdown."""
+    """Owns the tasks that call kube-apiserver, such as access reviews and watches. `cancel` ends them at shutdown."""
 
     def __init__(self, tasks: asyncio.TaskGroup) -> None:
         self._tasks = tasks

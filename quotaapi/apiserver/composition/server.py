@@ -98,10 +98,11 @@ class Implementation:
     * `rests` and `subresources` serve the requests. See `Api`.
     * `post_start` is called with the port number once the port is open. It is the first thing cancelled at
       shutdown.
-    * `admission` runs the final admission step, if that needs a background task. It must return soon after
-      `close_admission`, which is called at shutdown once all requests have ended.
-    * `collectors` are read on the event loop for each scrape. The result of `slow_metrics` is iterated in a
-      thread.
+    * `admission` is a background task for the last step of admission, if the group needs one.
+    * `close_admission` is called at shutdown, once all requests have ended. `admission` must return soon
+      afterwards.
+    * `collectors` provide metrics, and are read on the event loop for each scrape.
+    * `slow_metrics` provides the metrics that take longer to compute. Its result is iterated in a thread.
     """
 
     rests: Mapping[str, Rest]

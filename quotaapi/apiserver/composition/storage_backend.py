@@ -1,6 +1,7 @@
-"""Connects the storage layers without starting them.
+"""Builds the storage layers and connects them to each other, without starting them.
 
-From the bottom up, they are the etcd client, the store, the group commit, and the watch cache and transactor.
+The lowest layer is the etcd client, followed by the store. Above those is the group commit, which combines
+several changes into one etcd transaction. At the top are the watch cache and the transactor.
 """
 
 import random
@@ -22,7 +23,7 @@ from storage.etcd.store import EtcdStore
 from storage.etcd.txn_merging import TxnLimits
 
 _REQUEST_SHARE = 0.9
-"""The fraction of etcd's --max-request-bytes that a group of transactions may use. The rest is left for framing."""
+"""The fraction of etcd's --max-request-bytes that we fill with changes. The rest is left for protocol overhead."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -69,9 +69,9 @@ def dispatcher(api: Api, pages: Mapping[str, Handler], find: Find = nothing) -> 
 def _has_path(resource: Resource, info: RequestInfo) -> bool:
     """Returns whether the request path is valid for the resource's scope (namespaced or cluster-scoped).
 
-    A cluster-scoped resource has no path within a namespace. Otherwise, deleting a namespace's contents would
-    delete cluster-scoped objects. A namespaced resource can only be listed and watched if the path has no
-    namespace.
+    For a cluster-scoped resource, the path must not contain a namespace. If it could, deleting a namespace's
+    contents would also delete cluster-scoped objects. For a namespaced resource, the path must contain a
+    namespace, except when listing or watching across all namespaces.
     """
     if not info.valid:
         return False

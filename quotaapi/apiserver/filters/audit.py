@@ -131,11 +131,10 @@ def _reference(info: RequestInfo) -> Object:
 
 
 def _when_written(complete: Callable[[Exception | None], None]) -> None:
-    """Calls `complete` to log the final audit event, waiting first for the request's change to finish if it
-    has one.
+    """Calls `complete`, which logs the final audit event, once the request has really finished.
 
-    A change continues after a timeout or a client disconnect, and the event must include the annotations that
-    admission adds in the meantime.
+    A mutating request keeps running after a timeout or a client disconnect. In that case the call is
+    postponed until it ends, so that the event includes any annotations that admission adds in the meantime.
     """
     noted = trace.current()
     if noted is not None and noted.writes:
@@ -149,7 +148,10 @@ def _complete(exchange: Exchange, context: AuditContext, code: int) -> None:
 
 
 def _complete_unheard(exchange: Exchange, context: AuditContext, failure: Exception | None) -> None:
-    """Completes the audit record after the client has disconnected. `failure` is the error of its change, if any."""
+    """Completes the audit record of a request whose client has disconnected.
+
+    `failure` is the error that the mutating request ended with, if any.
+    """
     if isinstance(failure, StatusError):
         _fail(context, failure)
         _complete(exchange, context, failure.code)

@@ -19,8 +19,10 @@ from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 _COLLECTION_VERBS: Final = frozenset({"list", "watch", "deletecollection"})
 
 _LONGEST_NARROWING: Final = 512
-"""Longer field selectors aren't parsed here, because that would let anyone block the event loop. A request
-with such a selector needs permission for the whole collection.
+"""The maximum length of a field selector that is parsed before authorization.
+
+Without a limit, even unauthorized users could block the event loop. A request with a longer selector needs
+permission for the whole collection.
 """
 
 _IMPERSONATION: Final = "\nimpersonate-"
@@ -95,10 +97,10 @@ _ANY_FIELD = _AnyField()
 
 
 def _narrowed(info: RequestInfo) -> RequestInfo:
-    """Sets the object name on a list or watch request whose field selector matches one name, as
-    kube-apiserver does.
+    """Treats a list or watch with the field selector `metadata.name=NAME` as a request for that one object.
 
-    This lets users list or watch an object even if they only have permission for that one object.
+    Returns `info` with its `name` set in that case, and unchanged otherwise. As in kube-apiserver, this lets
+    users list or watch an object even if they only have permission for that one object.
     """
     if info.verb not in _COLLECTION_VERBS or info.name or "fieldSelector" not in info.query:
         return info
@@ -132,9 +134,9 @@ def _refusal(
 def _refuse_impersonation(exchange: Exchange) -> None:
     """Refuses a request that contains impersonation headers.
 
-    kube-apiserver removes these headers before it forwards a request. A client that sends them directly to
-    this server expects to act with another user's permissions, which are usually narrower, so the request
-    must not run with the client's own.
+    Impersonation is handled by kube-apiserver, which removes these headers before it forwards a request. If
+    they arrive here, the client has connected directly. Ignoring them would be unsafe, because the request
+    would run with the client's own permissions, which are usually broader than the impersonated user's.
     """
     if _IMPERSONATION in "\n".join(("", *exchange.request.headers)).lower():
         raise errors.forbidden_path("impersonation only works through a kube-apiserver")

@@ -42,7 +42,11 @@ _VERBS: Final = ("get", "create", "update", "patch", "delete")
 
 
 def with_batches(inner: Handler, serve_item: Handler) -> Handler:
-    """Wraps a handler to serve batch requests, passing all others on. `serve_item` must turn errors into responses."""
+    """Wraps a handler so that it also serves batch requests. All other requests are passed on to `inner`.
+
+    `serve_item` is called for each item of a batch. It must return errors as responses rather than raise
+    them.
+    """
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
         info = exchange.info

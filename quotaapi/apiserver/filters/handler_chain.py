@@ -57,7 +57,8 @@ class Filters:
 def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
     """Wraps the endpoints in all filters. The filter that is added last sees a request first.
 
-    Filters that do nothing after the response are plain functions, which saves a coroutine for each request.
+    If a filter has nothing to do once the inner handler returns, it is written as a plain function instead of
+    an async one. This saves creating a coroutine for each request.
     """
     handler = endpoints
     served = filters.group.group_version

@@ -18,7 +18,10 @@ SLOW_SECONDS: Final = 0.5
 """Requests that take longer than this are logged as slow. kube-apiserver uses the same threshold for traces."""
 
 SLOW_LINE_SECONDS: Final = 0.1
-"""The minimum time between log lines for slow requests. Under overload every request is slow, and logging adds load."""
+"""The minimum time between log lines for slow requests.
+
+When the server is overloaded, every request is slow, and logging all of them would add to the load.
+"""
 
 
 def with_http_logging(

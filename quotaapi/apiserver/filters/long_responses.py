@@ -1,7 +1,7 @@
-"""Writes a long response inside the filter chain, so that the in-flight limit and the timeout also cover
-sending it.
+"""Sends large responses from inside the filter chain, so that slow clients are subject to its limits.
 
-This applies to responses that were encoded in full for one client: the result of a mutating request, or a
+A request then counts towards the in-flight limit and the timeout until its response has been sent. This
+filter is for responses that were encoded in full for one client: the result of a mutating request, or a
 single object as YAML or as a Table. Lists and stored objects are streamed by their own handlers.
 """
 

@@ -1,9 +1,11 @@
 """Limits the number of concurrent requests. Excess requests get a 429 before they use any resources.
 
 Reads and mutating requests have separate limits, so that neither can starve the other. A mutating request
-counts from the moment it arrives, because its body uses memory, until it finishes, even if its client has
-disconnected. Watches don't count. Neither do requests from system:masters, so that an administrator can still
-reach an overloaded server. Requests that are waiting for a slow webhook have their own limit (see
+starts counting as soon as it arrives, because its body already uses memory. It keeps counting until it
+finishes, even if its client has disconnected.
+
+Watches don't count. Neither do requests from system:masters, so that an administrator can still reach an
+overloaded server. Requests that are waiting for a slow webhook have their own limit (see
 `quotaapi.apiserver.webhooks.caller`).
 """
 

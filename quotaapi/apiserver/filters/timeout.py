@@ -15,7 +15,8 @@ _RETRY_SECONDS = 1
 def with_timeout(inner: Handler, limit_seconds: float) -> Handler:
     """Wraps a handler to respond with a 504 when the timeout expires.
 
-    A mutating request keeps running after that, so its outcome is still unknown to the client.
+    A mutating request keeps running in the background, so it may still succeed after the client has received
+    the 504.
     """
 
     async def handle(exchange: Exchange) -> web.StreamResponse:

@@ -43,10 +43,10 @@ def with_tracing(inner: Handler, spans: SpanRecorder, identify: Identify) -> Han
 
 
 def _is_trusted(exchange: Exchange, identify: Identify) -> bool:
-    """Returns whether the caller is allowed to control trace sampling. Only kube-apiserver and administrators
-    are.
+    """Returns whether to honor the request's trace headers, which control whether it is traced.
 
-    If other clients were trusted, they could force all of their requests to be traced.
+    Only kube-apiserver and administrators are trusted. Otherwise, any client could force all of its requests
+    to be traced.
     """
     return MASTERS in exchange.user.groups or identify(exchange.request).proxy is not None
 

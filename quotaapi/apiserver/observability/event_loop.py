@@ -28,8 +28,9 @@ _TASKS = metrics.sampled("quotaapi_tasks", "Number of asyncio tasks.")
 
 
 class RecentMaximum:
-    """Tracks the maximum value over the current and previous time windows, so that a gauge shows peaks
-    between scrapes.
+    """Tracks the maximum of a value over the current and the previous time window.
+
+    This lets a gauge report a peak that occurred between two scrapes.
     """
 
     def __init__(self, window_seconds: float, instant: float) -> None:

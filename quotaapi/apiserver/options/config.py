@@ -132,11 +132,11 @@ def _validate_address(config: Config) -> None:
 
 
 def _is_exposed_on_purpose(config: Config) -> bool:
-    """Returns whether the operator has configured user credentials and a serving certificate that users can
-    verify.
+    """Returns whether the operator has explicitly configured a stand-alone server for remote access.
 
-    A stand-alone server needs both before it listens on a non-loopback address, because it doesn't check
-    RBAC, namespaces or access to secrets.
+    This requires `--stand-alone`, a serving certificate, and a token file or client CA. Without them, a
+    stand-alone server listens only on loopback addresses, because it doesn't check RBAC, namespaces or access
+    to secrets.
     """
     users = config.token_auth_file or config.client_ca_file
     return config.stand_alone and config.tls_cert_file is not None and users is not None

@@ -158,7 +158,11 @@ async def create_object(store: StoreOptions, new: NewObject) -> Written:
 
 
 async def _check_name(store: StoreOptions, key: str) -> None:
-    """Raises NameTakenError if this process knows of an object with this key, and etcd confirms that it exists."""
+    """Raises NameTakenError if an object with this key already exists.
+
+    etcd is only asked to confirm an object that this process already knows about. An object that it doesn't
+    know about yet is detected later, when the transaction conflicts.
+    """
     existing = await store.newest(key)
     if existing is not None and not await store.is_current(key, existing):
         existing = await store.newest(key)
@@ -179,10 +183,10 @@ async def _store(store: StoreOptions, key: str, attributes: CreateAttributes) ->
 
 
 async def complete(store: StoreOptions, new: NewObject) -> CreateAttributes:
-    """Runs mutating admission, defaulting and validation, and returns the attributes of the object to be
-    stored.
+    """Runs mutating admission, defaulting and validation on a new object, and returns its final attributes.
 
-    A webhook may have changed the object's name. Raises StatusError if the object is invalid.
+    Use the returned attributes from here on, because a webhook may have changed the object's name. Raises
+    StatusError if the object is invalid.
     """
     attributes = new.attributes
     await store.mutate(attributes)

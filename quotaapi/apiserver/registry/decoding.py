@@ -1,8 +1,9 @@
 """Turns a decoded document into an object of the resource's kind, and reports malformed, unknown and
 duplicate fields.
 
-A malformed request body is a 400, but an object that became malformed through a patch is a 422 that blames
-the patch. For that reason, callers pass in a `Refusal` function that builds the right error.
+The right error depends on where the document came from. A malformed request body is a 400. If a patch made
+the object malformed, it is a 422 that blames the patch. Callers therefore pass in a `Refusal` function, which
+builds the error.
 """
 
 from collections.abc import Callable, Collection
@@ -100,10 +101,12 @@ def shape(
 ) -> list[str]:
     """Canonicalizes the object's metadata and removes unknown fields, in place. Returns any warnings.
 
-    Raises the error from `refusal` for malformed metadata and, with strict field validation, for unknown or
-    duplicate fields. A field that looks like a misspelling of one that is charged to quotas is reported like
-    an unknown field, but is kept. It isn't reported if it was already in `base`, the stored object that a
-    patch was applied to.
+    Unknown and duplicate fields are warnings by default, and errors with strict field validation. Malformed
+    metadata is always an error. Errors are built by `refusal` and then raised.
+
+    Likely misspellings of quota-relevant fields (see `near_misses`) are reported like unknown fields, but
+    stay in the object. For a patch, `base` is the stored object, and misspellings that it already had aren't
+    reported.
     """
     try:
         unknown = metadata.canonicalise(obj)
@@ -124,9 +127,9 @@ def shape(
 
 
 def near_misses(resource: Resource, obj: Object, base: Record | None = None) -> list[str]:
-    """Returns a message for each field that looks like a misspelling of a field that is charged to quotas.
+    """Returns a message for each likely misspelling of a field that counts towards quotas.
 
-    Fields that are also present in the stored object `base` are skipped.
+    Misspellings that are already in the stored object `base` aren't reported.
     """
     found = resource.schema.near_misses(obj)
     if found and base is not None:

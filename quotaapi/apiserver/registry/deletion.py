@@ -28,7 +28,7 @@ PAGE_SIZE = 500
 """How many objects of a collection are read at a time."""
 
 MAX_WARNINGS = 500
-"""The maximum number of warnings to keep while deleting a collection. This is more than fit in a response."""
+"""The maximum number of warnings to keep while deleting a collection. A response can't carry this many anyway."""
 
 AT_ONCE = 32
 """How many objects of a collection are deleted concurrently, which lets them share etcd transactions."""
@@ -45,8 +45,9 @@ async def delete(
 ) -> Written:
     """Deletes an object, or marks it as terminating if it has finalizers.
 
-    As with an update, refusals and no-ops are confirmed with etcd, and admission runs again if the object
-    changes in the meantime. If `listed_uid` is given, an object with a different uid is treated as not found.
+    If the object changes in the meantime, admission runs again. The cached object may be stale, so it is
+    checked against etcd before the request is refused or treated as a no-op. If `listed_uid` is given, an
+    object with a different uid is treated as not found.
     """
     resource = store.resource
 
@@ -96,10 +97,10 @@ def _removal(
 async def _commit(
     store: StoreOptions, record: Record, attributes: DeleteAttributes, options: DeleteOptions
 ) -> Written | None:
-    """Removes the object, or stores it as terminating. Returns None if the record turned out to be stale.
+    """Removes the object, or marks it as terminating if it has finalizers or is still in use.
 
-    Only the final admission step can tell whether the object is still in use. See
-    `admission.quota.write_rules.protection`.
+    Removal is attempted first, because only the final admission step can tell whether the object is in use
+    (see `admission.quota.write_rules.protection`). Returns None if `record` turned out to be stale.
     """
     finalizers = finalizers_after(
         attributes.old["metadata"].get("finalizers", ()), options.propagation
@@ -145,10 +146,10 @@ def _check_preconditions(
 
 
 def _terminating(store: StoreOptions, old: Object, finalizers: list[str]) -> Object | None:
-    """Returns a copy of the object that is marked as terminating, or `old` itself if that would change
-    nothing.
+    """Returns a copy of `old` that is marked as terminating and has the given finalizers.
 
-    Returns None if there are no finalizers, which means that the object should be removed immediately.
+    If the copy would be identical, returns `old` itself. If there are no finalizers, returns None, which
+    means that the object should be removed immediately.
     """
     if not finalizers:
         return None

@@ -1,27 +1,27 @@
 """The retry loop for every update and delete, named after its counterpart in kube-apiserver.
 
-An admission plugin may wait ten seconds for a webhook, and locking a quota blocks every admission batch that
-needs that quota. For that reason, admission runs before the lock is taken:
+Admission runs before the object is locked. An admission plugin may wait ten seconds for a webhook, and
+locking a quota for that long would block every request that needs the quota. The steps are:
 
-1. Read the newest record that this process knows about.
+1. Read the newest record (stored version of the object) that this process knows about.
 2. Run admission for the change.
 3. Lock the object. If it has changed, start over, because admission looked at a different version. This check
-   doesn't involve etcd, so the process's own changes never cause one of its etcd compares to fail.
+   is done in memory, so changes made by this process never cause a conflict in etcd.
 4. Commit. The transaction checks that no other replica has changed the record.
 
 When several requests for the same object have to start over, they do so one at a time. Otherwise each commit
 would send all the others back to step 1, and N concurrent patches would go through admission N²/2 times.
 
-A quota's usage changes with every batch, so an update to a busy quota would never get past steps 3 and 4.
-Changes to usage are therefore ignored, and only the object's stable part (`Resource.stable_part`) is
+A busy quota's usage changes all the time, so an update to it would never get past steps 3 and 4. Changes to
+usage are therefore ignored, and only the rest of the object, its stable part (`Resource.stable_part`), is
 compared.
 
-A user could keep an expired object alive by updating it during every webhook call. To prevent that, a
-controller's request skips the admission plugins once they have allowed it a few times. Its own preconditions
-and the final admission step still apply.
+A user could stop a controller from deleting an expired object, by updating the object during every webhook
+call so that the deletion keeps starting over. To prevent that, a controller's request skips the admission
+plugins once they have allowed it a few times. Its own preconditions and the final admission step still apply.
 
-The record from step 1 may be stale, and a refusal has no transaction that would detect that. So before a
-request is refused, the record is confirmed with etcd.
+The record from step 1 may be stale. A commit would detect that, but a refused request never commits. So
+before a request is refused, the record is checked against etcd.
 """
 
 import asyncio
@@ -42,11 +42,13 @@ from quotaapi.apiserver.registry.store_options import ATTEMPTS, StoreOptions
 T = TypeVar("T")
 
 RETRY_SECONDS: Final = 60.0
-"""How long a request keeps retrying while faster requests keep changing its object."""
+"""How long a request keeps retrying if other requests keep changing the same object."""
 
 CONTROLLER_ADMISSIONS: Final = 3
-"""If an object keeps changing, a controller's request skips the admission plugins after they have allowed it
-this often.
+"""How many times a controller's request goes through the admission plugins.
+
+If the object keeps changing, further retries skip the plugins, so that users can't hold up a controller
+forever.
 """
 
 RunPlugins = Callable[[Callable[[Any], Awaitable[None]], Attributes], Awaitable[None]]
@@ -55,14 +57,15 @@ RunPlugins = Callable[[Callable[[Any], Awaitable[None]], Attributes], Awaitable[
 Commit = Callable[[Record], Awaitable[T | None]]
 """A function that stores a change that has passed admission.
 
-It is called with the object locked, and receives the newest record. That record has the same stable part as
-the one that admission saw. It raises TransactionConflict or returns None if another replica has changed the
-object.
+It is called with the object locked, and receives the object's newest record. That record may differ from the
+one that admission saw, but only outside `Resource.stable_part`, for example in a quota's usage. If another
+replica has changed the object, the function raises TransactionConflict or returns None.
 """
 
 Admit = Callable[[Record, RunPlugins], Awaitable[Commit[T]]]
-"""A function that runs admission for a change to this record and returns its `Commit`. It raises StatusError
-to refuse.
+"""A function that runs admission for a change to the given record.
+
+It returns a `Commit` function that stores the change, or raises StatusError if the change is refused.
 """
 
 
@@ -116,9 +119,11 @@ async def guaranteed_update(
 async def _commit(
     store: StoreOptions, commit: Commit[T], record: Record, deadline: float
 ) -> T | None:
-    """Commits an admitted change, and retries as long as other replicas have changed only the object's usage.
+    """Commits a change that has passed admission.
 
-    Returns None if the request has to start over with admission.
+    If another replica has changed only the usage recorded in the object, the commit is simply retried. After
+    any other conflict, or once the deadline has passed, this returns None, and the caller has to run
+    admission again.
     """
     while True:
         with suppress(TransactionConflict):

@@ -33,8 +33,9 @@ _IMMUTABLE = "field is immutable"
 
 SUFFIX_LENGTH = 5
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
-"""The characters used in generated names, as in apimachinery. Vowels and similar-looking digits are omitted
-to avoid words.
+"""The characters used in generated names, as in apimachinery.
+
+Vowels, and digits that look like vowels, are left out so that a name can't accidentally spell a word.
 """
 
 _MAX_BASE = 63 - SUFFIX_LENGTH
@@ -112,8 +113,9 @@ def begin(metadata: Metadata, *, namespace: str, uid: str, now: datetime) -> Non
 def carry_over(new: Metadata, old: Metadata) -> None:
     """Copies the server-controlled metadata fields from the old object to the new one during an update.
 
-    This happens regardless of what the client sent or omitted. The exception is a uid, deletionTimestamp or
-    grace period that the client *changed*, which is left in place so that `update_errors` can refuse it.
+    Most of these fields are overwritten, whatever the client sent. However, if the client *changed* the uid,
+    deletionTimestamp or grace period, its value is left in place so that `update_errors` can refuse the
+    update.
     """
     for key in ("name", "namespace", "creationTimestamp", "generation", "resourceVersion"):
         _keep(new, old, key)
@@ -128,7 +130,11 @@ def carry_over(new: Metadata, old: Metadata) -> None:
 
 
 def update_errors(new: Metadata, old: Metadata) -> list[FieldError]:
-    """Returns an error for each forbidden change to metadata. A changed name can only come from a webhook."""
+    """Returns an error for each forbidden change to an object's metadata.
+
+    This includes a changed name. A client's change to the name never gets this far, but a mutating webhook's
+    can.
+    """
     found = []
     if "deletionTimestamp" in old:
         stored = frozenset(old.get("finalizers", ()))
@@ -291,8 +297,9 @@ def new_uid() -> str:
 
 
 def random_suffix() -> str:
-    """Returns five random characters for a generated name. They needn't be secret, because a taken name is
-    just retried.
+    """Returns five random characters to append to a `generateName` prefix.
+
+    They needn't be unpredictable, because the server simply tries again if the name is taken.
     """
     return "".join(random.choices(_ALPHABET, k=SUFFIX_LENGTH))  # noqa: S311 - see above
 

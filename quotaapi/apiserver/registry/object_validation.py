@@ -17,10 +17,10 @@ _NOT_CORRECTABLE = frozenset({ErrorType.TYPE_INVALID, ErrorType.TOO_MANY})
 
 
 def check_types(resource: Resource, new: Object, old: Object | None) -> list[FieldError]:
-    """Refuses an object if a field has the wrong type or a list is too long, and returns any other schema
-    errors.
+    """Checks an object against its schema before mutating admission.
 
-    Missing fields and invalid values aren't refused yet, because mutating admission may still fix them.
+    Raises a 422 error if a field has the wrong type or a list is too long. Other errors, such as missing
+    fields and invalid values, are only returned, because mutating admission may still fix them.
     """
     found = resource.schema.validate(new)
     if any(error.type in _NOT_CORRECTABLE for error in found):
@@ -36,10 +36,10 @@ def check(
     schema_errors: list[FieldError],
     defaulted: Mapping[str, str],
 ) -> None:
-    """Fully validates a new object (`old` is None) or an update, and raises a 422 error if it is invalid.
+    """Fully validates a new or updated object, and raises a 422 error if it is invalid.
 
-    `defaulted` comes from the admission attributes, and is used to explain errors in values that were
-    defaulted.
+    `old` is None for a new object. `defaulted` describes the fields that admission filled in, so that an
+    error can explain a value that the client never sent.
     """
     found = _identity_errors(resource, new, old) + schema_errors
     if not any(error.type is ErrorType.TYPE_INVALID for error in schema_errors):
@@ -68,10 +68,11 @@ def _identity_errors(resource: Resource, new: Object, old: Object | None) -> lis
 
 
 def _case_variant_errors(resource: Resource, new: Object, old: Object | None) -> list[FieldError]:
-    """Returns errors for fields that differ only in case from a field that is charged to quotas.
+    """Returns an error for each field whose name differs only in case from a field that counts towards
+    quotas.
 
-    A client might read such a field instead of the one that was charged. Fields that are already stored
-    remain valid.
+    Such a field is dangerous, because a client might use its value while the quota is charged for the other
+    one. Fields that are already in the stored object are tolerated.
     """
     variants = resource.schema.case_variants(new)
     if variants and old is not None:
@@ -93,8 +94,8 @@ def applied_null_errors(resource: Resource, new: Object, old: Object | None) -> 
     """Returns errors for quantities that are null in the manifest of a client-side `kubectl apply`.
 
     kubectl drops null values from the object, so `cpu: null` would silently remove a limit. We can still
-    detect them, because kubectl keeps them in the last-applied-configuration annotation. A manifest that is
-    already stored remains valid.
+    detect them, because kubectl keeps them in the last-applied-configuration annotation. The check is skipped
+    if an update leaves that annotation unchanged.
     """
     text = _manifest(new)
     if "null" not in text or (old is not None and text == _manifest(old)):

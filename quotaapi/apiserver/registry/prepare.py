@@ -23,8 +23,10 @@ STATUS = "status"
 
 @valueclass
 class SchemaFindings:
-    """The schema errors found before admission, which admission may still fix, and the object's content at
-    that point.
+    """The result of checking an object against its schema before mutating admission.
+
+    `schema_errors` are the errors that admission may still fix. `content` is the encoded object without its
+    metadata, which is used to detect whether admission has changed it.
     """
 
     schema_errors: list[FieldError]
@@ -91,8 +93,9 @@ def _content(obj: Object) -> bytes:
 
 
 def with_status(old: Object, wanted: Object) -> Object:
-    """Returns a copy of the stored object with the status from `wanted`, because a status update can change
-    nothing else.
+    """Returns a copy of the stored object `old`, with its status replaced by the one in `wanted`.
+
+    This is how a status update ignores changes to any other field.
     """
     new: Object = codec.deep_copy({key: value for key, value in old.items() if key != STATUS})
     if wanted.get(STATUS) is not None:

@@ -35,11 +35,11 @@ async def list_page(store: StoreOptions, namespace: str, query: ListQuery) -> Pa
 
 
 async def _list_one(store: StoreOptions, key: str, predicate: Predicate | None) -> Page:
-    """Returns a list of at most one object, without scanning the namespace.
+    """Serves a list request that can match only one object, by reading that object directly.
 
     This first determines the current resourceVersion, and then reads the object at that version or later. If
-    the object is newer, its version becomes the list's version, so that a watch from there neither misses nor
-    repeats an event.
+    the object is newer, the list gets the object's version. This way, a watch that starts from the list's
+    version neither misses nor repeats an event.
     """
     version = await store.reader.current_version()
     record = await store.reader.get(key, resource_version=version)

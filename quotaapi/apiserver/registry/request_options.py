@@ -12,10 +12,12 @@ from apis.meta.values import Object, valueclass
 class WriteOptions:
     """The options of a create, update or patch.
 
-    `field_validation` is Ignore, Warn or Strict. `field_manager` becomes the owner of the fields that are
-    set, and is empty if the client sent neither a fieldManager nor a User-Agent. With `force`, a server-side
-    apply takes over fields that other managers own. `sent` contains the fieldManager and fieldValidation
-    parameters without defaults, which is how admission sees them.
+    * `field_manager` becomes the owner of the fields that the request sets. It is empty if the client sent
+      neither a fieldManager nor a User-Agent.
+    * `field_validation` is Ignore, Warn or Strict.
+    * `force` lets a server-side apply take over fields that other managers own.
+    * `sent` contains the fieldManager and fieldValidation parameters as the client sent them. Admission sees
+      these rather than the defaulted values.
     """
 
     dry_run: bool = False
@@ -31,12 +33,13 @@ class WriteOptions:
 
 @valueclass
 class DeleteOptions:
-    """The options of a delete.
+    """The options of a delete request.
 
-    `propagation` is empty, Background, Foreground or Orphan. `uid`, `resource_version` and `condition` are
-    optional preconditions. `condition` is only set by controllers, and must be true of the object that is
-    finally deleted, no matter how often it changes in the meantime. `release_finalizer` also removes the
-    resource's `released_finalizer`.
+    * `uid` and `resource_version` are optional preconditions.
+    * `propagation` is empty, Background, Foreground or Orphan.
+    * `condition` is an additional precondition that only controllers use. It is checked again whenever the
+      object changes, so it is always true of the version that is actually deleted.
+    * If `release_finalizer` is set, the finalizer named by `Resource.released_finalizer` is removed as well.
     """
 
     dry_run: bool = False

@@ -22,10 +22,11 @@ from storage.interface import Page, Predicate, Subscription
 
 @valueclass
 class ListQuery:
-    """The decoded query parameters of a list or watch. `resource_version` is None if it was absent or empty.
+    """The decoded query parameters of a list or watch.
 
-    If the kind declares `list_parameters`, then `parameters` contains all query parameters of a list request,
-    unparsed.
+    `resource_version` is None if it was absent or empty. Some kinds accept additional query parameters (see
+    `Resource.list_parameters`). For a list of such a kind, `parameters` contains all query parameters as raw
+    strings.
     """
 
     labels: LabelSelector
@@ -38,8 +39,10 @@ class ListQuery:
     """Whether a watch omits updates that don't change the object's generation."""
     parameters: Mapping[str, Sequence[str]] = field(default_factory=dict)
     user: UserInfo = ANONYMOUS
-    """The user who requested the list. It is only used by computed kinds whose results depend on the user's
-    permissions.
+    """The user who requested the list.
+
+    It is only used for kinds that are computed on request rather than stored, if their results depend on the
+    user's permissions.
     """
 
 
@@ -83,7 +86,11 @@ class Rest(Protocol):
         subresource: str = "",
         size: int = 0,
     ) -> Written:
-        """Patches an object. `size` is the number of bytes that the patch contains, or may produce by copying."""
+        """Patches an object.
+
+        `size` estimates the work involved, in bytes: the size of the patch, plus any data that it may add by
+        copying. Large patches are applied in a thread.
+        """
         ...
 
     async def apply(
@@ -96,8 +103,9 @@ class Rest(Protocol):
         *,
         subresource: str = "",
     ) -> Written:
-        """Performs a server-side apply. If the object doesn't exist, it is created, unless the request is for
-        a subresource.
+        """Performs a server-side apply, creating the object if it doesn't exist.
+
+        A request for a subresource never creates the object, and gets a 404 instead.
         """
         ...
 
@@ -120,7 +128,10 @@ class Rest(Protocol):
     def watch(
         self, namespace: str, query: ListQuery, since: int
     ) -> AbstractAsyncContextManager[Subscription]:
-        """Subscribes to the events of objects that match the query before or after their change."""
+        """Subscribes to the events that come after the resourceVersion `since`.
+
+        An event is included if its object matches the query either before or after the change.
+        """
         ...
 
     def matches(self, query: ListQuery) -> Predicate | None:

@@ -1,5 +1,7 @@
-"""Compiles selectors into predicates for storage, and extracts the labels and fields (`Facts`) that
-predicates check.
+"""Compiles label and field selectors into predicates that the storage layer uses to filter objects.
+
+A predicate doesn't look at a whole object, but only at its labels and selectable fields. These are called the
+object's `Facts`, and this module also extracts them.
 """
 
 from collections.abc import Iterable, Mapping
@@ -16,16 +18,19 @@ NAME = "metadata.name"
 NAMESPACE = "metadata.namespace"
 
 _SHARED: Final = 256
-"""How many distinct sets of labels and fields are cached for sharing between objects. Objects in a namespace
-often differ only in their name, and sharing saves 0.9 KB per object.
+"""How many distinct sets of labels and fields are cached, so that objects with equal values can share one
+dict.
+
+Objects in a namespace often differ only in their name, and sharing saves 0.9 KB per object.
 """
 _FEW_LABELS: Final = 16
-"""Sets with more labels than this aren't shared, which keeps the cache's size in bytes bounded."""
+"""The maximum number of labels in a shared set. This limits the cache's memory usage."""
 
 
 def extract(resource: Resource) -> Extract:
-    """Returns a function that extracts an object's `Facts`: the labels and fields that the watch cache keeps
-    decoded.
+    """Returns a function that extracts an object's `Facts`, which are its labels and selectable fields.
+
+    The watch cache keeps these, so that it can evaluate selectors without decoding the object.
     """
     fields = (NAMESPACE, *resource.selectable_fields)
     readers = (*resource.selectable_fields.values(), *resource.indexes.values())
@@ -76,11 +81,10 @@ def predicate(query: ListQuery) -> Predicate | None:
 
 
 def single_key(resource: Resource, namespace: str, query: ListQuery) -> str | None:
-    """Returns the storage key of the only object that can match, if the query is a consistent list that
-    selects one name.
+    """Returns an object's storage key if the query selects that one object by name, and None otherwise.
 
-    Returns None for paginated queries and queries at a specific resourceVersion, which are served as ordinary
-    lists.
+    The caller can then read the object directly instead of scanning the collection. This shortcut isn't used
+    for queries that are paginated or specify a resourceVersion.
     """
     if query.limit or query.continue_token or query.resource_version is not None or query.match:
         return None

@@ -1,7 +1,7 @@
 """Implements server-side apply, which is an update if the object exists and a create otherwise.
 
-If another request creates or deletes the object in the meantime, the apply starts over and takes the other
-path.
+If another request creates or deletes the object in the meantime, the apply starts over, so a create can turn
+into an update and vice versa.
 """
 
 from admission.attributes import FieldOwners
@@ -107,7 +107,10 @@ def _shape(resource: Resource, obj: Object) -> None:
 
 
 def _refuse_uid(resource: Resource, target: Target, obj: Object) -> None:
-    """Refuses to create an object from a configuration that has a uid, because a uid refers to an existing object."""
+    """Refuses a server-side apply that specifies a uid when the object doesn't exist.
+
+    The uid shows that the client meant to update a particular object, not to create a new one.
+    """
     if uid := obj["metadata"].get("uid"):
         raise errors.conflict(
             resource,

@@ -155,10 +155,10 @@ class Store:
     async def _write(
         self, verb: str, name: str, carry_out: Callable[[], Awaitable[T]], size: int = 0
     ) -> T:
-        """Runs a mutating verb, after checking that the resource supports it, and translates any storage
-        errors.
+        """Runs a mutating operation, and translates any storage errors into API errors.
 
-        `size` is the size of the request body, which stays in memory until the operation finishes.
+        Raises a 405 error if the resource doesn't support `verb`. `size` is the size of the request body,
+        which stays in memory until the operation finishes.
         """
         if verb not in self.resource.verbs:
             raise errors.method_not_allowed(self.resource, verb)

@@ -29,7 +29,7 @@ Validate = Callable[[Attributes], Awaitable[None]]
 """Runs the validating admission plugins. It modifies nothing, and raises StatusError to refuse."""
 
 ATTEMPTS = 5
-"""How many times a request is attempted when other replicas keep changing its object first."""
+"""The maximum number of attempts for a request that keeps conflicting with changes made by other replicas."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +73,10 @@ class StoreOptions:
         return known.record
 
     async def is_current(self, key: str, record: Record | None) -> bool:
-        """Checks with etcd that the record is still the latest version. Call this before basing a refusal or
-        no-op on it.
+        """Asks etcd whether `record` is still the latest version of the object. None means that it doesn't
+        exist.
+
+        Call this before refusing a request or treating it as a no-op. Neither involves a commit, which would
+        otherwise detect a stale record.
         """
         return await self.transactor.confirm({key: record.mod_revision if record else 0})

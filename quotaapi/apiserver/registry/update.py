@@ -1,6 +1,6 @@
-"""Updates and patches objects. Both use the same code, because a patch is an update based on the newest
-object.
+"""Updates and patches objects.
 
+Both use the same code, because a patch is just an update whose content is computed from the stored object.
 The steps are:
 
     update, patch    build the desired object
@@ -8,7 +8,7 @@ The steps are:
     store.mutate     runs mutating admission
     _finish          applies defaults, validates the object, and sets managedFields
     store.validate   runs validating admission
-    _commit          runs the final admission, which commits the object, while the object is locked
+    _commit          runs the last admission step, which commits the object while it is locked
 
 `guaranteed_update` repeats these steps if the object changes in the meantime. `_begin` and `_finish` touch no
 shared state, so they run in a thread if the object is large.
@@ -47,7 +47,7 @@ from quotaapi.apiserver.registry.store_options import Mutate, StoreOptions
 
 @valueclass
 class Target:
-    """Identifies the object to update and the user who is updating it. `size` is the request body's `Decoded.size`."""
+    """Describes an update request: the object to update, the user, the options, and the body's size in bytes."""
 
     user: UserInfo
     namespace: str
@@ -61,8 +61,8 @@ class Target:
 class Desired:
     """The object that the client wants to store, after decoding.
 
-    `given` contains the managedFields that the client sent. `entries` contains managedFields that have
-    already been computed, as they are for a server-side apply.
+    `given` contains the managedFields that the client sent. For a server-side apply, the new managedFields
+    have already been computed, and are in `entries`.
     """
 
     obj: Object
@@ -170,9 +170,10 @@ async def revise(store: StoreOptions, target: Target, build: Build) -> Written |
 
 
 class OutdatedError(Exception):
-    """Raised when the client's resourceVersion is older than the newest known one.
+    """Raised when the client's resourceVersion is older than the newest one that this server knows.
 
-    This conflict doesn't have to be confirmed with etcd, because versions never decrease.
+    Unlike other refusals, this one needn't be checked against etcd. Versions never decrease, so the client's
+    is stale even if the server's own copy is, too.
     """
 
 
@@ -287,10 +288,10 @@ def updated(new: Object, record: Record, committed: Committed | None) -> Written
 
 
 def removed(last: Object, record: Record) -> Written:
-    """Returns the result of an update that deleted the object, with the object's last state and last
-    resourceVersion.
+    """Returns the result of an update that deleted the object by removing its last finalizer.
 
-    Only watchers see the resourceVersion of the deletion itself.
+    The result contains the object's last state, with the resourceVersion from before the deletion. Only
+    watchers see the resourceVersion of the deletion itself.
     """
     return Written(encode_body(last), record.resource_version, record.header, removed=True)
 
@@ -344,8 +345,9 @@ def _invalid_version(resource: Resource, name: str, value: object, why: str) -> 
 def _check_version(resource: Resource, wanted: Object, name: str, record: Record) -> None:
     """Checks that the client's resourceVersion matches the stored record.
 
-    Raises OutdatedError if it is definitely stale. Any other problem is a StatusError, which is confirmed
-    with etcd.
+    Raises OutdatedError if the client's version is older, and StatusError if it is newer, missing or
+    malformed. A newer version may mean that our own record is stale, so `guaranteed_update` checks with etcd
+    before it passes a StatusError on.
     """
     text = wanted["metadata"].get("resourceVersion", "0")
     try:

@@ -54,8 +54,10 @@ _FAIL_OPEN = metrics.counter(
 
 @valueclass
 class Invocation:
-    """One call to a webhook. `round` (1 for a reinvocation) and `index` are used in the keys of its audit
-    annotations.
+    """One call to a webhook.
+
+    `round` is 0 for the first call, and 1 if the webhook is being reinvoked. Together with `index`, the
+    webhook's position, it forms the keys of the call's audit annotations.
     """
 
     webhook: ConfiguredWebhook
@@ -74,8 +76,8 @@ class Invocation:
 class WebhookCaller:
     """Calls webhooks, and applies their responses and failure policies.
 
-    If a webhook already has `max_calls` calls outstanding, further requests get a 429 regardless of its
-    failure policy. Otherwise a flood of requests could be used to bypass the webhook.
+    If a webhook already has `max_calls` calls outstanding, further requests get a 429. This applies even with
+    `failurePolicy: Ignore`, because anyone could otherwise bypass the webhook by flooding it with requests.
     """
 
     def __init__(self, client: WebhookClient, offload: ThreadOffload, max_calls: int) -> None:
@@ -85,11 +87,11 @@ class WebhookCaller:
         self._unanswered: Counter[tuple[str, str]] = Counter()
 
     def waiting(self) -> int:
-        """Returns the number of requests that are waiting for a webhook. These don't count towards the
+        """Returns the number of API requests that are waiting for a webhook, which are exempt from the
         in-flight limit.
 
-        A request can wait for several webhooks at once, so only the webhook with the most outstanding calls
-        is counted.
+        One request can wait for several webhooks at once. To avoid counting it twice, this returns the number
+        of calls to the busiest webhook rather than the sum.
         """
         return max(self._unanswered.values()) if self._unanswered else 0
 

@@ -24,9 +24,9 @@ _log = logging.getLogger(__name__)
 class ConfiguredWebhook:
     """One webhook from a webhook configuration object.
 
-    `index` is its position among all mutating or all validating webhooks. `ca_bundle` is base64-encoded PEM,
-    or empty to use the system's CAs. `selector_error` is set if a selector is invalid, which an old release
-    of kube-apiserver may have allowed.
+    `index` is its position among all webhooks of the same type (mutating or validating). `ca_bundle` is
+    base64-encoded PEM, or empty to use the system's CAs. `selector_error` describes an invalid selector, if
+    there is one. That can happen because old releases of kube-apiserver accepted them.
     """
 
     name: str
@@ -92,9 +92,10 @@ class ConfiguredWebhooks:
         return True
 
     async def matches(self, webhook: ConfiguredWebhook, attributes: Attributes) -> bool:
-        """Returns whether a webhook `selects` the request and all of its matchConditions are true.
+        """Returns whether to call a webhook, based on its rules, selectors and matchConditions.
 
-        Raises StatusError if that can't be determined and the request must be refused.
+        If a matchCondition can't be evaluated, a webhook with `failurePolicy: Ignore` is skipped. Any other
+        error raises StatusError, which refuses the request.
         """
         if not await self.selects(webhook, attributes):
             return False
@@ -150,7 +151,10 @@ class ConfiguredWebhooks:
 
 
 def _url(client_config: Object) -> str:
-    """Returns a webhook's URL. A service is addressed by its DNS name, for which its certificate must be valid."""
+    """Returns the URL of a webhook.
+
+    A Service is addressed as `NAME.NAMESPACE.svc`, so the webhook's certificate must be valid for that name.
+    """
     service = client_config.get("service")
     if service is None:
         return str(client_config["url"])

@@ -13,7 +13,10 @@ from quotaapi.apiserver.webhooks.configured import ConfiguredWebhook
 from quotaapi.apiserver.webhooks.review import CallError
 
 MAX_RESPONSE_BYTES: Final = 5 * 1024 * 1024
-"""The maximum size of a webhook's response. It fits a base64-encoded patch that replaces the largest request body."""
+"""The maximum size of a webhook's response.
+
+This is enough for a base64-encoded patch that replaces an entire object of the maximum size.
+"""
 
 _HEADERS: Final = {
     "Accept": "application/json, */*",

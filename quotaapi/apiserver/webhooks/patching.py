@@ -36,7 +36,12 @@ _INVALID_ENTRIES: Final = (
 
 
 def draft_of(attributes: WriteAttributes) -> WriteAttributes:
-    """Returns the attributes as kube-apiserver would show them to a webhook, with a shallow copy of the object."""
+    """Returns a draft of the request for mutating webhooks, in which the object looks as it would in
+    kube-apiserver.
+
+    For example, a new object has no uid or generated name yet. The draft contains a shallow copy of the
+    object.
+    """
     obj = metadata.shallow_copy(attributes.obj)
     sent = attributes.sent or attributes.obj
     shown = obj["metadata"]
@@ -89,12 +94,12 @@ def patched(draft: WriteAttributes, patch: Patch, webhook: str) -> Object | None
 
 
 def adopt(attributes: WriteAttributes, new: Object) -> None:
-    """Replaces the contents of `attributes.obj` with `new`, a result of `patched` that must not be used
-    afterwards.
+    """Replaces the contents of `attributes.obj` with `new`, which is the object that the webhooks have
+    patched.
 
     Unknown fields and changes to server-controlled fields are dropped. Raises StatusError if a field has the
     wrong type, or if the namespace or resourceVersion was changed. Renaming an existing object is refused
-    later, by validation.
+    later, by validation. The caller must not use `new` afterwards.
     """
     resource = attributes.resource
     owners = attributes.owners

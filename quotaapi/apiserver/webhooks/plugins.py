@@ -16,10 +16,12 @@ from quotaapi.apiserver.webhooks.patching import adopt, draft_of
 class MutatingAdmissionWebhook:
     """Calls mutating webhooks one after another, passing each one the result of the previous one.
 
-    If a webhook changes the object, the `built_in` mutating plugins run again. A second round then calls each
-    webhook with `reinvocationPolicy: IfNeeded` if the object has changed since that webhook saw it. Unlike in
-    kube-apiserver, the built-in plugins also run after the second round, so that no webhook can override the
-    fields that they set.
+    If any webhook changes the object, the server's own mutating plugins (`built_in`) run again, followed by a
+    second round of webhooks. A webhook is only called a second time if it has `reinvocationPolicy: IfNeeded`
+    and the object has changed since its first call.
+
+    Unlike in kube-apiserver, the built-in plugins also run after the second round, so that no webhook can
+    override the fields that they set.
     """
 
     def __init__(
@@ -82,7 +84,11 @@ class MutatingAdmissionWebhook:
         return True
 
     async def _adopt(self, attributes: Attributes, draft: Attributes) -> bool:
-        """Replaces the object with the draft, runs the built-in plugins, and returns whether they changed it."""
+        """Copies the webhooks' changes from `draft` to the real object, and runs the built-in mutating
+        plugins again.
+
+        Returns whether those plugins changed the object any further.
+        """
         if isinstance(attributes, DeleteAttributes) or draft.obj is None:
             return False
         await self._caller.offload.run_if_large(_size(draft), adopt, attributes, draft.obj)

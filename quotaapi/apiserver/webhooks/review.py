@@ -1,4 +1,4 @@
-"""Builds the AdmissionReview for a webhook, and validates the one that it returns."""
+"""Builds the AdmissionReview that is sent to a webhook, and parses and validates the webhook's response."""
 
 import base64
 import re
@@ -25,7 +25,11 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 
 class CallError(Exception):
-    """Raised when a webhook gives no usable response, so that its failure policy applies. `code` is a metric label."""
+    """Raised when a call to a webhook fails or its response is unusable.
+
+    The webhook's failure policy then decides whether the request is refused. `code` is the HTTP status to
+    record in metrics.
+    """
 
     def __init__(self, why: str, code: int = 503) -> None:
         super().__init__(why)
@@ -34,8 +38,10 @@ class CallError(Exception):
 
 @valueclass
 class AdmissionResponse:
-    """A webhook's decision. `denial` is None if the request is allowed, and `patch` is None if `operations`
-    is empty.
+    """A webhook's decision about a request.
+
+    `denial` is the error to send to the client, or None if the request is allowed. `operations` are the
+    webhook's JSON patch operations, and `patch` is their parsed form, or None if there are none.
     """
 
     denial: StatusError | None

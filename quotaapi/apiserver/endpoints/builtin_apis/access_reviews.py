@@ -52,8 +52,9 @@ _PROTOBUF: Final[Mapping[str, protobuf.Fields]] = {
     _RULES: {2: ("spec", {1: ("namespace", _TEXT)})},
     _SUBJECT: {},
 }
-"""The protobuf field numbers of each kind. Newer versions of kubectl send these as protobuf, but accept JSON
-responses.
+"""The protobuf field numbers of each kind of review.
+
+Newer versions of kubectl send reviews as protobuf. They accept JSON responses, so we only need to decode it.
 """
 
 Answer = Callable[[Exchange, Object], Awaitable[Object]]
@@ -178,8 +179,10 @@ def _texts(given: Any, names: tuple[str, ...]) -> dict[str, str]:
 
 
 def _rules(*, everything: bool) -> Object:
-    """Returns the status of a SelfSubjectRulesReview. It is always complete, as a stand-alone server grants
-    all or nothing.
+    """Returns the status of a SelfSubjectRulesReview.
+
+    A stand-alone server grants a user either all permissions or none, so the list of rules is never marked as
+    incomplete.
     """
     if not everything:
         return {"resourceRules": [], "nonResourceRules": [], "incomplete": False}

@@ -24,16 +24,18 @@ Find = Callable[[RequestInfo], Handler | None]
 
 
 def nothing(info: RequestInfo) -> Handler | None:
-    """A `Find` function that never finds a handler. It is used behind kube-apiserver, which serves these APIs
-    itself.
+    """Always returns None, meaning that there is no handler for the request.
+
+    It replaces `finder` when the server runs behind kube-apiserver, which serves the built-in APIs itself.
     """
     del info
     return None
 
 
 def finder(authorizer: Authorizer) -> Find:
-    """Returns a function that looks up the handler for a request outside the API group. It returns None if
-    there is none.
+    """Returns a function that looks up the handler for a request to one of the built-in APIs.
+
+    That function returns None if the request has no handler.
     """
     posted = actions(authorizer)
 

@@ -1,7 +1,7 @@
 """Serves aggregated discovery, which lists every group, version and resource in one document.
 
-It is sent to clients that ask for it. kube-apiserver requests it from extension API servers, sending the ETag
-of its cached copy.
+Clients ask for this format in their Accept header. kube-apiserver is one of them: it fetches the document
+from each extension API server, and sends the ETag of its cached copy to find out whether it has changed.
 """
 
 from collections.abc import Mapping, Sequence

@@ -21,8 +21,9 @@ _KUBERNETES_MINOR = "36"
 
 
 def pages(group: ApiGroup, more_paths: Sequence[str]) -> Mapping[str, Handler]:
-    """Returns the handlers for the discovery documents, keyed by path. The list at the root also includes
-    `more_paths`.
+    """Returns the handlers for the discovery documents, keyed by path.
+
+    The document at `/` lists these paths, along with the ones in `more_paths`.
     """
     served = group.group_version
     documents: dict[str, Object] = {
@@ -50,11 +51,10 @@ def _document(document: Object) -> Handler:
 
 
 def _without_shapes(exchange: Exchange) -> str:
-    """Removes the aggregated discovery media types from the Accept header, so that the legacy document is
-    served.
+    """Returns the request's Accept header without the media types that ask for aggregated discovery.
 
-    kubectl prefers `application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList`, and uses the
-    Content-Type to tell which of the two formats it received.
+    kubectl prefers `application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList`. It is safe to send
+    the legacy document instead, because kubectl checks the Content-Type to see which format it received.
     """
     clauses = exchange.header("Accept").split(",")
     plain = [clause for clause in clauses if "as=" not in clause.lower()]

@@ -13,8 +13,9 @@ from quotaapi.apiserver.endpoints.request.exchange import Exchange
 from quotaapi.apiserver.endpoints.response import respond
 
 Check = Callable[[], str]
-"""A health check. It returns "" or the reason for its failure, which is only logged because probes aren't
-authenticated.
+"""A health check, which returns an empty string if it passes, and otherwise the reason for its failure.
+
+The reason is logged but not sent to the client, because the health endpoints need no authentication.
 """
 
 Groups = Mapping[str, Mapping[str, Check]]

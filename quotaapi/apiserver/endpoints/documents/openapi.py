@@ -32,8 +32,9 @@ _PROTOBUF_V2: Final = (
     gnostic.MEDIA_TYPE,
     "application/com.github.proto-openapi.spec.v2@v1.0+protobuf",
 )
-"""The protobuf media types for OpenAPI v2. kubectl requests the second, older one, even though Go can't parse
-that name.
+"""The protobuf media types that a client may request for OpenAPI v2.
+
+kubectl requests the second, older name. Go can't parse that name, so responses always use the first.
 """
 
 _YEAR: Final = timedelta(days=365)

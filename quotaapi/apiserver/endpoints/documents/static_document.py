@@ -12,7 +12,7 @@ from quotaapi.apiserver.endpoints.response import respond
 from quotaapi.apiserver.endpoints.response.streaming import accepts_gzip
 
 _LEAST_GZIPPED_BYTES: Final = 1400
-"""A document that fits into one packet gains nothing from compression."""
+"""The minimum size for compressing a document. A smaller one fits into a single packet anyway."""
 
 
 @dataclass(frozen=True, slots=True)

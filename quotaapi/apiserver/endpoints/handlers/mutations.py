@@ -1,9 +1,9 @@
 """Runs mutating requests in tasks that belong to the server rather than to the client's connection.
 
 A mutation (a create, update, patch or delete) must not be cancelled when its client disconnects. Its
-transaction may already be on its way to etcd, and other requests depend on its locks and its batch. So the
-handler starts the mutation in a separate task and waits for it. A disconnect cancels the wait, but not the
-mutation.
+transaction may already be on its way to etcd. Other requests may also be waiting for its locks, or be part of
+the same admission batch. So the handler starts the mutation in a separate task and waits for it. A disconnect
+cancels the wait, but not the mutation.
 """
 
 import asyncio
@@ -124,10 +124,10 @@ class Mutations:
             self._idle.set()
 
     def cut_off(self) -> None:
-        """Cancels all running mutations and refuses new ones. Call this when etcd is no longer reachable.
+        """Cancels all running mutations and refuses new ones.
 
-        New requests can still arrive afterwards, on connections whose TLS handshake finished after the
-        shutdown.
+        Call this at shutdown, once etcd is no longer reachable. New mutations have to be refused because a
+        request can still arrive then, on a connection whose TLS handshake finished late.
         """
         self._ended = True
         for write in self._writes:

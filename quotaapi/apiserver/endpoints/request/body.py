@@ -1,4 +1,4 @@
-"""Decodes request bodies. A body that can't be decoded gets the same error message as from kube-apiserver."""
+"""Decodes request bodies. If a body is invalid, the client gets the same error message as from kube-apiserver."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, Final, TypeVar
@@ -81,7 +81,10 @@ def _unrecognized(kind: str, why: str, data: bytes) -> errors.StatusError:
 
 
 def _summary(data: bytes) -> str:
-    """Returns the start of a body as kube-apiserver quotes it: as text if it looks like JSON, else in hex."""
+    """Returns the first bytes of a body, for quoting in an error message.
+
+    As in kube-apiserver, they are shown as text if the body looks like JSON, and in hex otherwise.
+    """
     if not data:
         return "<empty>"
     shown = data[:_SHOWN_BYTES]

@@ -1,9 +1,11 @@
 """Reads DeleteOptions from the body or the query string of a DELETE request.
 
-As in kube-apiserver, the query string is ignored if there is a body. There are two differences: the query
-string is still validated, so that a partly invalid request deletes nothing, and a dry run can be requested in
-either place. `releaseFinalizer` isn't a field of Kubernetes' DeleteOptions, so it is only read from the query
-string.
+If there is a body, the options come from the body rather than the query string, as in kube-apiserver. Unlike
+kube-apiserver, we still use the query string for the following:
+
+* It is validated, so that a partly invalid request deletes nothing.
+* A dry run can be requested in either place.
+* `releaseFinalizer` is only read from the query string, because Kubernetes' DeleteOptions has no such field.
 """
 
 from collections.abc import Mapping, Sequence

@@ -18,7 +18,10 @@ MAX_BODY_BYTES = 3 * 1024 * 1024
 """The maximum size of a request body, which is the same as in kube-apiserver."""
 
 BODY_SECONDS = 30.0
-"""How long a body may take to arrive. This is less than the request timeout, so that the client gets a response."""
+"""How long a request body may take to arrive.
+
+This is shorter than the request timeout, so that there is still time to send the client an error.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,10 +36,13 @@ class BatchItem:
 class Exchange:
     """An HTTP request, together with the state that filters and handlers share while they process it.
 
-    `user` is anonymous until authentication has run. `audit` is None if the request isn't audited. `warnings`
-    is used for streamed responses, whose headers are sent before the handler can add warnings to them. If
-    `item` is set, this is one item of a batch. In that case `request` is the batch request, and the handler
-    must return a complete response rather than write it to the connection.
+    * `user` is anonymous until authentication has run.
+    * `audit` is None if the request isn't audited.
+    * `warnings` are added to the headers of a streamed response. The handler must set them before streaming
+      begins.
+    * `item` is set if this request is one item of a batch (see `filters.batches`). In that case, `request` is
+      the request for the whole batch, and the handler must return a complete response rather than write it to
+      the connection.
     """
 
     request: web.BaseRequest
@@ -61,8 +67,8 @@ async def read_body(exchange: Exchange) -> bytes:
     """Reads and returns the whole request body.
 
     Raises a 413 error as soon as the body exceeds the size limit, without reading the rest. Raises a 408
-    error if it takes longer than BODY_SECONDS to arrive, and a 429 error for a large body if too many others
-    are being received.
+    error if it takes longer than BODY_SECONDS to arrive. Raises a 429 error if the body is large and the
+    server is already receiving too many large bodies.
     """
     if exchange.item:
         return exchange.item.body

@@ -15,9 +15,9 @@ YAML = "application/yaml"
 MEDIA_TYPES = (JSON, YAML)
 
 _LONGEST_REMEMBERED = 512
-"""Longer headers are not cached, so that the cache is bounded in bytes."""
+"""The maximum length of an Accept header whose result is cached. This limits the cache's memory usage."""
 _MAX_CLAUSES = 100
-"""Any further clauses in an Accept header are ignored. Without this limit, a header could contain 32,000 of them."""
+"""How many clauses of an Accept header are read. The rest are ignored, as a header could contain 32,000."""
 
 
 class Shape(StrEnum):
@@ -125,7 +125,11 @@ def _shape(parameters: dict[str, str]) -> Shape | None:
 
 
 def streamed(header: str) -> Representation:
-    """Returns the representation to use for a watch. It is always JSON lines, because YAML has no framing."""
+    """Returns the representation to use for a watch, based on the Accept header.
+
+    A watch is always sent as lines of JSON, because YAML has no framing to separate the events. Raises a 406
+    error if the client doesn't accept JSON.
+    """
     found = accepted(header)
     if not found.yaml:
         return found
@@ -136,8 +140,9 @@ def streamed(header: str) -> Representation:
 
 
 def body_type(header: str, allowed: Sequence[str], default: str = JSON) -> str:
-    """Returns the media type in a Content-Type header. If it isn't allowed, raises a 415 error that lists
-    those that are.
+    """Returns the media type in a Content-Type header, or `default` if the header is empty.
+
+    Raises a 415 error if the type isn't in `allowed`.
     """
     if header in allowed:
         return header

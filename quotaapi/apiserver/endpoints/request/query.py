@@ -29,11 +29,10 @@ EMPTY: Final[Query] = {}
 
 
 def parse(text: str) -> Query:
-    """Parses a query string into a mapping of parameters to their values. Raises a 400 error if a parameter
-    is invalid.
+    """Parses a query string into a mapping of parameters to their values.
 
-    Go's parser drops invalid parameters instead, but a request that loses its selector would select
-    everything.
+    Raises a 400 error if a parameter is invalid. Go's parser silently drops such parameters, which is
+    dangerous: a request whose selector is dropped would apply to every object.
     """
     if not text:
         return EMPTY
@@ -144,8 +143,9 @@ def patch_options(text: str, user_agent: str) -> WriteOptions:
 
 
 def apply_options(text: str) -> WriteOptions:
-    """Parses the options of a server-side apply. It requires fieldManager, and is the only patch that accepts
-    `force`.
+    """Parses the options of a server-side apply.
+
+    Unlike other patches, it requires the `fieldManager` parameter and accepts `force`.
     """
     return _write_options("PatchOptions", text, "", applies=True)
 

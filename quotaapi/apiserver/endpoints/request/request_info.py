@@ -13,8 +13,9 @@ _WATCH_VALUES_OFF: Final = ("0", "false")
 MAX_PARAMETERS: Final = 100
 _MAX_ESCAPED_PATH: Final = 4096
 _UNESCAPED_CHARACTERS: Final = 16
-"""How many characters of a parameter's name and value to unescape. This is enough for a fully escaped `watch`
-or `false`.
+"""How many characters of a query parameter's name and value are unescaped when looking for `watch=false`.
+
+This is enough for `watch` or `false`, even if every character is escaped.
 """
 
 
@@ -22,10 +23,14 @@ or `false`.
 class RequestInfo:
     """The verb and the target object of a request, as derived from its method and URL.
 
-    For paths outside the API group, `resource` is empty and only `path` is relevant. `verb` is a Kubernetes
-    verb such as `list`, `watch` or `deletecollection`. For other paths and methods, it is the HTTP method in
-    lower case. `valid` is False if the path can't refer to anything, because it has an empty segment, an
-    escaped slash or invalid UTF-8, or because it contains escapes and is longer than 4,096 characters.
+    For a request to this server's API group, `verb` is a Kubernetes verb such as `list`, `watch` or
+    `deletecollection`. If no such verb applies, it is the HTTP method in lower case. For paths outside the
+    API group, `resource` is empty and only `path` is relevant.
+
+    `valid` is False if the path is malformed, which means one of the following:
+
+    * It has an empty segment, an escaped slash or invalid UTF-8.
+    * It contains escapes and is longer than 4,096 characters.
     """
 
     method: str
@@ -68,7 +73,7 @@ def parse(method: str, target: str, served: GroupVersion) -> RequestInfo:
 
 
 def _decode(part: str) -> str | None:
-    """Returns the unescaped segment, or None if it cannot be a name."""
+    """Unescapes one segment of a URL path. Returns None if the result contains a slash or isn't valid UTF-8."""
     try:
         text = unquote_to_bytes(part).decode()
     except UnicodeDecodeError:

@@ -1,7 +1,7 @@
-"""Encodes lists in chunks, so that the event loop can serve other requests in between.
+"""Encodes long lists in chunks, so that the event loop can serve other requests in between.
 
-Only one chunk's items exist as Python objects at a time. With tens of thousands of items, the garbage
-collector would block the event loop for a twentieth of a second while it traverses them.
+Items are decoded into Python objects only one chunk at a time. If tens of thousands were decoded at once, the
+garbage collector would block the event loop for about 50 ms while traversing them.
 """
 
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -15,14 +15,15 @@ from quotaapi.apiserver.endpoints.response.streaming import PIECE_BYTES, Bytes
 from quotaapi.apiserver.offload import ThreadOffload, in_parts
 
 _YAML_PART_BYTES: Final = 8 * 1024
-"""Encoding this much as YAML takes about five milliseconds."""
+"""The chunk size for YAML responses. Encoding one chunk takes about five milliseconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class LongObject:
-    """An object with one long list field, whose items `make` builds from `records` on demand.
+    """A response object that has one long list field, such as the `items` of a list or the `rows` of a Table.
 
-    `around` is the object as it would look with no records, and `long` is the name of the list field.
+    `long` is the name of that field, and `around` is the object as it would look with no entries in it. The
+    entries are built on demand, by passing some of the `records` to `make`.
     """
 
     around: Object
@@ -50,8 +51,9 @@ class LongObject:
 
 
 async def stored_parts(head: bytes, records: Sequence[Record]) -> AsyncIterator[Bytes]:
-    """Yields a JSON list in chunks, using the records' stored JSON. `head` is the text up to the items'
-    opening bracket.
+    """Yields a list response in chunks, reusing the JSON that is stored in each record.
+
+    `head` is the start of the response, up to and including `"items":[`.
     """
     yield head
     separator = b""

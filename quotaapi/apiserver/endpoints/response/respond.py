@@ -43,8 +43,9 @@ def headers(exchange: Exchange, content_type: str = JSON) -> Headers:
 def raw(
     exchange: Exchange, body: bytes, *, status: int = 200, content_type: str = JSON
 ) -> web.Response:
-    """Returns a response with an already encoded body, which should be no larger than one object. Use
-    `stream` otherwise.
+    """Returns a response whose body is already encoded.
+
+    The body should contain at most one object. For anything larger, use `stream`.
     """
     if exchange.audit is not None:
         exchange.audit.set_response(Body(body, content_type == YAML))
@@ -115,8 +116,10 @@ def failure(exchange: Exchange, error: StatusError) -> web.Response:
 
 
 def unexpected(exchange: Exchange) -> StatusError:
-    """Returns the error to send for an unexpected exception. It includes the audit ID, for finding the
-    details in the log.
+    """Returns the error to send to the client after an unexpected exception.
+
+    The message includes the request's audit ID, which an administrator can use to find the details in the
+    log.
     """
     return errors.internal_error(f"unexpected server error, request {exchange.audit_id}")
 

@@ -20,14 +20,19 @@ from aiohttp import web
 Bytes = bytes | memoryview
 
 PIECE_BYTES: Final = 64 * 1024
-"""The maximum size of one socket write. TLS keeps a buffer the size of a connection's largest write until it closes."""
+"""The maximum size of one socket write.
+
+Writes are kept small because TLS allocates a buffer for the largest one, and keeps it until the connection
+closes.
+"""
 
 MIN_GZIP_BYTES: Final = 128 * 1024
-"""Shorter responses are not compressed, as in kube-apiserver."""
+"""The minimum size for compressing a response, which is the same as in kube-apiserver."""
 
 _GZIP_LEVEL: Final = 1
-"""Even the fastest level shrinks a list to a tenth of its size. aiohttp's own compression doesn't let us set
-the level.
+"""The fastest gzip level, which still shrinks a list to a tenth of its size.
+
+We compress responses ourselves, because aiohttp doesn't let us choose the level.
 """
 
 _GZIP_FORMAT: Final = 16 + zlib.MAX_WBITS

@@ -134,8 +134,9 @@ class Tables:
 
     @property
     def second(self) -> int:
-        """The current time in whole seconds. Ages are only this precise, so an object's row doesn't change
-        within a second.
+        """The current time in whole seconds.
+
+        Tables show ages to the second, so an object's row can be reused as long as this value stays the same.
         """
         return int(self._clock().timestamp())
 

@@ -1,8 +1,8 @@
-"""Encodes watch events as lines of JSON, doing the work only once for all watches.
+"""Encodes watch events as lines of JSON. Each event is encoded only once, however many clients are watching.
 
-Most watches ask for whole objects. Those were already encoded when they were stored, so a line is assembled
-from memory views of the record. Tables and PartialObjectMetadata require decoding the object. The first watch
-that needs such a line builds it, and the others find it in a cache.
+Most watches ask for whole objects. The objects are stored as JSON, so their lines are assembled from the
+stored bytes without copying them. For Tables and PartialObjectMetadata, the object has to be decoded and
+converted. The first watch that needs such a line builds it, and the others find it in a cache.
 """
 
 from collections.abc import Sequence
@@ -34,8 +34,11 @@ Change = tuple[str, Record]
 
 
 def event_type(event: Event, predicate: Predicate | None) -> str:
-    """Returns the event's type (ADDED, MODIFIED or DELETED) for a watcher with this selector, or "" if it
-    isn't visible.
+    """Returns the event's type as seen by a watcher whose selector is `predicate`.
+
+    The type is ADDED, MODIFIED or DELETED, depending on whether the object matches the selector before and
+    after the change. If it matches in neither case, the result is an empty string, and the event shouldn't be
+    sent.
     """
     previous = event.previous_facts
     facts = event.facts
@@ -116,7 +119,10 @@ class WatchEncoder:
         self._columns_due = tables is not None
 
     def bytes_to_decode(self, changes: Sequence[Change]) -> int:
-        """Returns how many bytes `encode` would have to decode."""
+        """Returns how many bytes of stored JSON `encode` would have to decode for these changes.
+
+        The caller uses this to decide whether to run `encode` in a thread.
+        """
         if self._plain:
             return 0
         form = self._cached_form()
@@ -147,8 +153,10 @@ class WatchEncoder:
         return line
 
     def _cached_form(self) -> str:
-        """Returns the cache key for this output format. Table rows show an age, so they are only shared
-        within one second.
+        """Returns the cache key for this watch's output format.
+
+        For Tables, the key includes the current second, because the rows show the objects' ages and soon
+        become outdated.
         """
         return self._form if self._tables is None else f"{self._form}/{self._tables.second}"
 

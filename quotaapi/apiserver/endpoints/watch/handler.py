@@ -195,11 +195,13 @@ class _WatchServer:
         await self.response.write(line)
 
     async def fail(self, exchange: Exchange, error: StatusError) -> None:
-        """Reports an error, by raising it if the response hasn't started, and otherwise by sending it as the
-        last event.
+        """Reports an error to the client of this watch.
 
-        A 410 Gone error is always reported in the stream, as in kube-apiserver. If events are only
-        temporarily unavailable, a stream that has already started simply ends.
+        If the response hasn't started yet, the error is raised, so that it becomes the HTTP status.
+        Otherwise, it is sent as a final ERROR event. There are two special cases:
+
+        * A 410 Gone error is always sent as an event, as in kube-apiserver.
+        * A 503 error simply ends a stream that has already started, so that the client resumes the watch.
         """
         if not self.response.prepared:
             if error.code != HTTPStatus.GONE:

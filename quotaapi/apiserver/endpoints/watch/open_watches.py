@@ -76,8 +76,10 @@ class OpenWatches:
         return self._counts(resource.group, resource.version, resource.plural)
 
     def end(self) -> None:
-        """Ends all watches at shutdown. Waiting watches get a TimeoutError now, and later ones get it as soon
-        as they wait.
+        """Ends all watches at shutdown.
+
+        Watches that are waiting inside `interruptible` get a TimeoutError now. The others get one as soon as
+        they enter it.
         """
         self._ended = True
         instant = asyncio.get_running_loop().time()

@@ -29,8 +29,9 @@ _MAX_USER_AGENT: Final = 1024
 _END: Final = b"}\n"
 
 _MAX_FORWARDED = 100
-"""How many X-Forwarded-For entries to keep, out of a possible 32,000. We keep the last ones, because proxies
-append theirs.
+"""The maximum number of X-Forwarded-For entries in an event. A client could send as many as 32,000.
+
+We keep the last entries, because each proxy adds its entry at the end.
 """
 
 
@@ -62,14 +63,18 @@ class Body:
 
 @valueclass
 class EventWithBodies:
-    """An event whose bodies still have to be encoded by the log's thread. `head` is the encoded event without them."""
+    """An audit event that includes a request or response body.
+
+    Encoding the bodies can be slow, so it is left to the audit log's thread. `head` is the rest of the event,
+    already encoded.
+    """
 
     head: bytes
     bodies: Mapping[str, Body]
     omit_managed_fields: bool = False
 
     def __len__(self) -> int:
-        """Estimates the length of the line."""
+        """Returns the approximate size of the encoded event, in bytes."""
         return len(self.head) + sum(len(body.data) for body in self.bodies.values())
 
     def line(self) -> bytes:
@@ -272,11 +277,10 @@ def _list(value: Any) -> list[Any]:
 
 
 def source_ips(headers: Mapping[str, str], remote: str | None) -> list[str]:
-    """Returns an event's `sourceIPs`: the client, any proxies that claim to have forwarded the request, and
-    the peer.
+    """Returns the `sourceIPs` of an audit event: the client's address, followed by those of any proxies.
 
-    Only the last address is reliable, because clients can send arbitrary headers. Values that aren't IP
-    addresses are ignored.
+    Only the last address is reliable, because it comes from the connection itself. The others come from
+    headers, which clients can forge. Values that aren't IP addresses are ignored.
     """
     if "X-Forwarded-For" not in headers and "X-Real-Ip" not in headers:
         return [remote] if remote else []

@@ -1,8 +1,8 @@
 """Writes audit events in a background thread, so that requests never wait for the log.
 
-Each time the thread wakes up, it writes all events that have accumulated. It wakes only every GATHER_SECONDS
-and does little besides writing, because only one thread can run Python code at a time, so the event loop may
-have to wait whenever it runs. If the process is killed, any events that haven't been written yet are lost.
+The thread wakes up every GATHER_SECONDS and writes all events that have accumulated. It does as little as
+possible, because Python runs only one thread at a time, so the event loop may have to wait for it. If the
+process is killed, any events that haven't been written yet are lost.
 
 If the log can't be written, or can't keep up, requests aren't affected. Their events are dropped and counted.
 """

@@ -28,7 +28,8 @@ class TracingConfiguration:
     """The address of the OpenTelemetry collector, and the sampling rate.
 
     `endpoint` is the host and port of a collector that accepts OTLP over gRPC without TLS. `ratio` is the
-    fraction of requests to trace, in addition to the ones that are already part of a client's trace.
+    fraction of requests to trace. Requests that are already part of a client's trace are traced regardless of
+    the ratio.
     """
 
     endpoint: str
