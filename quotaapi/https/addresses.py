@@ -27,7 +27,11 @@ def bound_socket(address: str, port: int) -> socket.socket:
 
 
 def client_address(peer: str | None) -> str:
-    """Returns a client's IP address in its usual form. An IPv6 socket reports 10.0.0.1 as `::ffff:10.0.0.1`."""
+    """Returns a client's IP address, converting an IPv4-mapped address such as `::ffff:10.0.0.1` to
+    `10.0.0.1`.
+
+    A socket that listens on both IPv4 and IPv6 reports IPv4 clients in the mapped form.
+    """
     if not peer or not peer.startswith("::ffff:"):
         return peer or ""
     address = ip_address(peer)

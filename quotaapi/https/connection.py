@@ -1,9 +1,11 @@
 """Handles a single HTTP connection, adding limits for slow clients to aiohttp's protocol class.
 
 This is the only module that uses private attributes of aiohttp, which is why setup.cfg pins aiohttp's minor
-version. aiohttp has no public way to find out that a request's headers are complete (`_request_count`,
-`_waiter`), to limit how many requests it reads ahead (`_max_msg_queue_size`, `_msg_queue_resume_size`), or to
-cancel a handler (`_task_handler`).
+version. They are needed because aiohttp has no public way to:
+
+* find out that a request's headers are complete (`_request_count`, `_waiter`);
+* limit how many requests it reads ahead (`_max_msg_queue_size`, `_msg_queue_resume_size`);
+* cancel a handler (`_task_handler`).
 """
 
 import asyncio
@@ -26,7 +28,10 @@ HEAD_SECONDS: Final = 32.0
 """How long a client may take to send the request line and headers. kube-apiserver uses the same limit."""
 
 UNREAD_SECONDS: Final = 60.0
-"""A connection whose buffers stay full for this long is closed. It equals the default request timeout."""
+"""How long a client may leave its responses unread before its connection is closed.
+
+The time starts when the write buffer is full, and is the same as the default request timeout.
+"""
 
 WRITE_BUFFER_BYTES: Final = 64 * 1024
 """A connection's write buffer counts as full when it contains more than this many bytes."""
@@ -39,7 +44,7 @@ _SERVED_VERSIONS: Final = (HttpVersion11, HttpVersion10)
 
 
 class Request(web.BaseRequest):
-    """A request that records the client's HTTP version if the server doesn't support that version."""
+    """An HTTP request. If the client used an unsupported HTTP version, `unsupported_version` is that version."""
 
     unsupported_version: HttpVersion | None = None
 

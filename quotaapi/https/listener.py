@@ -27,8 +27,11 @@ from quotaapi.https.unauthenticated import UnauthenticatedConnections
 _log = logging.getLogger(__name__)
 
 KEEPALIVE_SECONDS: Final = 630.0
-"""How long an idle connection stays open. This is longer than the idle timeouts of Go clients (90 s) and load
-balancers (up to ten minutes), because if the server closed first, it could lose a request that is in transit.
+"""How long an idle connection stays open.
+
+We want the client to be the one that closes it, because if the server does, a request that is already on its
+way is lost. So this is longer than the idle timeouts of Go clients (90 s) and load balancers (up to ten
+minutes).
 """
 
 LAST_REQUEST_SECONDS: Final = 1.0
@@ -195,8 +198,9 @@ class Listener:
 
 
 class _Handshake:
-    """The TLS handshake that the current task is waiting for. Aborting it cancels the task, which closes the
-    connection.
+    """Represents a TLS handshake in progress, so that it can be aborted like an open connection.
+
+    `abort` cancels the task that created this object, which closes the socket.
     """
 
     def __init__(self) -> None:
@@ -227,8 +231,9 @@ def _listen(address: str, port: int) -> socket.socket:
 def _report_failed_handshakes(
     context: ssl.SSLContext, report: Callable[[ssl.SSLError], None]
 ) -> None:
-    """Arranges for `report` to be called for each failed TLS handshake, which the event loop would otherwise
-    ignore silently.
+    """Arranges for `report` to be called whenever a TLS handshake fails.
+
+    The event loop itself ignores these failures silently.
     """
 
     class Connection(ssl.SSLObject):
@@ -245,11 +250,10 @@ def _report_failed_handshakes(
 
 
 def _refusal(request: Request) -> errors.StatusError | None:
-    """Returns an error for a request that parses correctly but is ambiguous, or None if the request is
-    acceptable.
+    """Returns the error to send if a request uses an HTTP feature that we don't support, and None otherwise.
 
-    Go's server refuses the same requests. For example, with a transfer coding that we don't decode, we can't
-    read the body or tell where the next request starts.
+    Go's server refuses the same requests. For example, if the Transfer-Encoding is unknown, we can't read the
+    body or tell where the next request starts.
     """
     version = request.unsupported_version
     if version is not None:

@@ -18,10 +18,12 @@ from quotaapi.https.service_certificate import ServiceCertificate, is_usable
 def current_or_new_files(
     found: Mapping[str, bytes], names: Sequence[str], now: datetime
 ) -> dict[str, bytes]:
-    """Returns the PEM contents of `ca.crt`, `ca.key`, `tls.crt` and `tls.key` for the given DNS names.
+    """Returns the files for mutual TLS (`ca.crt`, `ca.key`, `tls.crt` and `tls.key`), creating or renewing
+    them as needed.
 
-    The existing files in `found` are reused unless they are unusable or about to expire. Raises KeyError,
-    TypeError or ValueError if `found` isn't empty but contains no usable CA.
+    The result maps file names to PEM contents, and the certificate is valid for the DNS `names`. `found`
+    contains the existing files, if any, which are reused while they are usable and not about to expire.
+    Raises KeyError, TypeError or ValueError if files exist but their CA is unusable.
     """
     authority = _authority(found) if found else pki.issue_authority(now)
     if pki.needs_renewal(authority.cert, now):

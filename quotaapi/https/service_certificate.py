@@ -32,7 +32,9 @@ alternative names.
 
 @dataclass(frozen=True, slots=True)
 class ServiceCertificate:
-    """A certificate, its key, and the CAs that kube-apiserver must trust in order to accept it, all in PEM format."""
+    """A serving certificate, its private key, and the CA bundle that kube-apiserver uses to verify it, in PEM
+    format.
+    """
 
     cert: bytes = b""
     key: bytes = b""
@@ -56,7 +58,7 @@ def issue_service_certificate(names: Sequence[str], now: datetime) -> ServiceCer
 def is_usable(certificate: ServiceCertificate, names: Sequence[str], now: datetime) -> bool:
     """Returns whether an existing certificate can still be used.
 
-    That is the case if the key, certificate and CA match, all of `names` are covered, and it isn't due for
+    It must match its key, be signed by a CA in its bundle, be valid for all of `names`, and not be due for
     renewal.
     """
     try:

@@ -11,7 +11,10 @@ from typing import Final, Protocol
 from apis.meta import metrics
 
 MAX_BYTES: Final = 160 * 1024 * 1024
-"""The memory limit. It is enough for about 1,250 connections, so that a thousand watchers can reconnect at once."""
+"""The memory limit for all unauthenticated connections together.
+
+It allows about 1,250 connections, so that a thousand watchers can reconnect at once.
+"""
 
 CONNECTION_BYTES: Final = 128 * 1024
 """The estimated size of one connection's TLS state and buffers."""

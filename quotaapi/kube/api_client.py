@@ -1,9 +1,11 @@
 """A client for kube-apiserver, built on the `kubernetes` library.
 
 Objects are plain dicts, because building the library's model classes takes longer than the requests
-themselves. Every request has a deadline, and is retried once if the connection breaks before a response
-arrives. The caller can tell that a response was lost from `KubeResponse.repeated` or
-`KubeError.response_lost`.
+themselves.
+
+Every request has a deadline, and is retried once if the connection breaks before a response arrives. The
+first attempt may still have been carried out. `KubeResponse.repeated` and `KubeError.response_lost` tell the
+caller when this is possible.
 """
 
 import asyncio
@@ -30,7 +32,11 @@ _log = logging.getLogger(__name__)
 
 CONNECT_SECONDS: Final = 3.0
 MAX_OBJECT_BYTES: Final = 20 * 1024 * 1024
-"""The maximum size of one object as JSON. A stored object is at most 3 MiB, but Go escapes each `<` as six bytes."""
+"""The maximum size of one object as JSON.
+
+A stored object is at most 3 MiB, but its JSON can be six times as large, because Go escapes each `<` as six
+bytes.
+"""
 
 _LARGE_BYTES: Final = 1024 * 1024
 """Responses larger than this are read one at a time to limit memory usage. The others wait in their sockets."""
@@ -43,7 +49,10 @@ JSON_PATCH: Final = "application/json-patch+json"
 MERGE_PATCH: Final = "application/merge-patch+json"
 
 RELOAD_SECONDS: Final = 10.0
-"""The minimum time between reloads of rejected credentials. Reloading helps because tokens and certificates rotate."""
+"""The minimum time between two reloads of the credentials.
+
+They are reloaded when the server rejects them, because the token or certificate may have been rotated.
+"""
 
 
 @dataclass(slots=True)
@@ -102,7 +111,8 @@ class KubeClient:
 
     @classmethod
     def anonymous(cls, server: str, ca_file: Path, monotonic: Callable[[], float]) -> "KubeClient":
-        """Returns a client without credentials, to be used through `with_token`.
+        """Returns a client that has no credentials of its own. Call `with_token` on it to make requests as a
+        user.
 
         The client has no connection limit, so the caller must limit the number of requests. Raises OSError if
         `ca_file` can't be used.
@@ -152,9 +162,9 @@ class KubeClient:
     ) -> KubeResponse:
         """Sends a request and returns the response. Raises KubeError if the request fails.
 
-        A response larger than `max_bytes` is abandoned and treated as lost. If `on_line` is given, it is
-        called with each line of JSON in a successful response as the line arrives, and the returned response
-        has no body.
+        If the response is larger than `max_bytes`, reading stops and KubeUnavailable is raised with
+        `response_lost` set. Pass `on_line` to stream a response that consists of JSON lines. It is called
+        with each decoded line as it arrives, and the returned response then has no body.
         """
         timeout_seconds = timeout_seconds or self._overrides.timeout_seconds
         headers = {"Accept": accept, "Content-Type": content_type}

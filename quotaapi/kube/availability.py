@@ -78,9 +78,10 @@ class MonitoredKubeApi:
 
 
 def _undecided(cause: str) -> errors.StatusError:
-    """Logs why kube-apiserver gave no usable answer, and returns a 503 error.
+    """Logs why kube-apiserver responded without a usable answer, and returns a 503 error for the client.
 
-    Unlike ClusterUnavailable, this error doesn't extend the lifetime of cached decisions.
+    This is deliberately not a ClusterUnavailable, which would make `ReviewCache` fall back to an expired
+    decision.
     """
     _log.warning("kube-apiserver did not decide: %s", cause)
     return errors.service_unavailable(UNAVAILABLE, RETRY_SECONDS)

@@ -91,7 +91,11 @@ def new_configuration(connections: int, headers: Sequence[tuple[str, str]] = ())
 async def _send_writes_once(
     request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
 ) -> aiohttp.ClientResponse:
-    """Prevents aiohttp from retrying a PUT or DELETE, because the retry would hide that a response was lost."""
+    """An aiohttp middleware that stops aiohttp from silently retrying a PUT or DELETE on a broken connection.
+
+    `KubeClient` retries these itself, so that it can tell its caller that the first attempt may have been
+    carried out.
+    """
     try:
         return await send(request)
     except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:

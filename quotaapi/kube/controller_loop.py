@@ -1,7 +1,9 @@
 """The reconcile loop that all controllers in the server and the meter use, modeled on controller-runtime.
 
-A controller is a function that *reconciles* one key: it reads the current state, makes any changes that are
-needed, and returns when it should be called again. Any code that notices a change adds the key to the loop.
+A controller is a function that *reconciles* one key: it reads the current state and makes any changes that
+are needed. Its return value says when to call it again. Any code that notices a change adds the key to the
+loop.
+
 The function doesn't retry or log its own failures. It just raises an exception, and the loop counts the
 failure, logs it once, and calls the function again with increasing backoff.
 """
@@ -20,7 +22,10 @@ _log = logging.getLogger(__name__)
 K = TypeVar("K", bound=Hashable)
 
 Again = float | datetime | None
-"""When to reconcile a key again: after a number of seconds, at a wall-clock time, or (None) when it is next added."""
+"""The result of a reconcile function, which says when to reconcile the key again.
+
+It is either a delay in seconds or a wall-clock time. None means that the key waits until it is added again.
+"""
 
 FIRST_RETRY_SECONDS: Final = 0.5
 

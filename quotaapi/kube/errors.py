@@ -23,8 +23,9 @@ from apis.meta.values import Object
 from quotaapi.kube.kube_api import KubeResponse
 
 _PROXY_FAILED: Final = "error trying to reach service"
-"""This phrase is the only sign that a 503 from kube-apiserver is about a request that it proxied
-(NewProxyTransport).
+"""The phrase that kube-apiserver puts in a 503 when it fails to proxy a request (see NewProxyTransport).
+
+Such a request may have reached its target, and the message is the only way to tell it from other 503s.
 """
 
 
@@ -81,7 +82,7 @@ class Forbidden(Refused):
 
 
 class NotFound(Refused):
-    """An object doesn't exist. `details` names the missing object, which for a create request is the namespace."""
+    """An object doesn't exist, and `details` says which one. A create request gets this if its namespace is missing."""
 
 
 class NotServed(NotFound):

@@ -1,8 +1,8 @@
 """Creates core/v1 Events in the cluster, like client-go's EventRecorder.
 
-An event's name is derived from the object, the reason, and the hour in which it happened. This means that
-there is at most one event for each combination, no matter how many leaders try to create it, because
-kube-apiserver refuses the others as duplicates.
+An event's name is derived from the object, the reason, and the hour in which it happened. If the same event
+is reported twice, for example by an old and a new leader, kube-apiserver refuses the second one as a
+duplicate. So each object gets at most one event per reason and hour.
 """
 
 import asyncio
@@ -32,11 +32,11 @@ is added.
 
 @valueclass
 class ClusterEvent:
-    """An event about the object that `involved` refers to. If it hasn't been created by `until`, it is
-    dropped.
+    """A Kubernetes Event that is waiting to be created. `involved` is a reference to the object that it is
+    about.
 
-    Set `occurrence` if every repetition should get its own event. It replaces the hour when the event's name
-    is derived.
+    If the event can't be created by the time `until`, it is dropped. Normally, repetitions within the same
+    hour produce only one Event. To get one for each repetition, give each a different `occurrence`.
     """
 
     involved: Object
@@ -117,7 +117,11 @@ class EventRecorder:
         self._is_refused = False
 
     async def run(self) -> None:
-        """Creates the queued events while this replica is the leader. The next leader reports any that remain."""
+        """Creates the queued events until it is cancelled. Run this only while this replica is the leader.
+
+        On cancellation, any events that are still queued are discarded, because the next leader will report
+        them.
+        """
         try:
             while True:
                 event = await self._queue.get()
@@ -139,7 +143,7 @@ class EventRecorder:
         return True
 
     async def record(self, event: ClusterEvent) -> None:
-        """Creates an event before returning. If the cluster is unavailable, queues it like `offer`."""
+        """Creates an event right away instead of queuing it. If the cluster is unavailable, falls back to `offer`."""
         if event.name in self._known:
             return
         if not self._is_unavailable and await self._create(event):
@@ -148,7 +152,11 @@ class EventRecorder:
             self.offer(event)
 
     async def _create(self, event: ClusterEvent) -> bool:
-        """Sends an event, and returns whether the cluster responded."""
+        """Tries to create an event. Returns False if the cluster is unavailable, meaning that it should be
+        retried.
+
+        An event that the cluster refuses isn't worth retrying, so the result is True in that case.
+        """
         path = f"/api/v1/namespaces/{event.involved['namespace']}/events"
         try:
             await self._client.request("POST", path, event.body(self._clock()))

@@ -1,9 +1,11 @@
 """Keeps a local copy of a collection by listing it and then watching for changes, like client-go's informer.
 
-Each object is converted as it arrives, so only the data that the caller needs stays in memory. While the
-collection can't be read, the copy is left unchanged. That is true even after a 404, which may come from a
-proxy without a backend and must not turn off policies or release quota claims. Callbacks are synchronous, so
-other tasks only ever see a consistent state.
+Each object is converted as it arrives, so only the data that the caller needs stays in memory. Callbacks are
+synchronous, so other tasks only ever see a consistent state.
+
+While the collection can't be read, the copy is left unchanged. That is true even after a 404, which may just
+come from a proxy without a backend. Emptying the copy in that case would turn off policies or release quota
+that is still in use.
 """
 
 import asyncio
@@ -75,8 +77,9 @@ def without_managed_fields(obj: Object) -> Object:
 
 
 class Informer(Generic[T]):
-    """Mirrors the collection at `path`. While `run` is running, `values` contains `convert(object)` for each
-    object.
+    """Keeps a local copy of the collection at `path` up to date while `run` is running.
+
+    Each object is passed to `convert`, and the result is stored in `values`.
 
     The callbacks are:
 
@@ -95,10 +98,14 @@ class Informer(Generic[T]):
     * `expected`, the error types that the caller can cope with, which are logged at the info level instead of
       as warnings.
 
-    The `synced` event is set after the first list, and `tried` after any list or failure. `error` is the most
-    recent failure since the last list. `is_watching` is false from the moment a watch ends and requires a new
-    list until that list has been read. During that time, `has_expired` is true if the server ended the watch
-    with a 410, as it does after etcd is restored from a backup.
+    These attributes show the informer's state:
+
+    * `synced` is set after the first successful list.
+    * `tried` is set after the first attempt to list, even if it failed.
+    * `error` is the most recent failure since the last successful list.
+    * `is_watching` is false while the informer is waiting for a new list, so `values` may be stale.
+    * `has_expired` is true during that wait if the last watch ended with a 410, as happens after etcd is
+      restored from a backup.
     """
 
     def __init__(
@@ -179,8 +186,9 @@ class Informer(Generic[T]):
             self._changed(key, self.values.pop(key))
 
     def replace(self, values: dict[Key, T]) -> None:
-        """Replaces all values, either with the result of a list, or with an empty dict if the resource no
-        longer exists.
+        """Replaces all values, and calls `changed` for each one that differs.
+
+        This is called with the result of each list. Pass an empty dict if the resource no longer exists.
         """
         before = self.values
         self.values = values
@@ -215,11 +223,12 @@ class Informer(Generic[T]):
             self.is_watching = False
 
     async def _watch(self, version: str) -> str:
-        """Applies the events of one watch. Returns the resourceVersion to resume from, or "" if a new list is
-        needed.
+        """Runs one watch and applies its events. Returns the resourceVersion to resume from, or "" to list
+        again.
 
-        A new list is needed when a watch ends early, because etcd may have been restored from a backup. A
-        watch from a resourceVersion that the restored etcd hasn't reached yet would deliver no events.
+        If a watch ends early, we list again instead of resuming, because etcd may have been restored from a
+        backup. Our resourceVersion could then be ahead of etcd's, and a watch that started from it would
+        deliver no events.
         """
         seconds = self._relist_seconds or WATCH_SECONDS
         earliest_end = time.monotonic() + seconds - PAUSE_SECONDS

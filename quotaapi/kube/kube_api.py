@@ -19,8 +19,9 @@ MAX_BATCH_ITEMS: Final = 100
 TIMEOUT_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 1
 UNAVAILABLE: Final = "this request depends on kube-apiserver, which is unavailable"
-"""The message for clients. It omits the cause, which may contain host names and appears in the log and
-/readyz instead.
+"""The error message that clients get while kube-apiserver is unavailable.
+
+It omits the cause, which may contain host names. Administrators can find the cause in the log.
 """
 
 
@@ -60,9 +61,8 @@ class ClusterUnavailable(errors.StatusError):
 class KubeApi(Protocol):
     """The calls that this server makes to kube-apiserver while it handles a client's request.
 
-    Both methods raise a StatusError with code 503 if they get no answer. The error is a ClusterUnavailable if
-    kube-apiserver doesn't respond. It is a plain StatusError if kube-apiserver refuses the call, usually
-    because this server lacks a permission.
+    If kube-apiserver doesn't respond, both methods raise ClusterUnavailable. If it refuses the call, usually
+    because this server lacks a permission, they raise a plain StatusError. Either way, the client gets a 503.
     """
 
     async def find(self, path: str, *, accept: str = "application/json") -> Object | None:

@@ -1,5 +1,5 @@
-"""Lists a collection in pages, keeping the memory and time for each page bounded however large the objects
-are.
+"""Lists a collection in pages whose size adapts to the objects, to limit the memory and time that each page
+takes.
 
 The `limit` parameter counts objects, but tenants control the size of their objects: 500 pods can be 4 GB of
 JSON. So the first page is small, and each later page is sized according to the number of bytes in the
@@ -25,8 +25,9 @@ MAX_PAGE_OBJECTS: Final = 500
 """client-go's page size."""
 
 MAX_PAGE_BYTES: Final = 2 * 1024 * 1024
-"""The maximum size of a page. We aim for half of this, because JSON such as `[{},{}]` takes up 25 times its
-size once it is decoded.
+"""The maximum size of a page, in bytes of JSON. Pages are sized to use about half of this.
+
+The limit is low because JSON such as `[{},{}]` takes up 25 times as much memory once it is decoded.
 """
 
 _GROWTH: Final = 4

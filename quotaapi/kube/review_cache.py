@@ -1,10 +1,11 @@
-"""Caches kube-apiserver's authentication and authorization decisions, for as long as other aggregated API
-servers do.
+"""Caches kube-apiserver's authentication and authorization decisions, as other aggregated API servers do.
 
-Concurrent requests that need the same decision share one review. Errors aren't cached. While kube-apiserver
-is unavailable, its last decision stays valid for up to `UNAVAILABLE_TTL_SECONDS`. If there is no cached
-decision, the client gets a 503, because nothing is known about the client and a 401 or 403 would make it give
-up.
+Concurrent requests that need the same decision share one review (a TokenReview or SubjectAccessReview).
+Errors aren't cached.
+
+While kube-apiserver is unavailable, its last decision stays valid for up to `UNAVAILABLE_TTL_SECONDS`. If
+there is no cached decision, the client gets a 503, so that it retries. A 401 or 403 would make it give up,
+even though its request may be perfectly valid.
 """
 
 import asyncio
@@ -41,12 +42,15 @@ class _CachedDecision(Generic[V]):
 
 
 class ReviewCache(Generic[K, V]):
-    """Caches each decision for `ttl_of(key)` seconds. With a TTL of 0, only concurrent requests share the
-    decision.
+    """A cache for kube-apiserver's decisions, which keeps each one for `ttl_of(key)` seconds.
 
-    The total weight of the cached decisions is at most `size`, and the least recently used one is evicted
-    first. `weight_of(key)` must not exceed `size`. `spawn` runs each review in a separate task, so that it
-    outlives the request that started it, because other requests may be waiting for it.
+    With a TTL of 0, nothing is stored, but concurrent requests still share one review.
+
+    Each decision takes up `weight_of(key)` of the cache's `size` slots, and must not need more than `size`.
+    When the cache is full, the least recently used decision is evicted.
+
+    `spawn` runs each review in a separate task. If the request that started a review is cancelled, the review
+    continues for any other requests that are waiting for it.
     """
 
     def __init__(
