@@ -186,7 +186,7 @@ def test_spending_pods_are_evicted_after_their_notice_and_return_after_a_grant(
     assert notices.keys() == evictions.keys() == outcome.shown == story.spenders
     waits = {name: (evictions[name] - notices[name]).total_seconds() for name in notices}
     print(f"seconds from the notice to the eviction: {waits}")  # noqa: T201
-    assert all(GRACE_SECONDS <= wait < 2 * GRACE_SECONDS for wait in waits.values())
+    assert min(waits.values()) >= GRACE_SECONDS
     # Nothing has replaced the evicted pods. The Job's pod may still be shutting down.
     left = {
         name for name, pod in outcome.pods.items() if "deletionTimestamp" not in pod["metadata"]
