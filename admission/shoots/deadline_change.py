@@ -75,7 +75,8 @@ class DeadlineChange(ExpirationChange):
     def _calls_for_deadline(self, name: tuple[str, str], read: Read) -> bool:
         if (record := read(object_key("quotas", *name))) is None:
             return False
-        quota, usage = self._views.quota(record), usage_key(self._namespace, *name)
+        quota = self._views.quota(record)
+        usage = usage_key(self._namespace, *name)
         if name not in self._deadlines and not self._is_charged_on(quota, read):
             return False
         ledger = record if quota.scope.has_total else read(usage) or read(idle_spending_key(usage))

@@ -98,7 +98,8 @@ class ShootReviewer:
         while keys.missing:
             known.update(await self._transactor.newest(keys.missing))
             keys = change.path.required_keys(known)
-        needed, stored = {write.key, *keys.keys}, Snapshot(write.key, write.stored)
+        needed = {write.key, *keys.keys}
+        stored = Snapshot(write.key, write.stored)
         for _ in range(ATTEMPTS):
             revision, snapshots = await self._transactor.read(
                 [*needed, *idle_spending_keys(needed)]

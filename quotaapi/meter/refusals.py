@@ -139,7 +139,9 @@ def _is_pending(
     """Reports whether the request would fit this limit if the other reservations in this cluster were released."""
     if not isinstance(shortage, ExceededLimit):
         return False
-    quota, metric, lacking = Key(*shortage.quota), shortage.metric, shortage.excess
+    quota = Key(*shortage.quota)
+    metric = shortage.metric
+    lacking = shortage.excess
     namespaces = {own.store.namespace_of(own_key): True}
     for inventory in inventories:
         comparison = Comparison(inventory)

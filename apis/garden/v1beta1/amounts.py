@@ -187,7 +187,8 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
         return [shown_amount(COST, nanos) for nanos in (limit.nanos, *amounts)]
     binary = (limit.format if limit.nanos else format_of(metric)) == "BinarySI"
     base, suffixes = (1024, ("", *_BINARY)) if binary else (1000, ("", *_DECIMAL))
-    values, step = (limit.nanos, *amounts), 0
+    values = (limit.nanos, *amounts)
+    step = 0
     if binary or is_size(metric) or limit.nanos >= PLAIN_BELOW * NANOS:
         units = [NANOS * base**power for power in range(1, len(suffixes))]
         steps = [bisect_right(units, abs(value)) for value in values if value] or [0]

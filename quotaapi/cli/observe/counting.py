@@ -88,7 +88,8 @@ async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
             for device in devices
         ]
         if new and len(prices) < MAX_PRICES:
-            is_changed, patch = True, {"spec": {"prices": [*prices, *new][:MAX_PRICES]}}
+            is_changed = True
+            patch = {"spec": {"prices": [*prices, *new][:MAX_PRICES]}}
             path = f"{METERS.path()}/{name}"
             await server.request("PATCH", path, patch, content_type=MERGE_PATCH)
     return is_changed
