@@ -12,7 +12,7 @@ from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, find_condition, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.cli.doctor.dependencies import dependencies, intercepts
-from quotaapi.cli.doctor.state import API_SERVICE, ClusterState
+from quotaapi.cli.doctor.state import API_SERVICE, REGISTER_BINDING, ClusterState
 from quotaapi.meter.installation.configuration import NAME as WEBHOOK_NAME
 
 _RECOVERY_HINT: Final = 'Then see docs/tasks/troubleshooting.md, "If the namespace was deleted".'
@@ -70,6 +70,13 @@ def check_api(state: ClusterState) -> Iterator[Finding]:
         )
 
 
+def check_registration(state: ClusterState) -> Iterator[Finding]:
+    if state.register_binding is not None:
+        problem = "The registration Job's service account is still a cluster-admin."
+        remedy = f"Unless the Job is running now, run `kubectl delete clusterrolebinding {REGISTER_BINDING}`."
+        yield Finding(Severity.WARNING, "BindingLeftBehind", problem, remedy)
+
+
 def check_webhook(state: ClusterState) -> Iterator[Finding]:
     service = state.meter_service
     if EMERGENCY_ANNOTATION in dict_at(state.webhook_configuration, "metadata", "annotations"):
@@ -120,7 +127,10 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
 def check_clients(state: ClusterState) -> Iterator[Finding]:
     if state.ready_meters and not _restricts_clients(state.network_policy):
         problem = "Any pod can connect to the meter, so a tenant could reserve other teams' quota."
-        remedy = 'Set the Helm value meter.clients to the addresses of kube-apiserver and Prometheus. See docs/tasks/chart.md, "The meter".'
+        remedy = (
+            "Allow only kube-apiserver and Prometheus, with the Helm value meter.clients. "
+            'With meter.hostNetwork, use a firewall instead. See docs/tasks/chart.md, "The meter".'
+        )
         yield Finding(Severity.WARNING, "OpenToAll", problem, remedy)
 
 
@@ -176,6 +186,7 @@ def check_quotas(state: ClusterState) -> Iterator[Finding]:
 
 CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
     "API": check_api,
+    "Registration": check_registration,
     "Webhook": check_webhook,
     "Meters": check_meters,
     "Access to the meter": check_clients,

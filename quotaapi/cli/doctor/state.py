@@ -15,6 +15,8 @@ from quotaapi.kube.objects import find
 from quotaapi.meter.installation import configuration
 
 API_SERVICE: Final = f"{VERSION}.{GROUP}"
+REGISTER_BINDING: Final = "quotaapi-register"
+"""The ClusterRoleBinding that makes the chart's registration Job a cluster-admin while it runs."""
 
 _ADMISSION: Final = "/apis/admissionregistration.k8s.io/v1"
 
@@ -41,6 +43,7 @@ class ClusterState:
     ready_meters: int = 0
     network_policy: Object | None = None
     policy_binding: Object | None = None
+    register_binding: Object | None = None
     daemon_sets: Sequence[Object] = ()
 
     @property
@@ -80,6 +83,9 @@ async def read_state(client: KubeClient) -> ClusterState:
         other_webhooks=[webhook for obj in others for webhook in list_at(obj, "webhooks")],
         policy_binding=await find(
             client, f"{_ADMISSION}/validatingadmissionpolicybindings/quotaapi-pod-deletion"
+        ),
+        register_binding=await find(
+            client, f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{REGISTER_BINDING}"
         ),
         daemon_sets=await _items(client, "/apis/apps/v1/daemonsets"),
     )

@@ -74,6 +74,7 @@ CIRCULAR = ["CircularDependency"]
             {"webhook_configuration": {"metadata": {"annotations": {EMERGENCY_ANNOTATION: ""}}}},
             ["EmergencySwitch"],
         ),
+        ({"register_binding": {}}, ["BindingLeftBehind"]),
         ({"ready_meters": 0}, ["MeterDown"]),
         ({"meters": []}, ["NoMeters"]),
         ({"meters": [PRICED | status("Ready", "False")]}, ["MeterNotReady"]),
