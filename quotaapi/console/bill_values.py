@@ -116,7 +116,10 @@ class Bill:
 
     @property
     def subject(self) -> str:
-        """The quota that the bill covers or, if there is none, the namespace. It is empty for the cluster-wide bill."""
+        """The name of the quota or namespace that the bill covers, or "" for the cluster-wide bill.
+
+        If the bill is limited to both a quota and a namespace, this is the quota.
+        """
         return self.quota or self.namespace
 
     @property

@@ -38,10 +38,10 @@ Request it to get the current usage and the server's time without making the ser
 
 @dataclass(frozen=True, slots=True)
 class ObjectGrouping:
-    """Asks the server to group objects, for example by workload, and to return the `limit` largest groups by
-    the metric `sort_by`.
+    """The parameters that ask the server to group objects, for example by workload.
 
-    If `within` is set, for example to `label:owner=ada`, only the objects in that group are included.
+    The server returns the `limit` groups that use the most of the metric `sort_by`. If `within` is set, for
+    example to `label:owner=ada`, only the objects that match it are grouped.
     """
 
     by: str
@@ -85,17 +85,18 @@ def scope_of(bill: Bill) -> BillQuery:
 
 
 async def read_bill(asker: Asker, query: BillQuery, *, past: bool = False) -> Bill:
-    """Fetches the bill for a query. A long daily bill has further pages, which `later_pages` reads.
+    """Fetches the bill for a query. If the bill has several pages, use `later_pages` to read the rest.
 
-    Set `past` if the web UI may cache the response for as long as possible. Raises Forbidden if none of the
-    user's permissions covers the query, and KubeError for other failures.
+    Setting `past` allows the web UI to cache the response for as long as possible. Raises Forbidden if none
+    of the user's permissions covers the query, and KubeError for other failures.
     """
     return await _first_allowed(asker, query, {}, past)
 
 
 async def later_pages(asker: Asker, query: BillQuery, first: Bill) -> AsyncIterator[Bill]:
-    """Yields the remaining pages of a paginated bill. `first` may be any of the bills that were returned for
-    the query.
+    """Yields the pages of a bill that follow the page `first`.
+
+    If the query returned several partial bills, `first` may be any one of them.
     """
     scope = scope_of(first)
     query = replace(query, quota=scope.quota, namespace=scope.namespace)
@@ -106,10 +107,11 @@ async def later_pages(asker: Asker, query: BillQuery, first: Bill) -> AsyncItera
 
 
 async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
-    """Returns a single bill for the query or, if that is forbidden, the partial bills that the user may read.
+    """Returns as much of the bill as the user may read.
 
-    The partial bills cover the user's top-most quotas and their own namespace. Raises Forbidden if they may
-    read none of these.
+    Normally the list contains a single bill. If the user may not read that bill, they get partial bills
+    instead: one for each of the top-most quotas that they may read, and one for their own namespace. Raises
+    Forbidden if they may not read those either.
     """
     try:
         return [await read_bill(asker, query, past=past)]
@@ -128,7 +130,10 @@ async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> l
 
 
 async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
-    """Returns a bill for each of the user's own quotas, except for descendants of another quota that they may read."""
+    """Returns a separate bill for each of the top-most quotas that the user may read.
+
+    Their child quotas are skipped, because a parent's bill already includes them.
+    """
     return await read_topmost_quotas(
         asker, lambda quota: read_bill(asker, replace(query, quota=quota), past=past)
     )
@@ -137,9 +142,10 @@ async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False
 async def read_topmost_quotas(asker: Asker, read: Callable[[QuotaKey], Awaitable[T]]) -> list[T]:
     """Calls `read` for the top-most quotas that the user may read, and returns the results.
 
-    If `read` succeeds for a quota, its descendants are skipped. The search starts with the parents of the
-    user's own quotas and with the quotas that they may divide, because a department admin may read the usage
-    of the quota that they divide even though they can't list it.
+    The search goes down each quota tree, and skips a quota's descendants once `read` has succeeded for it. It
+    starts with the parents of the user's own quotas, and with the quotas under which they may create
+    children. This is because a department admin may read the usage of their department's quota, but can't
+    list that quota.
     """
     parents = {namespace_and_name(quota): parent_of(quota) for quota in await own_quotas(asker)}
     outside = {*filter(None, parents.values()), *await divisible_quotas(asker)} - parents.keys()

@@ -44,8 +44,9 @@ class ConsoleError(Refused):
 
 
 class WriteUnconfirmed(ConsoleError):
-    """The response to a create, update or delete was lost. The message explains how to check whether the
-    change was stored.
+    """Raised when the response to a create, update or delete is lost, so the change may or may not be stored.
+
+    The message tells the user how to find out.
     """
 
     def __init__(self, path: str) -> None:

@@ -1,5 +1,7 @@
-"""Describes the objects that count against quotas: Shoot clusters, QuotaClaims, and the metered objects that
-claims represent.
+"""Describes the objects that count against quotas.
+
+These are Shoot clusters, QuotaClaims, and metered objects. A metered object is an object such as a pod, for
+which the meter has created a QuotaClaim.
 """
 
 import re
@@ -40,13 +42,15 @@ page.
 
 @dataclass(frozen=True, slots=True)
 class ChargedObject:
-    """An object that counts against a quota: a Shoot, a QuotaClaim, or the metered object that a claim
-    represents.
+    """An object that counts against a quota: a Shoot, a QuotaClaim, or a metered object such as a pod.
 
-    `item` is its entry in the `objects` of a UsageReport, and `amounts` maps each metric to nanos. `type` is
-    a display name such as "pod". `place` says where a metered object is located, and `shoot` names the Shoot
-    in the same namespace that it belongs to. `expires` is in UTC, so that it can be sorted as text, and is
-    empty if the object never expires.
+    * `item` is the object's entry in the `objects` of a UsageReport.
+    * `amounts` maps each metric to the object's usage, in nanos.
+    * `type` is a display name such as "pod".
+    * `place` says where a metered object is located.
+    * `shoot` is the name of the Shoot that the object belongs to, if any. That Shoot is in the same
+      namespace.
+    * `expires` is in UTC, so that it can be sorted as text. It is empty if the object never expires.
     """
 
     item: RawChargedObject
@@ -72,7 +76,7 @@ class ChargedObject:
 
     @property
     def kind(self) -> str:
-        """CLUSTER, CLAIM, or the resource of a metered object as kubectl names it, such as `pods`."""
+        """The kind of object: `CLUSTER`, `CLAIM` or, for a metered object, a resource name such as `pods`."""
         if self.in_cluster and self.item.get("objectRef", {}).get("name", ""):
             return resource_of({"spec": self.item})
         return CLUSTER if self.type == CLUSTER else CLAIM
@@ -89,24 +93,28 @@ class ChargedObject:
 
     @property
     def not_running(self) -> str:
-        """The state of a metered object that isn't running and so costs nothing, such as `Pending`. It is
-        empty for other objects.
+        """The object's state, such as `Pending`, if it isn't running, and "" otherwise.
+
+        An object that isn't running costs nothing.
         """
         state = self.item.get("state", "")
         return "" if state == RUNNING else state
 
     @property
     def running(self) -> Mapping[str, int]:
-        """The amounts that are running, and so are being billed."""
+        """The part of the object's usage that is billed, because it is running. Maps each metric to nanos."""
         return nanos_by_metric(self.item["running"]) if "running" in self.item else self.amounts
 
     @property
     def pending(self) -> Mapping[str, int]:
-        """The amounts that are reserved but not running."""
+        """The part of the object's usage that counts against quotas but isn't running. Maps each metric to nanos."""
         return Counter(self.amounts) - Counter(self.running)
 
     def name_from(self, here: str) -> str:
-        """Returns the object's name for use with kubectl, prefixed with its namespace unless that is `here`."""
+        """Returns the name by which kubectl knows the object.
+
+        If the object is outside the namespace `here`, the name has the form `namespace/name`.
+        """
         metadata = (
             self.item["metadata"] if self.kind in (CLUSTER, CLAIM) else self.item["objectRef"]
         )

@@ -13,7 +13,8 @@ from quotaapi.console.calls import new_object
 class CorrectionRequest:
     """A correction to the bill, as the user entered it. If `name` is empty, the server generates one.
 
-    The values in `metrics` are signed quantities, in the metric's unit multiplied by hours.
+    The values in `metrics` may be negative. Their unit is the metric's unit multiplied by hours, such as
+    GPU-hours.
     """
 
     namespace: str

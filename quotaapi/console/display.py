@@ -25,10 +25,10 @@ _SPANS: Final = (("years", 365 * 86400), ("days", 86400), ("hours", 3600), ("min
 
 
 def why_not_enforced(quota: RawAnyQuota) -> str:
-    """Explains why a Quota or AppliedQuota isn't enforced, or might not be, in a clause such as "is not
-    enforced: ...".
+    """Returns the reason why a Quota or AppliedQuota isn't enforced, or "" if there is nothing to report.
 
-    Returns "" if there is nothing to report.
+    The text is meant to follow the quota's name. It starts with "is not enforced:" or, if that is uncertain,
+    with "may not be enforced:".
     """
     condition = enforced_condition(quota)
     if condition and condition.get("reason") == NO_LIMITS:
@@ -54,11 +54,11 @@ def unenforced(quotas: Iterable[RawAnyQuota]) -> list[tuple[str, str]]:
 def missing_quotas(
     bindings: Iterable[Object], applied: Iterable[RawAppliedQuota]
 ) -> list[tuple[str, str]]:
-    """Finds bindings that refer to a quota that doesn't exist, and returns (binding, quota) pairs in the form
-    `namespace/name`.
+    """Finds the bindings that refer to a quota that doesn't exist.
 
-    Such a binding would otherwise appear to be unlimited. `applied` must contain the AppliedQuotas of the
-    bindings' namespaces.
+    Users need to be told about these bindings, which would otherwise appear to be unlimited. The result
+    contains (binding, quota) pairs, with both names in the form `namespace/name`. `applied` must contain the
+    AppliedQuotas of the bindings' namespaces.
     """
     existing = {quota_of(applied_quota) for applied_quota in applied}
     return [
@@ -70,7 +70,7 @@ def missing_quotas(
 
 
 def time_words(moment: datetime) -> str:
-    """Formats a time in UTC to the minute, or as a date if it is the end of that day."""
+    """Formats a time as in `2027-03-31 14:05 UTC`. For 23:59:59 UTC, the end of a day, only the date is shown."""
     utc = moment.astimezone(UTC)
     return f"{utc:%Y-%m-%d}" if is_end_of_day(utc) else f"{utc:%Y-%m-%d %H:%M} UTC"
 
@@ -96,7 +96,10 @@ def terms_words(terms: ReadOnlyObject, currency: str = "") -> str:
 
 
 def with_end(text: str, terms: ReadOnlyObject) -> str:
-    """Appends the end date of a quota request's terms to `text`, as in `until 2027-03-31`, if they have one."""
+    """Appends a quota request's end date to `text`, as in `until 2027-03-31`.
+
+    If `terms` has no end date, `text` is returned unchanged.
+    """
     until = f"until {time_words(parse_rfc3339(terms['until']))}" if "until" in terms else ""
     return ", ".join(filter(None, (text, until)))
 

@@ -44,7 +44,7 @@ class DividedLimit:
 
     @property
     def key(self) -> tuple[str, str]:
-        """The canonical metric and the period, which identify the same limit in other quotas."""
+        """The canonical metric name and the period. This key is used to find the matching limit in other quotas."""
         return canonical_name(self.metric), self.period
 
     @property
@@ -95,8 +95,9 @@ class Tree:
 
     @property
     def columns(self) -> list[DividedLimit]:
-        """The columns for a table of the tree: one limit or budget for each metric and period that any parent
-        quota restricts.
+        """The limits and budgets that get a column when the tree is shown as a table.
+
+        There is one for each combination of metric and period that a parent quota in the tree restricts.
         """
         found: dict[tuple[str, str], DividedLimit] = {}
         for branch in self.branches:
@@ -107,8 +108,9 @@ class Tree:
 
 
 async def read_trees(asker: reader.Asker, quotas: Sequence[RawQuota]) -> list[Tree]:
-    """Returns the quota trees of the given Quotas and of their parents, as far as the user may read them.
-    Raises KubeError.
+    """Returns the quota trees that the given Quotas belong to, either as a parent or as a child.
+
+    Trees that the user may not read are left out. Raises KubeError.
     """
     known = {namespace_and_name(quota): quota for quota in quotas}
     keys = set(filter(None, map(parent_of, quotas)))

@@ -26,9 +26,10 @@ MAX_PODS: Final = 500
 
 @dataclass(frozen=True, slots=True, order=True)
 class Eviction:
-    """A pod that will be evicted at `time`, or that is being stopped if that time has passed.
+    """A pod that will be evicted at `time`. If that time has passed, the pod is already being stopped.
 
-    `workload` is its controller, such as `Deployment/web`, or empty. `quota` is `NAMESPACE/NAME`.
+    `workload` is the pod's controller, such as `Deployment/web`, or empty if it has none. `quota` has the
+    form `NAMESPACE/NAME`.
     """
 
     time: datetime

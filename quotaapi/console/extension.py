@@ -18,10 +18,10 @@ from quotaapi.console.headroom import bindings_of
 
 @dataclass(frozen=True, slots=True)
 class Bound:
-    """The latest expiration time that a quota allows for a Shoot. Users who may update the quota are exempt
-    from it.
+    """The latest expiration time that a quota allows for a Shoot.
 
-    The bound comes from a maximum lifetime of `days` or, if `days` is 0, from a spent budget.
+    If the bound comes from the quota's maximum cluster lifetime, `days` is that lifetime. If it comes from a
+    spent budget, `days` is 0. Users who may update the quota can extend a Shoot beyond the bound.
     """
 
     quota: tuple[str, str]
@@ -51,8 +51,8 @@ def bounds_of(shoot: Object, applied: Iterable[RawAppliedQuota]) -> list[Bound]:
 def expiration_on(day: date, expires: datetime, bound: Bound | None) -> datetime:
     """Returns the new expiration time for a Shoot that is extended until `day`.
 
-    The time of day stays the same as in `expires`, unless the bound falls on that day, in which case the
-    bound is used.
+    Normally the Shoot keeps the time of day of its current expiration, `expires`. If `day` is the last day
+    that `bound` allows, the bound's exact time is returned instead.
     """
     if bound is not None and bound.latest.date() == day:
         return bound.latest

@@ -55,8 +55,9 @@ class Fault:
 
     @property
     def with_path(self) -> str:
-        """The message prefixed with the field's path, as kubectl prints it. `str()` uses the field's label in
-        the web UI instead.
+        """The message prefixed with the field's path, as kubectl would print it.
+
+        In contrast, `str()` prefixes the message with the label that the field has in the web UI.
         """
         return f"{self.field}: {self.text}" if self.field else self.text
 
@@ -93,8 +94,9 @@ def faults(error: KubeError, server: str, form: Mapping[str, str]) -> list[Fault
 
 
 def objections(review: Object) -> list[Fault]:
-    """Returns the reasons why a QuotaReview was denied, except for exceeded limits and budgets, which callers
-    show themselves.
+    """Returns the reasons why a QuotaReview was denied.
+
+    Exceeded limits and budgets are left out, because callers display those separately.
     """
     reason = review.get("reason", "")
     causes = review.get("causes", ())

@@ -68,8 +68,10 @@ def of_quota(
 ) -> Fullness:
     """Returns how close a Quota is to its limits and budgets.
 
-    `in_namespaces` contains its AppliedQuotas, or is None if the user may not read them. For a quota with
-    `scope: project`, each metric shows the namespace that is closest to its limit, or whose budget runs out
+    `in_namespaces` contains the quota's AppliedQuotas, or is None if the user may not read them.
+
+    With `scope: project`, every namespace has its own usage, so the result shows the worst case. For each
+    limit, that is the namespace that is closest to it. For each budget, it is the namespace that runs out
     first.
     """
     currency = currency or currency_of(*in_namespaces or ())
@@ -88,8 +90,10 @@ def of_quota(
 
 
 def of_namespace(applied: RawAppliedQuota, now: datetime) -> Fullness:
-    """Returns one namespace's usage of a quota, compared with either the shared limits or the namespace's own
-    limits.
+    """Returns how much of a quota one namespace uses.
+
+    If the quota is shared, the namespace's usage is compared with the shared limits, and budgets are left
+    out. Otherwise it is compared with the namespace's own limits and budgets.
     """
     if is_shared(applied):
         status: RawAppliedQuotaStatus = {
@@ -116,6 +120,7 @@ def in_use(in_namespaces: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
 def _rank(limit: AppliedLimit) -> tuple[str, bool, int, int, int]:
     """Returns a sort key that puts the namespace with the highest usage last.
 
-    If no namespace uses anything, one without a grant comes last.
+    If the usage is equal, the namespace with the lowest limit comes last. An unused quota therefore shows its
+    base limit, rather than one that a grant has raised.
     """
     return limit.metric, limit.level == "over", limit.percent, limit.used_nanos, -limit.limit.nanos

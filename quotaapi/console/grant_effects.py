@@ -32,8 +32,9 @@ from quotaapi.console.names import metric_word, quota_name_of
 
 @dataclass(frozen=True, slots=True)
 class OtherLimit:
-    """A sentence about another quota that limits the same metric. `enough` says whether that quota leaves
-    enough for the grant.
+    """A sentence about a second quota that limits the same metric as the quota being raised.
+
+    `enough` is true if that second quota would let the namespace use the whole grant.
     """
 
     text: str
@@ -58,10 +59,10 @@ class Increase:
 def increases(
     request: RawQuotaRequest, terms: Object, applied: Sequence[RawAppliedQuota]
 ) -> list[Increase]:
-    """Returns the effects of granting `terms` for a quota request, replacing any earlier grant for the same
-    request.
+    """Returns the effects of granting `terms` for a quota request.
 
-    `applied` are the AppliedQuotas of the request's namespace. Terms that the API would reject are left out.
+    If the request was granted before, the new terms are treated as replacing that grant. `applied` are the
+    AppliedQuotas of the request's namespace. Terms that the API would reject are left out.
     """
     quota = next(
         (candidate for candidate in applied if quota_of(candidate) == quota_of(request)), None
@@ -96,7 +97,11 @@ def increases(
 
 
 def companions(quota: RawAppliedQuota, applied: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
-    """Returns the other AppliedQuotas that can refuse a cluster or claim that counts against `quota`."""
+    """Returns the AppliedQuotas in `applied` that can apply to the same objects as `quota`, excluding `quota`
+    itself.
+
+    Any of them can refuse a cluster or claim, even if it fits into `quota`.
+    """
     own = bindings_of(quota)
     return [
         other

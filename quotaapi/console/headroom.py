@@ -28,11 +28,11 @@ from quotaapi.console.names import quota_name_of
 
 @dataclass(frozen=True, slots=True)
 class Headroom:
-    """The remaining quota of a namespace when it uses any one of `bindings`, or no binding if that is empty.
+    """The remaining quota of a namespace, for objects that use one of the `bindings`.
 
-    `quotas` are the AppliedQuotas that apply, and `limits` contains the tightest limit for each metric. If
-    `closed` is true, the bindings admit nothing, because they are being deleted or refer to a quota that
-    doesn't exist yet.
+    If `bindings` is empty, it describes objects that use no binding. `quotas` are the AppliedQuotas that
+    apply, and `limits` contains the tightest limit for each metric. If `closed` is true, nothing can be
+    created with these bindings, because they are being deleted or refer to a quota that doesn't exist yet.
     """
 
     bindings: Sequence[str]
@@ -54,8 +54,9 @@ class Headroom:
 
     @property
     def spent(self) -> list[AppliedBudget]:
-        """The spent budgets that cause refusals. Usage of their metrics can't increase, even if the limits
-        would allow it.
+        """The budgets that are used up, in quotas with the action Deny.
+
+        The usage of their metrics can't increase, even if the limits would allow it.
         """
         denying = [quota for quota in self.quotas if action_of(quota) is Action.DENY]
         return [budget for budget in applied_budgets(denying) if budget.use.is_exhausted]
@@ -69,8 +70,9 @@ class Headroom:
 
 
 def bindings_of(quota: RawAppliedQuota) -> set[str]:
-    """Returns the names of the bindings through which an AppliedQuota applies. The set is empty if it applies
-    by selector.
+    """Returns the names of the bindings through which a quota applies to a namespace.
+
+    The set is empty if the quota selects the namespace by its labels instead.
     """
     return set(quota["status"].get("bindings") or ())
 
@@ -107,10 +109,11 @@ def headroom_of(
 def headroom_by_binding(
     applied: Sequence[RawAppliedQuota], bindings: Sequence[Object] = ()
 ) -> list[Headroom]:
-    """Returns a namespace's remaining quota for all of its bindings, in as few entries as possible.
+    """Returns a namespace's remaining quota for each of its bindings.
 
-    Bindings with the same quotas share an entry. If there are several entries, the metrics that are only
-    limited for the namespace as a whole go into a final entry without bindings.
+    To keep the list short, bindings with the same quotas share one entry. If there are several entries, a
+    metric that no binding's quota limits isn't repeated in each of them. It goes into a final entry, which
+    has no bindings.
     """
     names = {binding["metadata"]["name"] for binding in bindings}.union(*map(bindings_of, applied))
     groups: defaultdict[object, list[Headroom]] = defaultdict(list)
@@ -135,10 +138,10 @@ def headroom_by_binding(
 
 
 def quota_to_request(found: Iterable[Headroom]) -> str:
-    """Suggests the quota for which a namespace should request an increase, as `namespace/name`, or "" if none
-    can be raised.
+    """Suggests the quota for which a namespace should request an increase.
 
-    It considers the tightest limits and all budgets, and picks the one with the highest percentage used.
+    It looks at the tightest limits and at all budgets, and picks the quota with the highest percentage used.
+    Returns its `namespace/name`, or "" if none of the quotas can be raised by a request.
     """
     usable = [headroom for headroom in found if not headroom.closed]
     restrictions: list[AppliedLimit | AppliedBudget] = []

@@ -36,7 +36,9 @@ _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 @dataclass(frozen=True, slots=True)
 class _Restriction:
-    """The base class for a limit or a budget that the AppliedQuota `quota` sets on the metric called `name`."""
+    """The base class for limits and budgets. `quota` is the quota that sets it, and `name` is the metric's
+    name there.
+    """
 
     quota: RawAnyQuota
     name: str
@@ -118,8 +120,9 @@ class AppliedLimit(_Restriction):
         return min(1, pending.get(self.metric, 0) / self.used_nanos) if self.used_nanos else 0
 
     def texts(self, *more: int) -> list[str]:
-        """Formats the limit, the usage, the remaining amount and any additional amounts (in nanos), all in
-        the same unit.
+        """Formats the limit, the usage and the remaining amount in the same unit.
+
+        Any amounts in `more`, which are in nanos, are formatted in that unit too and appended to the list.
         """
         return in_one_unit(self.name, self.limit, self.used_nanos, self.left_nanos, *more)
 
@@ -173,7 +176,8 @@ class AppliedBudget(_Restriction):
     def falls_short(self) -> bool:
         """Reports whether the budget is spent, or will run out before it renews.
 
-        A budget that never renews only counts once it has reached its warning threshold.
+        A budget that never renews always runs out eventually. For such a budget, this is false until the
+        spending reaches the warning threshold.
         """
         ends_soon = self.use.runs_out and (self.renews or self.level == "near")
         return self.use.is_exhausted or bool(ends_soon)
@@ -199,7 +203,10 @@ class AppliedBudget(_Restriction):
         return when_spent_of(self.quota) is WhenSpent.EXPIRE
 
     def spent_by(self, moment: datetime) -> int:
-        """Returns the nanos that will have been spent at a later time of this period, if the rate stays the same."""
+        """Predicts the total spending at `moment`, in nanos, assuming that the current rate continues.
+
+        `moment` must be a later time in the current period.
+        """
         return self.use.spent + self.use.rate * int((moment - self.now).total_seconds()) // 3600
 
     def urgency(self) -> tuple[datetime, int, int]:
@@ -259,8 +266,10 @@ def applied_limits(quotas: Iterable[RawAnyQuota]) -> list[AppliedLimit]:
 
 
 def hard_limits(quota: RawAnyQuota) -> Mapping[str, str]:
-    """Returns a quota's limits, including grants. A Quota with `scope: project` has none in its status, so
-    its spec is used.
+    """Returns a quota's limits, including any increases that were granted.
+
+    The limits are normally read from the status. A Quota with `scope: project` has none there, so its spec is
+    used instead.
     """
     return dict_at(quota, "status", "hard") or dict_at(quota, "spec", "metrics")
 
@@ -274,7 +283,8 @@ def applied_budgets(
 ) -> list[AppliedBudget]:
     """Returns all budgets of the given AppliedQuotas.
 
-    Spending is as the server last reported it or, if `now` is given, extrapolated to that time.
+    If `now` is given, the spending is extrapolated to that time. Otherwise it is the amount that the server
+    last reported.
     """
     found = []
     for quota in quotas:
@@ -287,7 +297,7 @@ def applied_budgets(
 
 
 def declared_budgets(quota: RawAnyQuota, now: datetime) -> list[AppliedBudget]:
-    """Returns the budgets in the spec of a Quota or AppliedQuota, with nothing spent."""
+    """Returns the budgets in the spec of a Quota or AppliedQuota, as if nothing had been spent yet."""
     currency = currency_of(quota)
     uses = (
         BudgetUse(
@@ -301,9 +311,11 @@ def declared_budgets(quota: RawAnyQuota, now: datetime) -> list[AppliedBudget]:
 def tightest_budgets(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
     """Returns the most restrictive budget for each metric, with `cost` first.
 
-    That is the budget that runs out first or, if all last until they renew, the one with the smallest
-    remaining amount. Percentages aren't compared, because a team can't spend more than its own remaining
-    budget, even if its department has used a higher percentage.
+    The most restrictive budget is the one that runs out first. If none runs out before it renews, it is the
+    one with the smallest remaining amount.
+
+    The percentage used would be misleading. A department may have used a higher percentage of its large
+    budget, while a team's own small budget is the one that stops the team.
     """
 
     def tightness(budget: AppliedBudget) -> tuple[datetime, int]:

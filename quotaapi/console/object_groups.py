@@ -19,11 +19,13 @@ MAX_GROUPS: Final = 1000
 
 @dataclass(frozen=True, slots=True)
 class ObjectGroup:
-    """The total usage of the objects that share a workload, a creator or a label value.
+    """The total usage of the objects that share a workload, a creator or a label value. Amounts are in nanos.
 
-    `name` is empty for the objects that have no such value. Amounts are in nanos. `count` also includes
-    finished and gated pods, which are neither running nor pending. A total or a remainder has no name, and is
-    the sum of `group_count` groups.
+    `name` is the shared value, and is empty for the objects that have none. `count` also includes finished
+    and gated pods, so it can be higher than `running_count` plus `pending_count`.
+
+    The same class represents the sum of several groups, such as a table's total. It then has no name, and
+    `group_count` is the number of groups in the sum.
     """
 
     name: str
@@ -38,7 +40,11 @@ class ObjectGroup:
 
 @dataclass(frozen=True, slots=True)
 class ObjectGroups:
-    """The groups with the largest running amounts. Together with the `remainder`, if any, they add up to the `total`."""
+    """The largest groups of objects, ranked by the usage of their running objects.
+
+    `remainder` is the sum of all groups that aren't listed, or None if there are none. The listed groups and
+    the remainder add up to `total`.
+    """
 
     groups: Sequence[ObjectGroup]
     remainder: ObjectGroup | None
@@ -53,9 +59,10 @@ class ObjectGroups:
 async def read_groups(
     asker: Asker, bill: Bill, by: str, metric: str, limit: int = MAX_GROUPS, *, within: str = ""
 ) -> ObjectGroups:
-    """Returns the `limit` largest groups by `metric`, among the objects that a bill covers. Raises KubeError.
+    """Groups the objects that a bill covers, and returns the `limit` groups that use the most of `metric`.
 
-    `within` restricts the result to the objects in another group, such as `label:owner=ada`.
+    `by` is the field to group by. If `within` is set, for example to `label:owner=ada`, only the objects that
+    match it are grouped. Raises KubeError.
     """
     scope = scope_of(bill)
     grouping = ObjectGrouping(by, metric, limit, within)
@@ -93,7 +100,11 @@ def _group(item: RawGroup | RawSumOfGroups, *, name: str = "", group_count: int 
 
 
 def _report_paths(scope: BillQuery) -> tuple[str, ...]:
-    """Returns the paths of the UsageReports on a query's quota: one for the quota's owner, and one for the users of a namespace."""
+    """Returns the API paths at which the UsageReport of the query's quota can be read.
+
+    The first path is for the quota's owner. If the query names a namespace, there is a second path for that
+    namespace's users. The result is empty if the query names no quota.
+    """
     if scope.quota is None:
         return ()
     for_users = [usage_path(*scope.quota, member_of=scope.namespace)] if scope.namespace else []

@@ -1,9 +1,10 @@
 """Reads the objects that count against quotas, for the web UI and the plugin.
 
-If the user may list Shoots and claims, they are listed, because a list can be watched and also includes
-objects that no quota limits. Otherwise the objects come from UsageReports. A Shoot doesn't show the amounts
-that it's charged, so those always come from reports. If there are too many objects to read, the server picks
-the largest.
+There are two sources: lists of Shoots and claims, and UsageReports. Lists are preferred, because they can be
+watched and also include objects that no quota limits. Reports are used if the user isn't allowed to list the
+objects. They are also needed for the usage of Shoots, which a Shoot object doesn't show.
+
+If there are too many objects to read, the server picks the largest.
 """
 
 from collections.abc import Mapping, Sequence
@@ -66,10 +67,11 @@ clusters or databases.
 
 @dataclass(frozen=True, slots=True)
 class ChargedObjects:
-    """The charged objects that were read, and a record of which kinds may be incomplete.
+    """The objects that count against quotas, with notes on which kinds of objects may be missing.
 
-    `cut` contains the nouns of the queries whose results were truncated. `unlisted` contains the nouns of the
-    queries that the user may not list, whose objects are only known from usage reports.
+    `cut` and `unlisted` name kinds of objects, such as "pods". A kind is in `cut` if there were too many
+    objects to read them all. It is in `unlisted` if the objects weren't listed, for example for lack of
+    permission, and are therefore only known from usage reports.
     """
 
     objects: Sequence[ChargedObject]
@@ -93,12 +95,14 @@ async def charged(
     amounts: bool = True,
     largest_by: str = "",
 ) -> ChargedObjects:
-    """Reads the charged objects, without duplicates. If `quotas` are given, only objects that count against
-    them are returned.
+    """Reads the objects that count against quotas, without duplicates. Raises KubeError.
 
-    With `until`, objects that expire after that day may be left out, but this isn't guaranteed. If `amounts`
-    is false, clusters may be returned without their amounts. If `largest_by` names a metric, each quota's
-    largest objects by that metric are included even if the result is truncated. Raises KubeError.
+    * If `quotas` are given, only the objects that count against them are returned.
+    * `until` is a hint that the caller doesn't need objects that expire after that day. They may still be
+      returned.
+    * If `amounts` is false, clusters may be returned without their usage.
+    * `largest_by` names a metric. If there are too many objects to read, the result still includes each
+      quota's largest consumers of that metric.
     """
     items = list[Object]()
     cut = []

@@ -14,7 +14,10 @@ from apis.meta.types.times import parse_rfc3339
 
 @dataclass(frozen=True, slots=True)
 class TeamLimit:
-    """A limit that covers exactly one team's usage. `state` is the state that the API reports, such as NearLimit."""
+    """A limit that applies to all of one team's usage and to nobody else's.
+
+    `state` is the state that the API reports, such as NearLimit.
+    """
 
     hard: int
     state: str
@@ -31,7 +34,7 @@ class TeamBudget:
 
 @dataclass(frozen=True, slots=True)
 class Team:
-    """A team in the bill, which is either a shared quota with its namespaces or a single namespace.
+    """A team in the bill. A team is either a single namespace, or a group of namespaces that share a quota.
 
     The keys of `limits` are `gpu`, `cpu` and `memory`. `quota` is the team's most specific quota as
     `namespace/name`, or empty if it has none.

@@ -47,8 +47,9 @@ class DayRange:
         return {"from": self.first.isoformat(), "to": self.last.isoformat()}
 
     def neighbours(self) -> tuple["DayRange", "DayRange"]:
-        """Returns the previous and the next quarter if this is a quarter, and otherwise the previous and the
-        next month.
+        """Returns the periods before and after this one.
+
+        They are quarters if this period is a quarter, and months otherwise.
         """
         around = self.quarter if self.kind == "quarter" else self.month
         return around(self.first - timedelta(1)), around(self.last + timedelta(1))

@@ -63,8 +63,9 @@ class NamespaceQuotas:
 
     @property
     def caveat(self) -> str:
-        """A warning for an administrator who is about to decide a quota request but can't see all quotas, or
-        "" if they can.
+        """A warning that other quotas may apply too, or "" if the list is complete.
+
+        It is shown to an administrator who is about to decide a quota request.
         """
         if self.complete:
             return ""
@@ -77,16 +78,17 @@ async def has_profiles(asker: Asker) -> bool:
     """Reports whether the installation has CloudProfiles. Without them, users aren't shown anything about
     Shoots.
 
-    Everyone may list CloudProfiles, unless that role has been removed. In that case, the result is whether
-    the user can see any binding.
+    Normally everyone may list CloudProfiles. If this user may not, the function guesses that there are
+    CloudProfiles if the user can see any binding.
     """
     found = await if_allowed(asker.fetch(ListRead(asker.visitor, "cloudprofiles", limit=1)))
     return bool(found.items if found else await bindings(asker, asker.home))
 
 
 async def own_quotas(asker: Asker, namespace: str = "") -> list[RawQuota]:
-    """Returns the Quotas in a namespace or, by default, in all namespaces or the user's home namespace.
-    Returns [] if forbidden.
+    """Returns the Quotas in `namespace`, or an empty list if the user may not list them.
+
+    By default, it lists all namespaces if `asker.everywhere` is set, and the user's home namespace otherwise.
     """
     if not (namespace or asker.everywhere or asker.home):
         return []
@@ -100,8 +102,10 @@ async def own_quotas(asker: Asker, namespace: str = "") -> list[RawQuota]:
 
 
 async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
-    """Returns the quotas that a department admin may divide into child quotas. It isn't needed for users who
-    may list all quotas.
+    """Returns the quotas under which a department admin may create child quotas.
+
+    The result is empty for a user who may list quotas in all namespaces, because they can find these quotas
+    themselves.
     """
     if asker.everywhere or not asker.home:
         return []
@@ -146,7 +150,8 @@ async def _paths_by_quota(asker: Asker, namespace: str) -> dict[QuotaKey, str] |
 async def report_paths(asker: Asker, namespace: str = "") -> tuple[str, ...]:
     """Returns the path of one usage report for each quota that applies to a namespace.
 
-    By default, it uses the user's home namespace, and also includes the reports of the user's own quotas.
+    If `namespace` is empty, the user's home namespace is used, and the reports of the quotas that the user
+    owns are added.
     """
     paths = await _paths_by_quota(asker, namespace or asker.home)
     if paths is None or not namespace:
@@ -194,8 +199,9 @@ async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
 async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> NamespaceQuotas:
     """Returns the AppliedQuotas to consider when deciding a quota request.
 
-    These are all AppliedQuotas in the request's namespace or, if the user may not list them, the requested
-    quota and the quotas that share a binding with it.
+    Normally these are all AppliedQuotas in the request's namespace. If the user may not list them, the result
+    is incomplete. It then contains the quota that the request is for, and the quotas that share a binding
+    with it.
     """
     namespace = own_namespace(request)
     asked = quota_of(request)
@@ -279,8 +285,10 @@ async def listed_bindings(asker: Asker, namespace: str = "") -> list[Object]:
 
 
 async def bindings(asker: Asker, namespace: str = "") -> list[Object]:
-    """Returns the bindings that the user may see. If they can't list bindings, these are the ones that refer
-    to their own quotas.
+    """Returns the bindings that the user may see.
+
+    A user who may not list bindings still sees the ones that refer to the user's own quotas, because usage
+    reports include them.
     """
     if (listed := await if_allowed(listed_bindings(asker, namespace))) is not None:
         return listed
@@ -308,7 +316,11 @@ async def _reported(
 
 
 def _referring_to(quotas: Collection[QuotaKey]) -> str:
-    """Returns the narrowest field selector that matches every object whose `spec.quotaRef` is one of the quotas."""
+    """Returns a field selector for the objects whose `spec.quotaRef` is one of the quotas.
+
+    A field selector can't express "one of", so it may match other objects too. The caller must filter the
+    result.
+    """
     values = {"namespace": {key[0] for key in quotas}, "name": {key[1] for key in quotas}}
     return ",".join(
         f"spec.quotaRef.{name}={min(choices)}"

@@ -25,8 +25,10 @@ company takes a while.
 """
 _CONCURRENT_REPORTS: Final = 4
 _REPETITIONS: Final = 3
-"""The number of quotas that usually report the same object: a namespace's share, an account total, and a
-quota with a selector.
+"""An estimate of how many usage reports contain the same object.
+
+Typically three quotas count it: the namespace's share of a cloud account, that account's total, and a quota
+with a namespace selector.
 """
 
 
@@ -55,9 +57,9 @@ class Listing:
 class ListRead:
     """A request to list objects. A `limit` of 0 reads all of them.
 
-    If `watched` is false, the web UI's live updates refresh the list periodically instead of watching it. For
-    a computed resource, `follows` names another resource to watch instead, whose events indicate that this
-    list has changed.
+    The web UI's live updates normally watch the list. If `watched` is false, they refresh it periodically
+    instead. A resource that the server computes on demand can't be watched. For such a resource, set
+    `follows` to another resource that changes whenever this list does, and that one is watched instead.
     """
 
     visitor: Caller
@@ -88,12 +90,15 @@ class ListRead:
 class ReportsRead:
     """A request for the UsageReports at `paths`. Reports that don't exist or are forbidden are left out.
 
-    With the parameter `limit`, only the first page of each report is read. Unless the results are sorted,
-    reading also stops as soon as the reports together contain enough objects.
+    If `parameters` contains `limit`, only the first page of each report is read. The remaining reports are
+    also skipped once enough objects have been collected. That shortcut isn't taken with `sortBy`, because any
+    report could contain the largest objects.
 
-    Set `past` for reports about the past, which are expensive and rarely change, so that they are cached for
-    as long as possible. `after` is only part of the cache key: a new value, such as a list's resourceVersion,
-    causes the reports to be read again. At most `most` reports are read, unless it is None.
+    * `past` lets the web UI cache the result for as long as possible. Set it for reports about the past,
+      which are expensive and rarely change.
+    * `after` isn't sent to the server, but is part of the cache key. Passing a new value, such as a list's
+      resourceVersion, causes the reports to be read again.
+    * `most` is the maximum number of reports to read, or None for no limit.
     """
 
     visitor: Caller

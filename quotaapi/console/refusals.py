@@ -2,9 +2,11 @@
 to use.
 
 Like the bill (see `bills.py`), refusals are served for the whole cluster, for one namespace and for one
-quota, and a query tries these from the widest to the narrowest. If a user may only read some quotas and their
-own namespace, the responses for those are merged. Because the responses can overlap, each namespace's
-refusals are taken from the single response that counts the most refused requests in it.
+quota. A query tries these endpoints from the widest to the narrowest.
+
+A user who may only read some quotas and their own namespace gets several responses, which are merged. The
+responses can overlap, so adding them up would count some refusals twice. Instead, each namespace's refusals
+are taken from just one response: the one with the highest count for that namespace.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -27,7 +29,7 @@ from quotaapi.console.usage_reports import usage_path
 from quotaapi.kube.errors import Forbidden
 
 OTHER_WORKLOADS: Final = "(other workloads)"
-"""The label for the remainder row, which combines the refusals that aren't listed under their own workload."""
+"""The label for the row that combines all refusals that aren't listed under their own workload."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,8 +47,10 @@ class RefusalQuery:
 
 @dataclass(frozen=True, slots=True)
 class Exceeded:
-    """A limit or a budget that was exceeded. `quota` has the form `namespace/name`, and `metric` is empty in
-    a remainder row.
+    """A limit or a budget that was exceeded.
+
+    `quota` has the form `namespace/name`. `metric` is empty in the row that combines the refusals of several
+    workloads.
     """
 
     quota: str
@@ -56,11 +60,12 @@ class Exceeded:
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """The API requests from one workload that were refused, or admitted with a warning, on one day.
+    """The API requests from one workload that were refused on one day.
 
-    `workload` is empty in the remainder row, which combines other workloads. `exceeded` is never empty.
-    `action` is Warn if the requests were admitted with a warning. `body` is the item as the server returned
-    it.
+    * `action` is Warn if the requests weren't actually refused, but were admitted with a warning.
+    * `workload` is empty in the row that combines all workloads that have no row of their own.
+    * `exceeded` contains the limits and budgets that were exceeded, and is never empty.
+    * `body` is the item as the server returned it.
     """
 
     namespace: str
@@ -151,8 +156,10 @@ def _newest_first(answers: Iterable[Sequence[RawRefusal]]) -> list[Refusal]:
 
 
 def _joined(answers: Iterable[Sequence[RawRefusal]]) -> list[RawRefusal]:
-    """Merges overlapping responses, taking each namespace's refusals from the response that counts the most
-    requests in it.
+    """Merges responses that may overlap, without counting any refusal twice.
+
+    For each namespace, it only keeps the refusals from the response with the highest count for that
+    namespace.
     """
     best: dict[str, list[RawRefusal]] = {}
     for answer in answers:
@@ -171,8 +178,10 @@ def _requests(items: Sequence[RawRefusal]) -> int:
 async def _answers(
     asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
 ) -> list[list[RawRefusal]]:
-    """Returns a single response for the query or, if that is forbidden, the partial responses that the user
-    may read.
+    """Returns the server's responses to a query for refusals.
+
+    Normally there is one response. If the user may not make that query, there are partial responses instead,
+    for their own quotas and their own namespace. Raises Forbidden if they may not read those either.
     """
     try:
         return [await _first_allowed(asker, query, extra)]

@@ -1,11 +1,14 @@
-"""Suggests a first Quota for each team or namespace, from its current usage. Nothing here does any I/O.
+"""Suggests a first Quota for each team or namespace, based on its current usage. Nothing here does any I/O.
 
-The manifests are meant to be applied as they are, or committed to Git. So they are sorted, contain neither times nor
-measurements, and have rounded limits that small changes of the usage rarely move.
+The manifests are meant to be applied as they are, or committed to Git, so they should change little between
+runs. They are sorted, and contain no timestamps or measurements. The limits are rounded, so that a small
+change in usage rarely affects them.
 
-Pending pods count, because they count against limits too. Without them, a team could exceed its quota from the start.
+The usage includes pending pods, because they count against limits too. If they were left out, a team could
+exceed its quota from the start.
 
-A team that already has a quota gets no suggestion. Applying one could otherwise switch that quota from Deny back to Warn.
+A team that already has a quota gets no suggestion. Suggested quotas have the action Warn, so applying one
+could switch an existing quota from Deny back to Warn.
 """
 
 import re
@@ -129,7 +132,8 @@ def _default_metrics(usage: Iterable[InUse]) -> list[str]:
     """Returns the metrics to limit by default: CPU and memory requests, and each built-in kind of GPU that
     any pod uses.
 
-    Other names are ignored, because a tenant could make up names and so add them to every team's quota.
+    Other resource names are ignored. Otherwise, one tenant could invent names that would then appear in every
+    team's quota.
     """
     # Plain `gpu` counts machines, and has no slash.
     used = {metric for row in usage for metric in row.charged if "/" in metric}
@@ -179,8 +183,10 @@ def _quota(query: SuggestionQuery, value: str, group: _Group, metrics: Iterable[
 def _limits(
     used: Counter[str], metrics: Iterable[str], headroom_percent: int
 ) -> Iterator[tuple[str, str]]:
-    """Yields a limit for each metric in use. Unused GPUs get a limit of 0, because a metric without a limit
-    is unlimited.
+    """Yields a metric name and a limit for each metric that is in use.
+
+    GPU metrics get a limit even if the team uses none. That limit is 0, because omitting it would allow
+    unlimited GPUs.
     """
     for metric in metrics:
         if used[metric] or counts_as(metric, "gpu"):

@@ -12,10 +12,10 @@ Get = Callable[[str, Mapping[str, str]], Awaitable[Object]]
 
 
 def usage_path(namespace: str, name: str, *, member_of: str = "") -> str:
-    """Returns the path of a quota's UsageReport.
+    """Returns the API path of a quota's UsageReport.
 
-    The report covers all of the quota's namespaces. With `member_of`, it's the report that the users of that
-    namespace may read.
+    By default, this is the report for the quota's owner, which covers all of the quota's namespaces. If
+    `member_of` names a namespace, it is the report that the users of that namespace may read.
     """
     if member_of:
         return f"{path_of('appliedquotas', member_of, usage_name(namespace, name))}/{SUBRESOURCE}"

@@ -125,8 +125,9 @@ def application(
 
 
 async def _export(view: ViewFunction, visit: Visit) -> Screen:
-    """Runs a view and responds with one of its tables as a CSV download. The file name says so if the table
-    is incomplete.
+    """Runs a view, and responds with one of its tables as a CSV download.
+
+    If the table is incomplete, the file name ends in `-incomplete.csv`.
     """
     for variable in (await view(visit)).variables.values():
         if isinstance(variable, Table) and variable.part.key == visit.query["export"]:
@@ -140,10 +141,10 @@ async def _not_found(visit: Visit) -> Screen:
 
 
 async def _with_form(view: ViewFunction, visit: Visit) -> Screen:
-    """Reads the posted form, and runs the view.
+    """Reads the posted form, and then runs the view.
 
-    Parsing a form is expensive, and anyone can make up a token. `render` calls this only after the API server has
-    accepted the user's token.
+    Parsing a form is expensive, so it must not be done for someone who has merely made up a token. For that
+    reason, `render` calls this only after the API server has accepted the user's token.
     """
     visit.form = await _form(visit.request)
     return await view(visit)

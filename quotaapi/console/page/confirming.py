@@ -50,14 +50,18 @@ def warnings(trial: KubeResponse) -> list[str]:
 def goes_ahead(visit: Visit, effects: Sequence[str]) -> bool:
     """Reports whether a submitted change should be applied now.
 
-    That is the case if the user didn't ask for a preview, and has confirmed the change's `effects`, if there
-    are any.
+    It isn't applied if the user only asked for a preview. If the change has `effects`, the user must also
+    have confirmed them.
     """
     confirmed = visit.form.get("confirm") == confirmation(visit)
     return "preview" not in visit.form and (confirmed or not effects)
 
 
 def confirmation(visit: Visit) -> str:
-    """Returns the value for the confirm button: a fingerprint of the form's current contents, ignoring empty fields."""
+    """Returns the value that the confirm button submits, which is a fingerprint of the form's non-empty
+    fields.
+
+    If the user edits the form afterwards, the fingerprint no longer matches, and they have to confirm again.
+    """
     filled = ((name, text) for name, text in visit.form.items() if text)
     return fingerprint({name: text for name, text in filled if name.startswith(("spec.", "more."))})

@@ -16,8 +16,10 @@ _KEEP_SECONDS: Final = 365 * 86400
 
 
 async def find_home(visit: Visit) -> None:
-    """Sets `visit.everywhere` if the user may list quotas in all namespaces, and otherwise looks for their
-    `visit.home` namespace.
+    """Determines where the user has access, and records it in `visit`.
+
+    If they may list quotas in all namespaces, `visit.everywhere` is set. Otherwise `visit.home` is set to a
+    namespace in which they have permissions, or to "" if none is found.
     """
     visit.everywhere = await visit.may("list", "quotas")
     visit.home = ""
@@ -33,8 +35,9 @@ async def find_home(visit: Visit) -> None:
 
 
 async def has_rights(visit: Visit, namespace: str) -> bool:
-    """Reports whether the user may list Quotas or AppliedQuotas in a namespace. `namespace` doesn't have to
-    be a valid name.
+    """Reports whether the user may list Quotas or AppliedQuotas in a namespace.
+
+    Returns false if `namespace` isn't a valid name.
     """
     return not dns1123_label(namespace) and (
         await visit.may("list", "appliedquotas", namespace)

@@ -43,8 +43,9 @@ class StreamLimit:
 
     @contextmanager
     def slot(self, visitor: Visitor) -> Iterator[None]:
-        """Occupies one stream slot during the `with` block. Raises HTTP 429 if none is free, and the browser
-        then retries.
+        """Occupies one stream slot during the `with` block.
+
+        Raises HTTP 429 if no slot is free. The browser then tries again later.
         """
         if len(self._open) >= MAX_STREAMS or self._open.count(visitor) >= MAX_STREAMS_PER_VISITOR:
             raise web.HTTPTooManyRequests(text="Too many tabs are open. Close some of them.")

@@ -87,7 +87,9 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
 
 
 async def _currency(visit: Visit) -> str:
-    """Returns the installation's currency. Every bill and UsageReport contains it, so this reads one that is
+    """Returns the installation's currency, or "" if it is unknown.
+
+    The API reports the currency as part of every bill and UsageReport, so this function requests one that is
     cheap to compute.
     """
     one = ListRead(visit.visitor, "quotas", visit.home, limit=1, watched=False)

@@ -18,8 +18,10 @@ from quotaapi.console.page.visitors import Login, Visitor
 from quotaapi.kube.errors import KubeError
 
 _COOKIE_LENGTH: Final = 4000
-"""The token is split across cookies, because browsers drop cookies over 4,096 bytes and an ID token with many
-groups is longer.
+"""The maximum number of characters of the token in each cookie.
+
+Browsers drop cookies over 4,096 bytes. An ID token with many groups can be longer than that, so the token is
+split across several cookies.
 """
 _COOKIES: Final = tuple(f"__Host-quotaapi-token-{part}" for part in range(4))
 """The `__Host-` prefix prevents other hosts in the same domain from setting these cookies."""
@@ -80,8 +82,9 @@ class TokenLogin(Login):
 def _posted_token(body: bytes) -> str:
     """Returns the token from the sign-in form, or an empty string.
 
-    Anyone can send this form. A general parser is slow on malformed escapes, so only the escapes that a token needs
-    are decoded. Any other escape makes the token invalid.
+    Anyone can send this form without authenticating, so parsing it has to be cheap. A general form parser is
+    slow on malformed percent escapes. This function decodes only the escapes that a token needs, and any
+    other escape makes the token invalid.
     """
     field = _TOKEN_FIELD.search(body[: 4 * MAX_TOKEN_LENGTH].decode("latin-1"))
     token = field[1].replace("+", " ") if field else ""
@@ -96,8 +99,9 @@ def _form_address(request: web.Request, **parameters: str) -> str:
 
 
 def _redirect(address: str, *, token: str) -> web.HTTPSeeOther:
-    """Returns a redirect that stores a token in cookies until the browser is closed. An empty token signs the
-    user out.
+    """Returns a redirect response that also stores the token in cookies.
+
+    The cookies last until the browser is closed. An empty token deletes them, which signs the user out.
     """
     response = web.HTTPSeeOther(address)
     for index, name in enumerate(_COOKIES):

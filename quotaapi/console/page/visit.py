@@ -1,5 +1,7 @@
-"""The input and output of a view: a `Visit`, which wraps an HTTP request and the user's API access, and a
-`Screen` to render.
+"""Defines the input and the output of a view.
+
+A view receives a `Visit`, which wraps an HTTP request and the user's access to the API. It returns a
+`Screen`, which is a template to render.
 """
 
 import asyncio
@@ -106,8 +108,9 @@ class Visit:
 
     @contextmanager
     def attempt(self) -> Iterator[None]:
-        """Stores a KubeError from the `with` block in `error`, so that the view can show its form again with
-        the message.
+        """Catches a KubeError in the `with` block, and stores it in `error`.
+
+        The view can then show its form again, together with the error message.
         """
         try:
             yield
@@ -134,7 +137,11 @@ class Visit:
         return kept.listing
 
     async def named(self, plural: str) -> Object:
-        """Returns the object that the URL names. It is read as a list, so that a watch can start from it."""
+        """Returns the object that the URL names. Raises ConsoleError if it doesn't exist.
+
+        It is read with a list request rather than a get, so that live updates can start a watch from the
+        list's resourceVersion.
+        """
         found = await self.items(plural, self.namespace, f"metadata.name={self.name}")
         if not found:
             kind = _NOUNS.get(plural) or BY_PLURAL[plural].kind.lower()
@@ -154,10 +161,10 @@ class Visit:
         return at(review, "status", "allowed") is True
 
     async def require(self, verb: str, resource: str, namespace: str = "", name: str = "") -> None:
-        """Raises ConsoleError if the user lacks the permission to submit a form, so that the form isn't
-        shown.
+        """Raises ConsoleError if the user lacks a permission that a form needs.
 
-        Posted forms aren't checked here, because the API authorizes them.
+        This avoids showing a form that the user couldn't submit. It does nothing when the form is posted,
+        because the API then checks the permission itself.
         """
         if not self.posted and not await self.may(verb, resource, namespace, name):
             place = f"the namespace {namespace}" if namespace else "all namespaces"
@@ -182,7 +189,10 @@ ViewFunction = Callable[[Visit], Awaitable[Screen]]
 
 
 async def download(name: str, rows: Iterable[Iterable[object]]) -> web.HTTPOk:
-    """Returns an HTTP response that downloads `rows` as a CSV file. The view raises it as an exception."""
+    """Returns an HTTP response that downloads `rows` as a CSV file.
+
+    To send it, the view must raise it as an exception.
+    """
     return web.HTTPOk(
         text=await asyncio.to_thread(csv_text, rows),
         content_type="text/csv",
@@ -191,7 +201,9 @@ async def download(name: str, rows: Iterable[Iterable[object]]) -> web.HTTPOk:
 
 
 def fingerprint(change: object) -> str:
-    """Returns a hash of a change. As the value of a confirm button, it confirms only this change, even if the
-    form is edited.
+    """Returns a hash of a change, for use as the value of a confirm button.
+
+    If the user edits the form before they click the button, the hash no longer matches. They therefore can't
+    confirm a change whose effects they haven't seen.
     """
     return hashlib.sha256(codec.encode_sorted(change)).hexdigest()

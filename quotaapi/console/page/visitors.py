@@ -1,8 +1,11 @@
 """Identifies the web UI's users, and checks that each request comes from the web UI itself.
 
-The Host check prevents DNS rebinding. The Origin check blocks forms and scripts on other sites, including
-other ports and subdomains, against which SameSite cookies don't protect. Only POST requests change anything,
-and browsers send an Origin header with every POST.
+Checking the Host header prevents DNS rebinding. Checking the Origin header blocks forms and scripts on other
+sites. SameSite cookies wouldn't be enough for that, because they treat other ports and subdomains as the same
+site.
+
+The Origin check can skip GET requests, because only POST requests change anything. Browsers send an Origin
+header with every POST.
 """
 
 import secrets
@@ -63,7 +66,11 @@ class Login(ABC):
 
 
 class LocalLogin(Login):
-    """Lets anyone who has the token that was printed in the terminal act with the kubeconfig's identity."""
+    """The login for a web UI that runs on the user's own machine.
+
+    A random token is printed in the terminal. Anyone who presents that token can use the web UI with the
+    kubeconfig's credentials.
+    """
 
     def __init__(self, client: KubeClient, origin: str, namespace: str) -> None:
         super().__init__(client, origin)

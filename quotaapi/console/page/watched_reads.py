@@ -61,8 +61,10 @@ class WatchedReads:
         return self._kept[read]
 
     def forget(self, visitor: Visitor) -> None:
-        """Drops a user's cached lists after they have made a change, so that they see it immediately even if
-        a watch is lagging.
+        """Drops a user's cached lists.
+
+        This is called after the user makes a change, so that they see the result immediately even if a watch
+        is lagging.
         """
         for read in [cached for cached in self._kept if cached.visitor == visitor]:
             self._kept.pop(read).outdated.cancel()

@@ -15,7 +15,7 @@ from quotaapi.kube.errors import AlreadyExists, KubeError
 
 
 async def create(session: Session, request: CorrectionRequest, *, dry_run: bool) -> Object:
-    """Creates a Correction, and returns it as the server stored it or, in a dry run, would store it.
+    """Creates a Correction, and returns the stored object. A dry run returns the object that would be stored.
 
     Raises ConsoleError if a correction with the requested name exists, and KubeError for other failures.
     """

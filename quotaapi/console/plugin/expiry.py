@@ -57,8 +57,9 @@ class Ending:
 async def read_endings(session: Session, only: Choice, before: datetime) -> list[Ending]:
     """Reads the clusters, claims and grants that expire before a given time.
 
-    It covers the session's namespace and the quotas that are stored in it or, if `only` is set, just the
-    selected quotas.
+    By default, it covers the objects in the session's namespace, and the objects that count against the
+    quotas in that namespace. If `only` is set, it covers just the objects that count against the selected
+    quotas.
     """
     quotas = await chosen_quotas(session, only)
     here = None if only else await charged_here(session)
@@ -117,9 +118,10 @@ def extended(
 ) -> datetime:
     """Computes an object's new expiration time.
 
-    `wish` is a number of days to add, a specific time, or None for the latest time allowed. Raises
-    ConsoleError if the result wouldn't be later than `expires`. The server decides whether it may exceed
-    `bound`.
+    `wish` is a number of days to add, a specific time, or None for the latest time that `bound` allows.
+    Raises ConsoleError if the result wouldn't be later than the current expiration, `expires`.
+
+    A time beyond `bound` isn't rejected here. The server decides whether this user may exceed it.
     """
     if expires is None:
         raise ConsoleError(f"{name} does not expire.")
@@ -141,10 +143,10 @@ def extended(
 async def extend(
     session: Session, name: str, wish: int | datetime | None, *, claim: bool
 ) -> tuple[Object, datetime]:
-    """Postpones the expiration of the named cluster or, if there is no such cluster or `claim` is true, of
-    the named claim.
+    """Postpones the expiration of a cluster or a claim.
 
-    Returns the stored object and its new expiration time. Raises KubeError.
+    It looks for a cluster called `name` first, and then for a claim. If `claim` is true, it only looks for a
+    claim. Returns the stored object and its new expiration time. Raises KubeError.
     """
     shoot = None if claim else await if_allowed(session.find(SHOOT.plural, name))
     if shoot is not None:

@@ -105,8 +105,10 @@ def print_title(view: View, name: str, about: str) -> None:
 
 
 def print_gauges(view: View, gauges: Sequence[Gauge], among: Sequence[Gauge] = ()) -> None:
-    """Prints gauges, aligning their columns with the other gauges in `among`. A name that is too long gets
-    its own line.
+    """Prints one line for each gauge. A name that is too long gets a line of its own.
+
+    `among` are gauges that are printed elsewhere in the output. They only affect the column widths, so that
+    all gauges line up.
     """
     everything = [*gauges, *among]
     if not gauges:

@@ -30,11 +30,11 @@ _NAMED_QUOTAS: Final = 3
 
 
 async def show(session: Session, view: View, only: Choice) -> None:
-    """Prints the remaining quota of the session's namespace, followed by the quotas that are stored in it and
-    their trees.
+    """Prints the remaining quota of the session's namespace. Raises KubeError.
 
-    If the session covers all namespaces, or `only` selects specific quotas, it prints just the list of
-    quotas. Raises KubeError.
+    If there are Quota objects in that namespace, they are listed afterwards, together with their child
+    quotas. If the session covers all namespaces, or `only` selects specific quotas, just the list of quotas
+    is printed.
     """
     quotas = await chosen_quotas(session, only)
     applied = (
@@ -115,8 +115,9 @@ def warn_of_unenforced(quotas: Iterable[RawAnyQuota]) -> None:
 
 
 async def read_summaries(session: Session, quotas: Sequence[RawQuota]) -> list[QuotaSummary]:
-    """Reads the usage and the quota requests of the given Quotas, and warns about any that the user may not
-    read. Raises KubeError.
+    """Reads the usage and the quota requests of the given Quotas. Raises KubeError.
+
+    Prints a warning for each quota whose usage the user may not read.
     """
     applied = await reader.namespaces_of(session, quotas)
     requests = await reader.requests_for(session, quotas) or ()

@@ -37,10 +37,13 @@ _MAX_NAMESPACES = 30
 
 
 async def find(session: Session, namespace: str, name: str) -> RawAnyQuota:
-    """Looks up a Quota by name, or returns its AppliedQuota if the user may only read that. Raises KubeError.
+    """Looks up a Quota by name. Raises KubeError.
 
-    If `namespace` is empty, the quota must either be stored in the session's namespace, or be the only quota
-    with that name that applies there.
+    If the user may not read the Quota, this returns the corresponding AppliedQuota in the session's
+    namespace.
+
+    If `namespace` is empty, a Quota in the session's namespace is preferred. Failing that, exactly one of the
+    quotas that apply to the session's namespace must have this name.
     """
     listed = (
         cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()

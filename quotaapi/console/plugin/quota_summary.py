@@ -168,7 +168,11 @@ def _subtitle(summary: QuotaSummary) -> str:
 
 
 def _attention(quotas: Sequence[QuotaSummary]) -> list[str]:
-    """Returns up to two lines that list the namespaces that exceed their own limits, and the pending quota requests."""
+    """Returns the lines to print below the quotas, about things that need the administrator's attention.
+
+    One line lists the namespaces that exceed their own limits, and another lists the pending quota requests.
+    A line is left out if its list is empty.
+    """
     limits = applied_limits(applied for summary in quotas for applied in summary.applied or ())
     over = {limit.namespace for limit in limits if limit.namespace and limit.level == "over"}
     requests = (request for summary in quotas for request in summary.requests)

@@ -1,9 +1,10 @@
 """Sorts and prints the tables of `kubectl quota top` and `quotaapi observe`.
 
-The amount columns only show running amounts. Pending pods are counted in a separate column, and their amounts
-are summarised below the table. Pods and machines share the columns for GPUs, CPUs and memory. Nothing is
-counted twice, because the server never reports both a Shoot's machines and the pods that run on them in the
-same list.
+The resource columns only include what is running. Pending pods are counted in a separate column, and the
+resources that they request are summarised below the table.
+
+Pods and Shoot machines share the columns for GPUs, CPUs and memory. This doesn't count anything twice,
+because the server never lists a Shoot's machines together with the pods that run on them.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -56,9 +57,11 @@ class Consumer:
 class Ranking:
     """A table that ranks consumers by their usage.
 
-    `noun` is the heading of the name column, and `units` contains the units that the server reported. If
-    there is a `total`, the consumers and the `remainder` add up to it. `pending` contains the amounts that
-    are waiting to run.
+    * `noun` is the heading of the name column.
+    * `remainder` is a row that sums up the consumers that aren't listed.
+    * `total`, if set, is the sum of the consumers and the remainder.
+    * `pending` contains the resources of the objects that are waiting to run.
+    * `units` contains each metric's unit, as the server reported it.
     """
 
     noun: str
@@ -79,10 +82,10 @@ class Ranking:
 
 
 def sort_metric(word: str, in_use: Iterable[str]) -> str:
-    """Resolves the value of `--sort-by` to a metric, or to NAME. If it's empty, the most important metric
-    `in_use` is chosen.
+    """Converts the value of `--sort-by` to a metric name, or to `NAME` for sorting by name.
 
-    Raises ConsoleError if the value seems to be misspelled.
+    If the value is empty, the most important of the metrics in `in_use` is chosen. Raises ConsoleError if the
+    value seems to be misspelled.
     """
     known = set(in_use)
     if not word:
@@ -169,8 +172,10 @@ def _title(metric: str, among: Sequence[str], currency: str) -> str:
 def amount_column(
     parts: Sequence[Consumer], total: Consumer | None, metric: str, unit: PlainUnit
 ) -> list[str]:
-    """Formats a metric's column: one cell for each row in `parts`, and then the total. The rows are rounded
-    to add up to it.
+    """Formats a metric's column, with one cell for each row in `parts` and a last cell for the `total`, if
+    any.
+
+    The amounts are rounded in such a way that they add up to the total.
     """
     amounts = [measured(row.amounts, metric) for row in parts]
     if total:

@@ -29,11 +29,11 @@ _MIN_WORKLOAD_WIDTH: Final = 20
 
 
 async def read(session: Session, only: Choice, days: int | None) -> list[Refusal]:
-    """Returns the refusals by the quota in `only` or, by default, the refusals in the session's namespace or
-    in all namespaces.
+    """Returns the refusals to show. Raises KubeError.
 
-    `days` is the number of days to cover, including today, or None for the server's default. Raises
-    KubeError.
+    If `only` names a quota, these are the refusals that it caused. Otherwise they are the refusals in the
+    session's namespace, or in all namespaces if the session covers all. `days` is the number of days to
+    cover, including today, or None for the server's default.
     """
     if only is not None and not isinstance(only, tuple):
         raise ConsoleError("refusals has no -l. Choose one quota with --quota NAMESPACE/NAME.")
@@ -67,8 +67,9 @@ def print_refusals(view: View, refusals: Sequence[Refusal], now: datetime, names
 
 
 def _shorten_workloads(rows: Sequence[dict[str, str]], terminal_width: int) -> None:
-    """Truncates long workload names to fit the terminal, so that a name chosen by one tenant can't push out
-    other columns.
+    """Truncates long workload names so that the table fits the terminal.
+
+    Otherwise, one tenant could push the other columns off the screen by choosing a long name.
     """
     others = (name for name in rows[0] if name != "workload")
     taken = sum(max(len(name), *(len(row[name]) for row in rows)) + GAP for name in others)

@@ -89,8 +89,9 @@ def _hidden_quotas(answers: Sequence[Headroom], applied: Sequence[RawAppliedQuot
 def print_each_limit(
     view: View, limits: Sequence[AppliedLimit], quotas: Sequence[RawAppliedQuota]
 ) -> None:
-    """Prints the given limits and all budgets of some AppliedQuotas, including limits for which another quota
-    is stricter.
+    """Prints the given limits, and all budgets of `quotas`.
+
+    Unlike `print_remaining`, this doesn't hide a limit when another quota is stricter.
     """
     everything = Headroom((), quotas, limits)
     if view.is_terminal:
@@ -153,8 +154,9 @@ def _gauge(answer: Headroom, limit: AppliedLimit) -> Gauge:
 
 
 def _is_spent(answer: Headroom, limit: AppliedLimit) -> bool:
-    """Reports whether new usage of a limit's metric is refused because its budget is spent, even if the limit
-    has headroom.
+    """Reports whether the budget for a limit's metric is spent.
+
+    If it is, new usage is refused even if the limit itself has headroom.
     """
     return any(budget.metric == limit.metric for budget in answer.spent)
 

@@ -51,8 +51,10 @@ async def read_report(
 
 
 async def _bills_of_namespace(session: Session, query: BillQuery) -> list[Bill]:
-    """Returns the namespace's own bill or, if it has spent nothing itself, the bills of the quotas that are
-    stored in it.
+    """Returns the bills to show for the session's namespace.
+
+    Normally that is the namespace's own bill. If it has no spending, the namespace may exist only to contain
+    Quota objects, so the bills of those quotas are returned instead.
     """
     own = await if_allowed(read_bill(session, replace(query, namespace=session.namespace)))
     if own is not None and own.rows:
@@ -78,8 +80,8 @@ def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
 def _empty_bill_hint(bill: Bill) -> str:
     """Returns a hint about what to try next when a bill is empty.
 
-    The bill keeps the history of deleted namespaces and quotas, so a misspelled name results in an empty bill
-    rather than an error.
+    A misspelled name results in an empty bill rather than an error. The server can't reject names that don't
+    exist, because the bill also covers deleted namespaces and quotas.
     """
     if bill.quota:
         return (
@@ -92,8 +94,10 @@ def _empty_bill_hint(bill: Bill) -> str:
 
 
 def only_bill(bills: Sequence[Bill]) -> Bill:
-    """Returns the single bill to export to a file. Raises ConsoleError if there are several, because their
-    rows must not be summed.
+    """Returns the only bill in `bills`, for exporting to a file.
+
+    Raises ConsoleError if there are several. Bills can overlap, so anyone who summed their rows in one file
+    could count spending twice.
     """
     if len(bills) > 1:
         names = ", ".join(bill.quota for bill in bills[:5]) + (" and others" if bills[5:] else "")
@@ -156,8 +160,9 @@ def print_tables(bills: Sequence[Bill], period: DayRange, view: View) -> None:
 
 
 def _table(bill: Bill, *, every_metric: bool) -> list[Row]:
-    """Returns the table rows for a bill, including its total. Columns of zeros are left out, unless there are
-    no others.
+    """Returns the table rows for a bill, including its total.
+
+    A metric that is zero in every row gets no column. If that is true of all metrics, the first one is kept.
     """
     rows = list(bill.rows)
     names = [row.name or "<none>" for row in rows]

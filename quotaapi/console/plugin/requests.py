@@ -60,11 +60,10 @@ class Terms:
         )
 
     def granted(self, spec: ReadOnlyObject) -> Object:
-        """Returns the fields of a decision that grants these terms. Anything that they don't mention is
-        granted as requested.
+        """Returns the fields of a decision that grants these terms. `spec` is the spec of the QuotaRequest.
 
-        An amount of 0 leaves its metric out of the grant. Raises KubeError for a metric that wasn't
-        requested.
+        Anything that the terms don't mention is granted as requested. To leave a metric out of the grant, set
+        its amount to 0. Raises KubeError if the terms contain a metric that wasn't requested.
         """
         fields: Object = {}
         if self.metrics:
@@ -82,11 +81,14 @@ class Terms:
 
 
 def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> None:
-    """Checks that a quota request names a quota and metrics that apply to the namespace.
+    """Checks the names of the quota and the metrics in a new quota request.
 
-    Raises ConsoleError, with a suggestion, if it doesn't. `applied` is None if the user may not read the
-    namespace's AppliedQuotas, in which case only unknown metrics are detected. Prints a warning if the
-    request raises a metric's limit but not its budget, because the two are easily confused.
+    The quota must apply to the namespace, and must have a limit or budget for each metric. Otherwise this
+    raises ConsoleError, with a suggestion. `applied` is None if the user may not read the namespace's
+    AppliedQuotas. In that case, only metrics that don't exist at all are detected.
+
+    Limits and budgets are easily confused. If a metric has both and the request only raises the limit, this
+    prints a warning.
     """
     if applied is None:
         for metric in (*terms.metrics, *terms.budget):
@@ -119,11 +121,11 @@ def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[RawAppliedQuota
 
 
 def default_quota(terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> QuotaKey:
-    """Chooses the quota for a quota request when the user hasn't named one, given the namespace's
-    AppliedQuotas.
+    """Chooses the quota for a quota request when the user hasn't named one.
 
-    If several quotas could grant the terms, it picks the one with the least headroom, because raising any
-    other would not help. Raises ConsoleError if that isn't the same quota for all of the terms.
+    `applied` are the namespace's AppliedQuotas. If several of them could grant the terms, the one with the
+    least headroom is chosen, because raising any other wouldn't help. Raises ConsoleError if there is no
+    clear choice, for example because one quota is the tightest for CPUs and another for memory.
     """
     if applied is None:
         raise ConsoleError(
@@ -145,7 +147,7 @@ def default_quota(terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> Qu
 
 
 def _tightest(terms: Terms, quotas: Sequence[RawAppliedQuota]) -> set[QuotaKey]:
-    """Returns the quotas that have the least headroom for any of the requested limits and budgets."""
+    """Finds the quota with the least headroom for each requested limit and budget, and returns all of these quotas."""
     headroom = defaultdict[tuple[str, str], dict[QuotaKey, int]](dict)
     for limit in applied_limits(quotas):
         if limit.metric in terms.metrics:
@@ -186,10 +188,10 @@ async def ask(
 async def read_requests(
     session: Session, quotas: Sequence[RawQuota] | None, *, here: bool
 ) -> list[RawQuotaRequest] | None:
-    """Reads the QuotaRequests that ask to raise `quotas` and, if `here` is true, the ones in the session's
-    namespace.
+    """Reads the QuotaRequests that ask to raise any of `quotas`. Pending requests come first.
 
-    Pending requests come first. Returns None if the user may read neither kind.
+    If `here` is true, the QuotaRequests in the session's namespace are included too. Returns None if the user
+    has access to neither group.
     """
     own = await reader.listed_requests(session, session.namespace) if here else None
     if own is None and quotas is None:
@@ -220,9 +222,11 @@ async def approve(
 ) -> RawQuotaRequest:
     """Shows a QuotaRequest, asks for confirmation, and grants it.
 
-    A team can replace its request with a larger one of the same name at any time. Because a request's spec is
-    immutable, the decision guards against this by including the UID of the request that was shown. Raises
-    KubeError on failure, or if `uid` is given and doesn't match.
+    While the administrator is reading, the team could replace its request with a larger one of the same name.
+    To guard against that, the decision includes the UID of the request that was shown. That is enough,
+    because the spec of an existing request can't be changed.
+
+    Raises KubeError on failure, or if `uid` is given and doesn't match the request.
     """
     request = cast("RawQuotaRequest | None", await _find(session, name, quota))
     if request is None:

@@ -1,4 +1,7 @@
-"""Reads the quotas, bills and objects that a command's flags select, and warns about those that the user may not read."""
+"""Reads the quotas, bills and objects that a command's flags select.
+
+It also prints warnings if the user may not read some of them.
+"""
 
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
@@ -63,11 +66,14 @@ async def chosen_quotas(session: Session, only: Choice = None) -> list[RawQuota]
 
 
 async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list[Bill]:
-    """Returns the bills for the quotas that `only` selects.
+    """Returns the bills for the quotas that `only` selects. Raises KubeError.
 
-    By default, it returns the bills for the quotas in the session's namespace, or the bill for all
-    namespaces. A child quota is covered by its parent's bill, and a quota that is selected by name doesn't
-    have to exist any more. The result is empty if the user may not read any bill. Raises KubeError.
+    If `only` is None, it returns the bills for the quotas in the session's namespace. If the session covers
+    all namespaces, it returns the cluster-wide bill, provided that the user may read it. The result is empty
+    if the user may not read any bill.
+
+    If both a parent and its child are selected, the child gets no bill of its own, because the parent's bill
+    includes it. A quota that is selected by name may have been deleted already.
     """
     if isinstance(only, tuple):
         return [await read_bill(session, replace(query, quota=only))]
@@ -83,7 +89,10 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
 
 
 def warn_of_unread(quotas: Iterable[RawQuota], read: Container[QuotaKey]) -> None:
-    """Warns about each of the quotas that is not in `read`, because the user may not read its usage."""
+    """Prints a warning for each quota whose usage is hidden from the user.
+
+    `read` contains the quotas whose usage could be read, and all other `quotas` get a warning.
+    """
     for quota in quotas:
         if namespace_and_name(quota) not in read:
             note(

@@ -22,8 +22,9 @@ Items = list[Object]
 
 
 class Session:
-    """The plugin's API connection, scoped to one namespace or, if that is empty, to all. It implements
-    `reader.Asker`.
+    """The plugin's connection to the API. It implements `reader.Asker`.
+
+    A session works in one namespace. If `namespace` is empty, it covers all namespaces.
     """
 
     def __init__(self, client: KubeClient, namespace: str, clock: Clock = utc_now) -> None:

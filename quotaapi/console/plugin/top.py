@@ -1,9 +1,10 @@
-"""Reads the rankings for `kubectl quota top`, which ranks namespaces, groups of objects such as workloads, or
-single objects.
+"""Reads the rankings for `kubectl quota top`.
 
-The server computes the totals for namespaces and groups as part of the bill. Because quotas can cover the
-same objects, a user who may not read the whole bill gets a separate ranking for each of their top-level
-quotas.
+The command can rank namespaces, groups of objects such as workloads, or single objects. The server computes
+the totals for namespaces and groups as part of the bill.
+
+A user who may not read the whole bill gets a separate ranking for each of their top-level quotas. These
+rankings aren't merged, because several quotas can cover the same objects.
 """
 
 from collections import Counter
@@ -72,8 +73,10 @@ async def read_rankings(
 
 
 async def _present_bills(session: Session, only: Choice) -> list[Bill]:
-    """Returns bills with the current usage of the selected quotas or, by default, of the namespace and the
-    quotas stored in it.
+    """Returns bills that contain only the current usage, for the quotas that `only` selects.
+
+    By default, there is a bill for the session's namespace, and bills for the Quota objects in that
+    namespace.
     """
     query = BillQuery(PRESENT)
     own = None
@@ -98,8 +101,9 @@ async def _warn_of_unenforced(session: Session, only: Choice) -> None:
 
 
 def of_namespaces(bill: Bill, metric: str, limit: int) -> Ranking:
-    """Ranks the namespaces in a bill by their running amount of a metric. Namespaces beyond `limit` are
-    merged into one row.
+    """Ranks the namespaces in a bill by how much of a metric their running objects use.
+
+    The first `limit` namespaces get a row each, and the rest are merged into one row.
     """
     rows = largest_first((_namespace(row) for row in bill.in_use if row.charged), metric)
     total = bill.in_use_total or InUse("", {}, {}, {})

@@ -1,4 +1,7 @@
-"""Ranks single objects for `kubectl quota top`, with a table for each kind and another for those that aren't running."""
+"""Ranks single objects for `kubectl quota top`.
+
+Each kind of object gets its own table. Objects that aren't running are listed in a separate table.
+"""
 
 from collections.abc import Sequence
 from typing import cast

@@ -64,8 +64,10 @@ class View:
                 self.line(f"{name:{width}}{_cell(text)}", hanging=width)
 
     def remark(self, text: str) -> None:
-        """Prints a sentence below a table. With `--no-headers`, it goes to standard error so that it doesn't
-        confuse scripts.
+        """Prints a sentence below a table.
+
+        With `--no-headers`, the output is probably read by a script, so the sentence goes to standard error
+        instead.
         """
         if self.headers:
             self.line(text, hanging=2)
@@ -87,11 +89,14 @@ class View:
     def narrowed(
         self, rows: Sequence[Row], *, keep: int, ranked: Sequence[str] = (), remark: str = ""
     ) -> None:
-        """Prints a table with its first `keep` columns, and as many more as fit on the terminal.
+        """Prints a table, and hides the columns that don't fit on the terminal.
 
-        A note says how many columns were hidden. `ranked` lists the columns from most to least important, if
-        that differs from their order. `remark` names a final column of free text, which on a terminal is
-        printed below its row instead.
+        The first `keep` columns are always shown, and a note says how many were hidden. The other columns are
+        added from left to right while they fit. To give them a different priority, list them in `ranked`,
+        most important first.
+
+        `remark` names a final column that contains free text. On a terminal, that text is printed below its
+        row rather than in a column.
         """
         widths = dict(zip(rows[0], _widths(_lines(rows)), strict=True))
         widths.pop(remark, None)

@@ -45,10 +45,10 @@ def parse_time(text: str) -> datetime:
 
 
 def at_most(wanted: datetime, latest: datetime | None) -> datetime:
-    """Caps `wanted` at `latest` if it's the end of the day on which `latest` falls, and otherwise returns it
-    unchanged.
+    """Lets a user enter the last allowed day as a plain date.
 
-    This lets a user enter the last allowed day as a plain date.
+    A plain date means the end of that day, which can be a few hours after the `latest` allowed time. In that
+    case, this returns `latest`. Any other `wanted` time is returned unchanged, even if it is too late.
     """
     if latest and is_end_of_day(wanted) and timedelta() < wanted - latest < timedelta(days=1):
         return latest

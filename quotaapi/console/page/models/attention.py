@@ -81,9 +81,9 @@ class Rank(IntEnum):
 class Item:
     """An issue that needs the user's attention.
 
-    `time` is an RFC 3339 timestamp to show after the `text`, and may be empty. `link` leads to the subject's
-    detail page, which only administrators can open if the subject is a quota or a Meter. `remedy` is the text
-    and the address of a link that solves the problem.
+    `time` is an optional RFC 3339 timestamp to show after the `text`. `link` leads to the subject's detail
+    page. Only administrators can open the detail page of a quota or a Meter. `remedy` is the text and the
+    address of a link that solves the problem.
     """
 
     topic: Topic
@@ -103,8 +103,10 @@ def ranked(items: Iterable[Item]) -> list[Item]:
 
 
 def shortlist(items: Sequence[Item]) -> list[Item]:
-    """Picks the most urgent items from a sorted list. The first item of each topic is included unless it's
-    only a warning.
+    """Picks the few items to show on a start page. `items` must be sorted by urgency.
+
+    Each topic's most urgent item gets a place, unless it's only a warning. The remaining places go to the
+    most urgent of the other items.
     """
     firsts: dict[Topic, int] = {}
     for index, item in enumerate(items):
@@ -119,8 +121,9 @@ def shortages(
 ) -> Iterator[Item]:
     """Yields items for limits that are nearly reached and for budgets that are running out.
 
-    For each Quota or AppliedQuota, only the limit with the highest usage is reported. Set `of_one` if all
-    quotas belong to one namespace, so that the items are named after the quotas rather than the namespace.
+    For each Quota or AppliedQuota, only the limit with the highest usage is reported. An item is normally
+    named after its namespace. If all quotas belong to the same namespace, set `of_one` to name the items
+    after their quotas instead.
     """
     for quota in applied:
         if limits := [limit for limit in applied_limits([quota]) if limit.level != "ok"]:
@@ -164,10 +167,10 @@ def expiring_items(objects: Iterable[ChargedObject], now: datetime) -> Iterator[
 def missing_totals(
     bindings: Iterable[Object], quotas: Sequence[RawQuota], *, may_bind: bool
 ) -> Iterator[Item]:
-    """Yields an item for each binding that lets a namespace use a cloud account without counting against the
-    account's total.
+    """Yields an item for each binding that bypasses the overall limit of its cloud account.
 
-    The total is a quota with `scope: secret`, and is only found if it's one of `quotas`.
+    The overall limit is a quota with `scope: secret`. A binding is reported if it refers to no such quota,
+    while other bindings for the same account do. Only the quotas in `quotas` are considered.
     """
     known = set(map(full_name, quotas))
     totals = {full_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SECRET}

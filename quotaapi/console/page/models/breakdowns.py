@@ -36,7 +36,7 @@ are reset.
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """A link that changes the grouping, or leads back to a wider table. `label` is its name for screen readers."""
+    """A link that changes a table's grouping or removes filters. `label` is its name for screen readers."""
 
     text: str
     link: str
@@ -104,7 +104,7 @@ class Filters:
         return f"{self.path}?{urlencode(query, safe='/:=')}".removesuffix("?")
 
     def choice(self, text: str, grouping: str, current: str, label: str = "") -> Choice:
-        """Returns the link that groups the table in another way."""
+        """Returns a link that groups the table by `grouping`. It is marked as current if that equals `current`."""
         link = self.link(by=grouping).removeprefix(self.path)
         return Choice(text, link, label or f"By {text.lower()}", grouping == current)
 
@@ -122,8 +122,11 @@ class Filters:
         yield self.choice("Quota", BY_QUOTA, current)
 
     def trail(self) -> list[Choice]:
-        """Returns the breadcrumbs: one link for each filter, which removes all narrower filters. The last is
-        the current table.
+        """Returns the breadcrumbs: "All", followed by one link for each active filter, from widest to
+        narrowest.
+
+        Following a link removes the filters that come after it. The last link therefore leads to the current
+        table.
         """
         names = [name for name in _FILTERS if name in self.given]
         links = [self.link(**dict.fromkeys(names[count:])) for count in range(len(names) + 1)]

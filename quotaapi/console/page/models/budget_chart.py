@@ -135,8 +135,8 @@ def _span_without_period(
 ) -> tuple[datetime, datetime]:
     """Returns the time range to chart for a budget that never renews.
 
-    It starts with the first spending and ends shortly after the budget runs out, unless that is far in the
-    future.
+    The range starts on the first day with any spending, and ends shortly after the budget runs out. If that
+    is far in the future, the range ends sooner.
     """
     today = _midnight(budget.now.date())
     start = min([today, *(_midnight(day) for day, nanos in days.items() if nanos)])

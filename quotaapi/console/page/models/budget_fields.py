@@ -12,7 +12,7 @@ from quotaapi.console.calls import ConsoleError
 _AMOUNTS: Final = "spec.budget.metrics["
 _SETTINGS: Final = ("period", "whenSpent", "gracePeriod")
 OTHER_BUDGET: Final = ("spec.budget.other.metric", "spec.budget.other.amount")
-"""The pair of fields for a metric that has no field of its own."""
+"""The two form fields in which the user can enter any other metric and its budget."""
 
 
 def budget_form(spec: ReadOnlyObject) -> dict[str, str]:

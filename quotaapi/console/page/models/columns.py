@@ -1,4 +1,7 @@
-"""Defines the columns for tables of charged objects, and the columns of amounts that other tables use too."""
+"""Defines the columns for tables of objects that count against quotas.
+
+The columns that show amounts, such as CPUs and memory, are also used by other tables.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -54,8 +57,9 @@ _BINDING: Final = TableColumn[ChargedObject](
 def charged_columns(
     rows: Sequence[ChargedObject], currency: str = "", *, show_namespace: bool = True
 ) -> list[TableColumn[ChargedObject]]:
-    """Returns the columns for a table of charged objects. A metered object's cluster is only named if there
-    are several.
+    """Returns the columns for a table of objects that count against quotas.
+
+    The name of an object's cluster is only shown if the objects are spread over several clusters.
     """
     running = amount_columns(rows, lambda row: row.running, currency)
     pending = pending_columns(rows, lambda row: row.pending)
@@ -102,8 +106,10 @@ def first_order(found: ChargedObjects) -> str:
 
 
 def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
-    """Chooses the metric by which to rank objects: `cost` if any of them has a cost, then `gpu`, and
-    otherwise `cpu`.
+    """Chooses the metric by which to rank objects.
+
+    That is `cost` if any object has a cost. Otherwise it is `gpu` if any object uses GPUs, and `cpu` if none
+    does.
     """
     metrics = {metric for by_metric in amounts for metric, nanos in by_metric.items() if nanos}
     return next(
@@ -112,10 +118,10 @@ def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
 
 
 def largest_by(query: Mapping[str, str], key: str) -> str:
-    """Returns the metric by which to pick the largest objects if the table `key` has too many to read.
+    """Returns the metric that decides which objects are read when there are too many to read them all.
 
-    That is the metric by which the table is sorted. The default is `gpu`, because few objects have GPUs, and
-    without them the table would have no GPU column.
+    It is the metric by which the user has sorted the table called `key`. The default is `gpu`. Few objects
+    have GPUs, so another metric could miss them all, and the table would lose its GPU column.
     """
     column = query.get(f"{key}-sort", "").removeprefix("-")
     return canonical_metric(column.removeprefix(_PENDING)) or _GPUS.key
@@ -127,11 +133,11 @@ def amount_columns(
     currency: str,
     total: Mapping[str, int] | None = None,
 ) -> list[TableColumn[T]]:
-    """Returns table columns for the standard resources, such as CPUs and memory, and then for the most common
-    other metrics.
+    """Returns a table column for each metric that the rows use.
 
-    Only the first few are displayed, and the rest are only exported. If the server's `total` is given, each
-    column gets a total that its rows add up to.
+    The standard resources, such as CPUs and memory, come first, followed by the most common other metrics.
+    Only the first few columns are displayed, and the rest appear only in the CSV export. If you pass the
+    `total` that the server computed, each column shows a total too.
     """
     by_row = {id(row): amounts(row) for row in rows}
     metrics = Counter(metric for nanos in by_row.values() for metric in _own_metrics(nanos))
@@ -161,8 +167,10 @@ def pending_columns(
     amounts: Callable[[T], Mapping[str, int]],
     total: Mapping[str, int] | None = None,
 ) -> list[TableColumn[T]]:
-    """Returns the columns for pending amounts, which are reserved but not running. These cost nothing, so
-    there is no cost column.
+    """Returns the columns for the usage of pending objects, which count against quotas but aren't running
+    yet.
+
+    There is no cost column, because pending objects cost nothing.
     """
     usual = {measure.key for measure in _MEASURES}
     columns = [column for column in amount_columns(rows, amounts, "", total) if column.key != COST]
@@ -181,8 +189,8 @@ def pending_columns(
 def main_metrics(metrics: Collection[str], restricted: Collection[str]) -> list[str]:
     """Chooses the metrics that get a column in a table, in the same order as `amount_columns`.
 
-    The standard resources, such as CPUs and memory, always get one. If there are only a few of them, metrics
-    with a limit or a budget are added.
+    The standard resources, such as CPUs and memory, always get a column. If that leaves space, it is filled
+    with metrics from `restricted`, which are the ones that have a limit or a budget.
     """
     usual = [metric for measure in _MEASURES for metric in metrics if measure.covers(metric)]
     others = [metric for metric in metrics if metric in restricted and metric not in usual]

@@ -1,7 +1,7 @@
-"""Describes the effects of a change to a quota that an administrator should confirm.
+"""Describes the effects of a change to a quota, so that an administrator can confirm them.
 
-The server's own warnings cover limits that are already exceeded and budgets that are already spent. These sentences only
-add what follows from the change itself.
+Limits that are already exceeded and budgets that are already spent aren't mentioned here, because the server
+warns about those itself.
 """
 
 from collections.abc import Iterator, Sequence
@@ -18,10 +18,10 @@ from quotaapi.console.page.models.form_fields import selector_text
 def consequences(
     old: RawQuota, new: RawQuota, usages: Sequence[RawAppliedQuota] | None
 ) -> Iterator[str]:
-    """Yields a sentence for each way in which the Quota `new`, which must be valid, is stricter than `old`.
+    """Yields a sentence for each way in which an edit makes a Quota stricter.
 
-    `usages` are the AppliedQuotas of the namespaces that use the quota, or None if the user may not read
-    them.
+    `old` is the Quota before the edit, and `new` is the Quota after it, which must be valid. `usages` are the
+    AppliedQuotas of the namespaces that use the quota, or None if the user may not read them.
     """
     before = selector_text(old["spec"])
     after = selector_text(new["spec"])
@@ -40,7 +40,10 @@ def consequences(
 
 
 def when_spent_consequences(old: ReadOnlyObject, new: RawQuota) -> Iterator[str]:
-    """Yields a sentence if the new quota starts to stop workloads, for example because it is switched to Deny."""
+    """Yields a warning if, after an edit, a spent budget will stop running workloads.
+
+    This can happen, for example, when the quota's action is switched to Deny.
+    """
     if when_spent_of(new) not in (WhenSpent.REFUSE, when_spent_of(old)):
         yield when_spent_text(new)
 

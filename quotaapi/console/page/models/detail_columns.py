@@ -33,8 +33,8 @@ def namespace_columns(
 ) -> list[TableColumn[Fullness]]:
     """Returns the columns for the table of a quota's namespaces.
 
-    `in_use` maps each namespace to its running and pending amounts. If the quota isn't `shared`, each
-    namespace has its own limits and budgets, so the cells show them too.
+    `in_use` maps each namespace to the usage of its running and pending objects. If the quota isn't `shared`,
+    each namespace has its own limits and budgets, and the cells show these next to the usage.
     """
     names = [limit.name for limit in quota.limits]
     columns = [TableColumn[Fullness]("name", "Namespace", lambda row: namespace_cell(row.name))]
@@ -79,8 +79,9 @@ def _budget_cell(metric: str, row: Fullness) -> Cell:
 
 
 def refusal_columns(today: date, *, namespace: bool) -> Sequence[TableColumn[Refusal]]:
-    """Returns the columns for a table of refusals. The namespace column is displayed if `namespace` is true,
-    and always exported.
+    """Returns the columns for a table of refusals.
+
+    If `namespace` is false, the namespace column is hidden, but it still appears in the CSV export.
     """
     return (
         TableColumn("workload", "Workload", lambda row: Cell(row.workload or OTHER_WORKLOADS)),

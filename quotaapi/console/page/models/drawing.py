@@ -23,8 +23,10 @@ _UNIT_SCALE: Final = Linear(0, 1)
 
 @dataclass(frozen=True, slots=True)
 class Drawing:
-    """A drawn chart: the SVG for each series and each horizontal line, and the y axis ticks, evenly spaced
-    from 0 upwards.
+    """The shapes of a chart, as SVG.
+
+    `series` contains the SVG for each data series, and `levels` the SVG for each horizontal line. `ticks` are
+    the values on the y axis, evenly spaced from 0 upwards.
     """
 
     series: Sequence[str]
@@ -33,10 +35,10 @@ class Drawing:
 
 
 def draw(series: Sequence[Sequence[float]], levels: Sequence[float], *, stacked: bool) -> Drawing:
-    """Draws series of equal length as lines or as stacked columns, and a horizontal line at each of the
-    `levels`.
+    """Draws data series as lines or as stacked columns, and adds a horizontal line at each of the `levels`.
 
-    A stacked column starts at 0 and includes the series before it, so the last series must be painted first.
+    All series must have the same length. When they are stacked, each series' columns reach all the way down
+    to 0, and would hide the series below. The caller must therefore paint the last series first.
     """
     if stacked:
         series = list(zip(*map(accumulate, zip(*series, strict=True)), strict=True))
@@ -61,7 +63,10 @@ def _scale_up_to(highest: float) -> Any:
 
 
 def sparkline(values: Sequence[float]) -> str:
-    """Draws at least two values as a line, with 0 at the bottom and the highest value at the top."""
+    """Draws the values as a line, with 0 at the bottom and the highest value at the top.
+
+    There must be at least two values.
+    """
     top = max(values) or 1
     last = len(values) - 1
     return _line([(index / last, value / top) for index, value in enumerate(values)], _UNIT_SCALE)

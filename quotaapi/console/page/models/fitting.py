@@ -47,10 +47,10 @@ class Need:
 
 
 def lacking(quota: RawAppliedQuota, now: datetime) -> Object:
-    """Returns suggested terms for a quota request that covers an AppliedQuota's known shortfall.
+    """Suggests what to ask for in a quota request, based on where an AppliedQuota falls short.
 
-    The terms include the amount by which each limit is exceeded, and the amount that each budget needs in
-    order to last until it renews at the current rate.
+    For each limit that is exceeded, it suggests the excess. For each budget, it suggests the extra amount
+    needed to keep spending at the current rate until the budget renews.
     """
     over = (limit for limit in applied_limits([quota]) if limit.level == "over")
     metrics = {
@@ -116,7 +116,10 @@ def too_fast(review: Object) -> list[str]:
 
 
 def allowed_types(types: Iterable[Object], headroom: Headroom) -> list[Object]:
-    """Returns the machine types that the quotas allow, excluding any that use a metric whose budget is spent."""
+    """Returns the machine types that the quotas allow.
+
+    If the budget for a metric is spent, the types that use that metric are left out.
+    """
     names = headroom.machine_types
     spent = [budget.metric for budget in headroom.spent]
     return [
@@ -128,10 +131,10 @@ def allowed_types(types: Iterable[Object], headroom: Headroom) -> list[Object]:
 
 
 def deciding(needs: Iterable[Need]) -> list[Need]:
-    """Picks the deciding need for each metric that would change, which is the one in the quota with the least
-    headroom.
+    """Returns one Need for each metric whose usage would change.
 
-    Needs that don't fit come first.
+    If several quotas limit the metric, the one with the least headroom is used, because it decides whether
+    the object fits. The metrics that don't fit come first.
     """
     found: dict[str, Need] = {}
     for need in sorted(needs, key=lambda candidate: (-candidate.missing, candidate.of.left_nanos)):
@@ -152,11 +155,10 @@ def shortages(needs: Iterable[Need]) -> dict[str, list[Need]]:
 def candidates(
     needs: Sequence[Need], types: Sequence[Object], chosen: Object, machines: int
 ) -> list[Object]:
-    """Returns the machine types that would fit within the limits in place of `chosen`, the most similar
-    first.
+    """Returns the machine types that could replace `chosen` without exceeding any limit.
 
-    This only narrows down the search. The API has the final say, because it also checks limit ranges and
-    policies.
+    The most similar types come first. The API can still refuse any of them, because it also checks limit
+    ranges and policies.
     """
     old = resources_of(chosen)
 
@@ -174,7 +176,7 @@ def candidates(
 
 
 def resources_of(machine: Object) -> dict[str, int]:
-    """Returns the amounts, in nanos by metric, that one machine of a CloudProfile's machine type is charged."""
+    """Returns the quota usage of one machine of the given type, as a mapping from metric to nanos."""
     return {
         metric: nanos_of(coerce(machine.get(field, 0)) or "0")
         for metric, field in _MACHINE_FIELDS.items()

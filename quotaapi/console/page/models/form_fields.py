@@ -1,8 +1,10 @@
 """Converts between form fields and API objects.
 
 Each form field is named after its path in the object, such as `spec.metrics[cpu]`, so that the causes in an
-API error point directly at form fields. Names, amounts, numbers and dates are validated here, because the
-API's messages about them quote regular expressions and type names. All other validation is left to the API.
+API error point directly at form fields.
+
+Most validation is left to the API. Names, amounts, numbers and dates are validated here, because the API's
+messages about them are hard to read: they quote regular expressions and type names.
 """
 
 import secrets
@@ -53,8 +55,8 @@ def integer(text: str) -> int | str:
 def quota_spec(form: Form, stored: ReadOnlyObject) -> Object:
     """Builds a quota's spec from a submitted form. Raises ConsoleError for invalid input.
 
-    Fields of the `stored` spec that aren't part of the form are kept. The stored selector is also kept if its
-    text is unchanged.
+    `stored` is the quota's current spec. Any of its fields that aren't in the form are kept. Its namespace
+    selector is also kept as it is, unless the user edited it.
     """
     spec = {name: value for name, value in stored.items() if name not in _QUOTA_FIELDS}
     spec |= {"scope": form.get("spec.scope", ""), "metrics": _quota_metrics(form)}
@@ -125,7 +127,11 @@ def _quota_metrics(form: Form) -> dict[str, str]:
 
 
 def quota_form(spec: ReadOnlyObject, offered: Container[str] = ()) -> dict[str, str]:
-    """Returns the form field values for a quota's spec. Machine types in `offered` are represented by checkboxes."""
+    """Returns the form field values for a quota's spec.
+
+    `offered` contains the machine types that have a checkbox in the form. The quota's other machine types go
+    into a text field.
+    """
     names = ("scope", "action", "contact", *_QUOTA_NUMBERS)
     form = {f"spec.{name}": str(spec.get(name, "")) for name in names}
     if (types := spec.get("machineTypes")) is not None:
@@ -180,8 +186,8 @@ def _check_amounts(given: Mapping[str, str], path: str) -> None:
 def name_suffix() -> str:
     """Returns a random suffix for the name of a new object.
 
-    The suffix is stored in the form, so that submitting the form twice creates only one object.
-    `generateName` would create two.
+    The suffix is stored in the form. If the form is submitted twice, the name is the same both times, so only
+    one object is created. With `generateName`, there would be two.
     """
     return secrets.token_hex(3)
 
@@ -225,8 +231,8 @@ def terms_form(given: Object) -> dict[str, str]:
 def metric_hints(named: Iterable[str], volume_classes: Iterable[str]) -> dict[str, str]:
     """Returns the metrics that a quota's form offers, each with help text about its meaning and unit.
 
-    These are the Shoot metrics and the metrics that the quota already uses (`named`), which keep the quota's
-    spelling.
+    The form offers all Shoot metrics, and the metrics in `named`, which the quota already uses. If the quota
+    uses an alias for a metric, so does the form.
     """
     names = {canonical_name(name): name for name in named}
     stems = tuple(metric.name.removesuffix("<class>") for metric in METRICS if metric.classed)

@@ -33,10 +33,10 @@ _X_LABELS: Final = 5
 
 
 class History:
-    """The daily spending of each namespace or quota (the "groups"), after corrections.
+    """The daily spending of each group in a bill, after corrections. A group is a namespace or a quota.
 
-    `pages` are the pages of a daily bill that covers `period`, which must not end after today. If `ongoing`
-    is true, the last day is today, and so is incomplete.
+    `pages` are the pages of a daily bill that covers `period`. The period must not end after today. If it
+    ends today, `ongoing` is true, which means that the last day is incomplete.
     """
 
     def __init__(self, period: DayRange, pages: Sequence[Bill]) -> None:
@@ -78,8 +78,10 @@ class History:
         return days
 
     def combined(self, metric: str, namespaces: Iterable[str], *, shared: bool) -> list[float]:
-        """Combines the daily spending of several namespaces: the sum if they share a limit, and otherwise the
-        maximum.
+        """Combines the daily spending of several namespaces into one series.
+
+        If they share a limit, each day's value is their sum. Otherwise it is the highest spending of any one
+        namespace.
         """
         days = zip(
             [0.0] * len(self.hours),
@@ -104,12 +106,14 @@ class ChartLine:
 
 @dataclass(frozen=True, slots=True)
 class Chart:
-    """A chart of one metric over time. Each period is `step` days long, and each series has one value per
-    period.
+    """A chart of one metric over time.
 
-    The values are the average usage or, for `cost`, the money spent in the period. `total` is the spending of
-    all namespaces over all periods. `currency` is the suffix for amounts of money, including its leading
-    space. If the last period is incomplete, `remark` is "so far" or "in part".
+    The x axis is divided into periods of `step` days, and each series has one value per period. That value is
+    the average usage or, for `cost`, the money spent.
+
+    `total` is the spending of all namespaces over all periods. `currency` is the suffix for amounts of money,
+    including its leading space. If the last period is incomplete, `remark` is the text to append to its
+    label: "so far" or "in part".
     """
 
     metric: str
@@ -191,8 +195,10 @@ class Chart:
 
 
 def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared: bool) -> Chart:
-    """Builds a chart with one series for each of the namespaces that spent the most. They are stacked if they
-    share a limit.
+    """Builds a chart with one series for each of the namespaces that spent the most.
+
+    The remaining namespaces are merged into one series. If the namespaces share a limit, the series are
+    stacked.
     """
     totals = history.totals(metric)
     unit = history.unit(metric)

@@ -19,8 +19,10 @@ from quotaapi.console.periods import HOURS_PER_MONTH, DayRange
 
 @dataclass(frozen=True, slots=True)
 class ChartDay:
-    """One day in the chart. `previous` is the cost on the same day of the previous month, or None if that
-    month was shorter.
+    """One day in the chart.
+
+    `previous` is the cost on the same day of the previous month. It is None if that month had no such day,
+    such as the 31st.
     """
 
     date: date
@@ -49,7 +51,10 @@ class MonthChart:
 
     @property
     def has_history(self) -> bool:
-        """Whether spending has been recorded for about a day. Until then, only the hourly cost is meaningful."""
+        """Whether at least about one day of spending has been recorded.
+
+        Before that, the hourly cost is the only meaningful figure.
+        """
         return bool(self.outlook.previous_total) or self.spent >= self.hourly * 24
 
     @property

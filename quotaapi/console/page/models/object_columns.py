@@ -44,8 +44,9 @@ def _binding_name(binding: Object) -> Cell:
 
 
 def _exported(title: str, *path: str) -> TableColumn[Any]:
-    """Returns a column that only appears in the CSV export, for a field that the web UI shows as a note in
-    another cell.
+    """Returns a column that only appears in the CSV export.
+
+    Use it for a field that the web UI shows as a note inside another cell, because notes aren't exported.
     """
     return TableColumn(path[-1], title, lambda row: Cell(text_at(row, *path)), shown=False)
 

@@ -17,11 +17,11 @@ _MAX_WORDS: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class Excerpt(Generic[T]):
-    """One page of a list. The query parameter named `key` contains the search, and `key`-page contains the
-    page number.
+    """One page of a list.
 
-    `total` is the number of rows that match the search. `empty` is true if the list had no rows even before
-    the search.
+    `key` identifies the list in the URL. For example, if it is `quotas`, the query parameter `quotas`
+    contains the search and `quotas-page` the page number. `total` is the number of rows that match the
+    search. `empty` is true if the list has no rows at all, regardless of the search.
     """
 
     key: str

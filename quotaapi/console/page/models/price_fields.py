@@ -48,10 +48,11 @@ def labels_text(price: ReadOnlyObject) -> str:
 
 
 def posted_rows(form: Mapping[str, str]) -> list[PriceRow]:
-    """Returns the submitted price rows, except for removed ones, in the order in which they will be stored.
+    """Returns the price rows in a submitted form, in the order in which they will be stored.
 
-    Rows without a price come last. Because the first matching price applies, a row with node labels is moved
-    before the row for the same metric that has none.
+    Rows that the user removed are left out, and rows without a price come last. Among the rows for one
+    metric, those with node labels come first. The first matching price applies, so a row without labels would
+    otherwise hide them.
     """
     found: dict[int, dict[str, str]] = {}
     for name, text in form.items():
@@ -76,15 +77,18 @@ def price_form(rows: Sequence[PriceRow]) -> dict[str, str]:
 
 
 def prices_of(rows: Sequence[PriceRow]) -> list[Object]:
-    """Builds `spec.prices` from the result of `posted_rows`, keeping the same indexes. Raises ConsoleError
-    for invalid input.
+    """Builds `spec.prices` from the rows that `posted_rows` returned. Raises ConsoleError for invalid input.
+
+    Each price has the same index as its row, so that an error about a price points at the right form field.
     """
     return [_price(row, f"spec.prices[{at}]") for at, row in enumerate(rows) if "perHour" in row]
 
 
 def unconfirmed_prices(prices: Sequence[Object], causes: Sequence[Object]) -> list[Object]:
-    """Returns the prices that the server wants confirmed, given the causes of its error. The list is empty if
-    there are other causes too.
+    """Returns the prices that the server rejected because they need a confirmation.
+
+    `causes` are the causes of the server's error. If any of them reports a different problem, the result is
+    empty, because confirming wouldn't be enough.
     """
     by_path = {f"spec.prices[{index}].perHour": price for index, price in enumerate(prices)}
     paths = [text_at(cause, "field") for cause in causes]
@@ -95,7 +99,7 @@ def unconfirmed_prices(prices: Sequence[Object], causes: Sequence[Object]) -> li
 
 
 def confirmation_of(price: Object) -> str:
-    """Returns the entry that confirms a price in the Meter's confirmation annotation."""
+    """Returns the text to add to the Meter's confirmation annotation in order to confirm this price."""
     return confirmation_entry(canonical_name(price["metric"]), price_text(price))
 
 

@@ -47,9 +47,11 @@ def _measure_cell(measure: str, row: Fullness) -> Cell:
 
 
 def _other_cell(row: Fullness) -> Cell:
-    """Returns a cell for the limit with the highest usage, among the limits that have no column of their own.
+    """Returns the cell in the "Other limits" column, which covers the limits that have no column of their
+    own.
 
-    The cell is sorted by percentage, because these limits have different units.
+    The cell shows whichever of those limits has the highest usage. The column is sorted by percentage,
+    because the limits have different units.
     """
     others = [
         limit

@@ -25,10 +25,10 @@ def selected(selector: Object, namespaces: Namespaces) -> list[str]:
 
 
 def preview(selector: Object, before: Object | None, namespaces: Namespaces | None) -> list[str]:
-    """Returns sentences that tell the user which namespaces a new selector matches, and what changes from
-    `before`.
+    """Returns sentences that tell the user which namespaces a selector matches.
 
-    `namespaces` is None if the user can't list them.
+    If the selector replaces an older one, `before`, they also say which namespaces are added or dropped.
+    `namespaces` is None if the user may not list namespaces.
     """
     if namespaces is None:
         labels = str(LabelSelector.of_object(selector))

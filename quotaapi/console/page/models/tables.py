@@ -45,11 +45,13 @@ class Gauge:
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """A cell in a table. If it has a `number`, that is used for sorting and exporting instead of the text.
+    """A cell in a table.
 
-    `note` is shown below the text. `level` (`ok`, `near`, `full` or `over`) turns the text into a badge,
-    which shows `label` instead of the text if that is set. `bar` is the length, in percent, of a bar that is
-    drawn before the text.
+    * `number`, if set, is used instead of the text for sorting and exporting.
+    * `note` is shown below the text.
+    * `level` turns the text into a coloured badge. It is `ok`, `near`, `full` or `over`.
+    * `label`, if set, is shown in the badge instead of the text.
+    * `bar` is the length, in percent, of a bar that is drawn before the text.
     """
 
     text: str = ""
@@ -195,8 +197,10 @@ def _sorted(rows: Sequence[T], column: TableColumn[T], *, descending: bool) -> l
 
 
 def budget_cell(use: BudgetUse, period: Period, level: str) -> Cell:
-    """Returns a cell that shows how much of a budget is spent. A note describes the budget unless it's a
-    monthly cost budget.
+    """Returns a cell that shows how much of a budget is spent.
+
+    The column's heading assumes a monthly budget for cost. For any other kind of budget, the cell has a note
+    that describes it.
     """
     notes = [] if use.unit.is_money else [metric_noun(use.name, before=use.unit.name_over_time)]
     if notes or period is not Period.MONTH:
@@ -221,10 +225,11 @@ def summed_column(
     *,
     over_time: bool = False,
 ) -> TableColumn[T]:
-    """Returns a column of amounts, in nanos, that are rounded so that they add up to `total`.
+    """Returns a column of amounts that are rounded in such a way that they add up to `total`.
 
-    The total may also cover rows that weren't read. Pass None if the rows overlap and so have no total. Set
-    `over_time` if the amounts are spending, which is always shown with two decimals.
+    All amounts are in nanos. The total may also cover rows that weren't read. If the rows overlap, so that a
+    total makes no sense, pass None. Set `over_time` if the amounts are spending rather than current usage.
+    They are then always shown with two decimals.
     """
     exact = [amount(row) for row in rows]
     if total is None:
@@ -255,7 +260,10 @@ def summed_column(
 
 
 def share_column(column: TableColumn[T], rows: Sequence[T]) -> list[TableColumn[T]]:
-    """Returns a column with each row's share of another column's total, or no column if there is no total."""
+    """Returns a "Share" column, which shows each row's percentage of the total of `column`.
+
+    The result is a list with that one column, or an empty list if `column` has no total.
+    """
     summed = column.sum
     if summed is None or summed.total <= 0:
         return []

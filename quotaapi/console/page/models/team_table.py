@@ -28,8 +28,9 @@ _LEVELS: Final = {BELOW_THRESHOLD: "ok", NEAR_LIMIT: "near", EXHAUSTED: "full"}
 _IDLE: Final = InUse("", {}, {}, {})
 _COUNT: Final = PlainUnit.of("pods")
 _SOON: Final = timedelta(days=31)
-"""A budget that never renews always runs out eventually, so a warning is only shown if it will run out within
-this time.
+"""How far ahead to warn about a budget that never renews.
+
+Such a budget always runs out eventually, so without this cutoff it would always have a warning.
 """
 
 
@@ -37,7 +38,8 @@ this time.
 class TeamRow:
     """One row in the table of teams. `team` is None for a namespace that only has past spending.
 
-    `shortfall` is the time at which the budget runs out, if that will happen soon or has already happened.
+    `shortfall` is the time at which the team's budget runs out. It is None unless the budget is already spent
+    or will be soon.
     """
 
     name: str
@@ -60,8 +62,8 @@ class TeamRow:
 def team_rows(bill: Bill, refusals: Mapping[str, RefusalCount]) -> list[TeamRow]:
     """Builds the table rows from a bill that is grouped by team. `refusals` is keyed by namespace.
 
-    Teams whose budget is running out come first, soonest first, followed by the others from largest to
-    smallest.
+    Teams whose budget is running out come first, ordered by when it runs out. The other teams follow,
+    starting with the highest forecast cost.
     """
     in_use = {row.name: row for row in bill.in_use}
     spent = bill.outlook.spent if bill.outlook else {}
@@ -127,8 +129,10 @@ def _about(row: TeamRow) -> str:
 
 
 def _usage_column(measure: str, rows: Sequence[TeamRow], total: InUse) -> TableColumn[TeamRow]:
-    """Returns the column for a resource's running amounts. Its bars include pending amounts, which count
-    against limits too.
+    """Returns the column for one resource, such as CPUs.
+
+    The numbers only count running pods. The bars also include pending pods, because those count against the
+    limits too.
     """
     unit = PlainUnit.of(measure)
     column = summed_column(

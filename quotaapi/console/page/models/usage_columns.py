@@ -1,5 +1,6 @@
-"""Defines the columns of the Usage view. Running amounts come first, followed by separate columns for pending
-amounts.
+"""Defines the columns of the Usage view.
+
+The first columns show the resources of running objects. Pending objects have separate columns after them.
 """
 
 from collections.abc import Callable, Sequence

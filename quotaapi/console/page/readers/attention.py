@@ -47,8 +47,10 @@ class Attention:
 async def for_administrator(
     visit: Visit, quotas: Sequence[RawQuota], *, everything: bool
 ) -> Attention:
-    """Returns the issues with the given Quotas that need attention. Set `everything` if these are all Quotas
-    that exist.
+    """Returns the issues that need an administrator's attention in the given Quotas.
+
+    Set `everything` if `quotas` contains every Quota in the cluster. The expiring objects are then not
+    filtered by quota.
     """
     now = visit.clock()
     in_namespaces = await reader.namespaces_of(
@@ -90,8 +92,10 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
 async def _expiring(
     visit: Visit, quotas: Sequence[RawQuota] | None = None, namespace: str = ""
 ) -> ChargedObjects:
-    """Returns the objects that expire within a week, and possibly others. Metered objects are skipped, as
-    they never expire.
+    """Returns the objects that expire within a week.
+
+    The result may also contain objects that expire later, so the caller must filter it. Metered objects such
+    as pods aren't read, because they never expire.
     """
     end = (visit.clock() + WEEK).date()
     selections = (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS)

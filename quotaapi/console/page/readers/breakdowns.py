@@ -17,10 +17,11 @@ from quotaapi.console.page.visit import Visit
 
 @dataclass(frozen=True, slots=True)
 class Breakdown:
-    """The `bill` that the Usage or Bill view displays.
+    """The bill that the Usage or Bill view displays, together with the view's filters.
 
-    A user who may only read some quotas has several bills to choose from (`choices`), which can overlap.
-    `quotas` contains the quotas whose bills the user may read, or is None if they may read all of them.
+    A user who may only read some quotas gets a separate bill for each. `choices` contains those bills, which
+    can overlap, and `bill` is the selected one. `quotas` contains the names of the quotas whose bills the
+    user may open, or is None if they may open all of them.
     """
 
     filters: Filters

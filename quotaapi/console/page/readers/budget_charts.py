@@ -18,8 +18,9 @@ from quotaapi.console.periods import DayRange
 async def of_budgets(
     visit: Visit, budgets: Iterable[AppliedBudget], namespace: str = ""
 ) -> list[BudgetChart]:
-    """Returns a chart for each budget. If the user may not read a quota's whole bill, the chart shows
-    `namespace`'s share.
+    """Returns a chart for each budget.
+
+    If the user may not read a quota's whole bill, the chart only shows the spending of `namespace`.
     """
     return [await _chart(visit, budget, namespace) for budget in budgets]
 

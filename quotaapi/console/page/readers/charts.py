@@ -43,8 +43,9 @@ from quotaapi.console.page.visit import Visit, download
 from quotaapi.console.periods import DayRange, period_of, presets
 
 MAX_NAMESPACE_DAYS: Final = 40_000
-"""The maximum size of a chart, as namespaces multiplied by days. The server needs about two seconds to read
-that many.
+"""The maximum size of a chart, measured as the number of namespaces times the number of days.
+
+The server needs about two seconds to read the data for a chart of this size.
 """
 
 Trend = Callable[[str], str]
@@ -55,9 +56,11 @@ Trend = Callable[[str], str]
 class HistoryPanel:
     """A history chart, together with the options for changing it.
 
-    The chart covers the same quota or namespace as `bill`, which is one of `choices`. `recent` is the history
-    of the last 30 days. `left_out` is the number of namespaces that are missing from the chart. `costs`
-    contains a namespace's cost by month.
+    * `choices` are the bills that the user may read, and `bill` is the selected one. The chart covers the
+      same quota or namespace as that bill.
+    * `recent` is the history of the last 30 days, which is used for sparklines.
+    * `left_out` is the number of namespaces that were omitted to keep the chart small.
+    * `costs` contains a namespace's cost in the previous and the current month.
     """
 
     chart: Chart
@@ -99,10 +102,11 @@ async def of_quota(visit: Visit, quota: RawQuota) -> HistoryPanel | None:
 async def of_namespace(
     visit: Visit, namespace: str, applied: Sequence[RawAppliedQuota]
 ) -> HistoryPanel | None:
-    """Returns the usage history of a namespace, or None if the user may not read it or it has neither quotas
-    nor history.
+    """Returns the usage history of a namespace.
 
-    A quota owner who has no permissions in the namespace sees its spending under one of their quotas.
+    Returns None if the user may not read it, or if the namespace has neither quotas nor history. A quota
+    owner doesn't need permissions in the namespace. Without them, they see only the spending that counts
+    against one of their quotas.
     """
     bills = await consumers.this_month(visit, namespace)
     bills = [bill for bill in bills if not bill.quota or bill.rows or bill.in_use] or bills[:1]
@@ -141,10 +145,10 @@ def _recent_days(today: date, count: int = RANGES["month"]) -> DayRange:
 
 
 def _chosen_days(visit: Visit, today: date) -> DayRange:
-    """Returns the days that the user selected for the chart, limited to the retained history and to today at
-    the latest.
+    """Returns the days that the user selected for the chart. Raises ConsoleError if the period is invalid.
 
-    Raises ConsoleError if the period is invalid.
+    The range is trimmed so that it contains no future days, and no days that are older than the history that
+    the server keeps.
     """
     if any(map(visit.query.get, ("month", "quarter", "from", "to"))):
         asked = period_of(visit.query, today)
@@ -182,8 +186,10 @@ def _levels(
     budgets: Mapping[str, str],
     whose: str,
 ) -> list[ChartLine]:
-    """Returns the chart's horizontal lines: the current limit, and the steady usage at which the budget lasts
-    an average period.
+    """Returns the horizontal lines for a metric's chart.
+
+    One line marks the current limit. Another marks the budget, as the constant usage that would spend exactly
+    the whole budget in a period of average length.
     """
     lines = [(f"Limit{whose}", limits, 1)]
     period = budget_period(spec)
@@ -199,8 +205,10 @@ def _levels(
 
 
 def _covering(bill: Bill, applied: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
-    """Returns the AppliedQuotas that cover everything in a namespace's bill, so that their limits can be
-    drawn in its chart.
+    """Returns the AppliedQuotas whose limits can be drawn in a namespace's chart.
+
+    A quota only qualifies if everything in the bill counts against it. Otherwise the chart would compare its
+    limit with usage that it doesn't limit.
     """
     if bill.quota:
         return [quota for quota in applied if quota_name_of(quota) == bill.quota]
@@ -224,8 +232,10 @@ def _lowest_levels(metric: str, applied: Sequence[RawAppliedQuota]) -> list[Char
 async def _in_range(
     visit: Visit, scope: BillQuery, metric: str, recent: History
 ) -> tuple[History, int]:
-    """Reads the history for the selected range. Also returns the number of namespaces that were skipped to
-    limit its size.
+    """Reads the history for the range of days that the user selected.
+
+    If that would be too much data, only the largest namespaces are read. Returns the history and the number
+    of namespaces that were left out.
     """
     chosen = _chosen_days(visit, recent.today)
     query = replace(scope, metrics=(metric,))
@@ -257,8 +267,9 @@ def _days(pages: Sequence[Bill], metric: str) -> Iterator[Sequence[str]]:
 
 
 async def _costs(visit: Visit, this_month: Bill) -> dict[date, int]:
-    """Returns the cost in the previous and the current month, keyed by their first day. The result is empty
-    if both are zero.
+    """Returns the cost of the previous month and of the current month.
+
+    Each is keyed by the first day of its month. The result is empty if both costs are zero.
     """
     period = DayRange.month(this_month.today).neighbours()[0]
     query = replace(scope_of(this_month), period=period, metrics=(COST,))

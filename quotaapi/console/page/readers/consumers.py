@@ -27,8 +27,8 @@ _HEADLINE: Final = ("gpu", "cpu", "memory", "requests.storage", "pods")
 class Summary:
     """A summary of one namespace's usage and cost. Amounts are in nanos.
 
-    `bill` is the source of the data, and `chart` is None if there are no prices. `workloads` are ranked by
-    their running amount of the metric `measure`.
+    `bill` is the source of the data, and `chart` is None if there are no prices. `workloads` contains the
+    workloads whose running pods use the most of the metric `measure`.
     """
 
     bill: Bill
@@ -45,11 +45,11 @@ async def this_month(visit: Visit, namespace: str = "") -> list[Bill]:
 
 
 async def with_present_usage(visit: Visit, bill: Bill) -> Bill:
-    """Returns the bill with its current usage brought up to date.
+    """Returns a copy of the bill with fresh figures for the current usage.
 
-    During live updates, a month's bill is cached for as long as possible, because the server has to read
-    every day in it. A bill for the `PRESENT` period contains the same usage, and is cheap enough to read more
-    often.
+    During live updates, a month's bill can be out of date. It is expensive to compute, so it is cached for as
+    long as possible. The fresh figures come from a bill for the `PRESENT` period, which contains no history
+    and is cheap enough to read more often.
     """
     if visit.reads is None:
         return bill
@@ -70,15 +70,19 @@ def chosen(visit: Visit, bills: Sequence[Bill]) -> Bill:
 
 
 def measure_of(bill: Bill) -> str:
-    """Chooses the metric by which to rank the current usage in a bill. Pending amounts are only considered if
-    nothing is running.
+    """Chooses the metric by which to rank the current usage in a bill.
+
+    The choice is based on the running objects. If nothing is running, it is based on the pending ones.
     """
     running = [row.running for row in bill.in_use if row.running]
     return main_measure(running or [row.pending for row in bill.in_use])
 
 
 async def summary(visit: Visit, bills: Sequence[Bill]) -> Summary | None:
-    """Summarises a namespace from the selected one of its `bills`. Returns None if there are no bills."""
+    """Returns a summary of a namespace, based on whichever of its `bills` the user selected.
+
+    Returns None if there are no bills.
+    """
     if not bills:
         return None
     bill = await with_present_usage(visit, chosen(visit, bills))

@@ -20,9 +20,9 @@ _USUAL_SELECTOR: Final = {"matchLabels": {"quota.garden.sapcloud.io/metered": "t
 class FirstSteps:
     """The setup progress of an installation in which no quota limits anything yet.
 
-    `meter` is the name of the Meter for pods or, failing that, of any other Meter, and is empty if there is
-    none. `labels` are the labels that a namespace needs in order to be metered. `namespaces` is the number of
-    metered namespaces, or None if the user may not list namespaces.
+    * `meter` is the name of a Meter, preferably the one for pods. It is empty if there are no Meters.
+    * `labels` are the labels that a namespace needs in order to be metered.
+    * `namespaces` is the number of metered namespaces, or None if the user may not list namespaces.
     """
 
     meter: str

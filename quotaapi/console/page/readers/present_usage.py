@@ -1,4 +1,7 @@
-"""Reads the running and pending amounts of a quota or a namespace, for the views that show limits."""
+"""Reads how much of a quota's or a namespace's current usage is running, and how much is pending.
+
+The views that show limits display this breakdown.
+"""
 
 from collections.abc import Iterable, Sequence
 
@@ -39,9 +42,10 @@ async def of_namespace(visit: Visit, namespace: str) -> Bill | None:
 async def for_form(visit: Visit) -> Sequence[InUse] | None:
     """Returns the current usage to show next to the limits in a quota's form, or None if it's unknown.
 
-    The result is a single total for a shared quota, and one row per namespace otherwise. For a new quota, the
-    usage is only known if the quota is shared and selects one value of a billing label, because only then can
-    the server add it up.
+    The result is a single total for a shared quota, and one row per namespace otherwise.
+
+    For a quota that doesn't exist yet, the usage is often unknown. The server can only compute it if the
+    quota is shared and its selector is a single billing label, such as `team=vision`.
     """
     is_shared = visit.form.get("spec.scope") != Scope.PROJECT
     if visit.name:

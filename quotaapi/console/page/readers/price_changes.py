@@ -16,8 +16,9 @@ from quotaapi.console.reads import BillRead
 
 @dataclass(frozen=True, slots=True)
 class CostEstimate:
-    """The hourly cost, in nanos, `before` and `after` a price change. `objects` is the number of running
-    objects it covers.
+    """The hourly cost of a Meter's running objects `before` and `after` a price change, in nanos.
+
+    `objects` is the number of objects that the estimate covers.
     """
 
     objects: int

@@ -24,8 +24,10 @@ from quotaapi.console.refusals import RefusalQuery, count_by_namespace
 
 @dataclass(frozen=True, slots=True)
 class TeamsOverview:
-    """The overview's chart and table of teams. Both show `bill`, which is one of the bills that the user may
-    read (`choices`).
+    """The chart and the table of teams that the overview shows.
+
+    `choices` are the bills that the user may read. `bill` is the selected one, on which the chart and the
+    table are based.
     """
 
     bill: Bill

@@ -39,7 +39,9 @@ from quotaapi.console.periods import DayRange, period_of, presets
 
 _KEY: Final = "bill"
 _MAX_CHARTED_ROWS: Final = 10_000
-"""The chart needs a bill row for each group and day. If that would be more than this, it only shows each
+"""The maximum number of bill rows to read for the chart.
+
+The chart needs one row for each group on each day. If that would exceed this limit, the chart only shows each
 day's total.
 """
 
@@ -87,8 +89,9 @@ async def breakdown(visit: Visit) -> Screen:
 async def _read(
     visit: Visit, filters: Filters, period: DayRange | None
 ) -> tuple[Breakdown, BillQuery]:
-    """Reads the bill to display, and returns it with the query that was used. A single namespace is shown by
-    day by default.
+    """Reads the bill to display, and returns it with the query that was used.
+
+    If the bill covers a single namespace, the default is one row per day.
     """
     by = visit.query.get("by", "")
     if by not in ("", DAY) and not is_bill_grouping(by):
@@ -157,7 +160,7 @@ def _day_column(bill: Bill) -> TableColumn[BillRow]:
 
 
 def _amount_column(bill: Bill, metric: str, among: Sequence[str]) -> TableColumn[BillRow]:
-    """Returns the bill's column for one metric, which shows either money or hours."""
+    """Returns the bill's column for one metric. It shows money for `cost`, and otherwise hours, such as GPU-hours."""
     unit = bill.units[metric]
     is_count = not (unit.is_money or unit.is_size or metric_title(metric) == metric)
     title = metric_title(metric, among, "hours" if is_count else "")

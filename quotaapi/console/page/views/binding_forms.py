@@ -26,11 +26,12 @@ from quotaapi.kube.api_client import MERGE_PATCH
 
 @dataclass(frozen=True, slots=True)
 class OwnedAccounts:
-    """The cloud accounts (Secrets) in an administrator's namespace.
+    """The cloud accounts in an administrator's namespace. Each account is represented by a Secret.
 
-    `secrets` is empty if the user can't list them. `bindings` are the bindings in any namespace that refer to
-    one of the accounts. `totals` are the quotas with `scope: secret`, which limit a whole account, keyed by
-    name. Totals that no longer accept new bindings are left out.
+    * `secrets` contains the names of the Secrets, and is empty if the user may not list them.
+    * `bindings` are the bindings, in any namespace, that refer to one of the accounts.
+    * `totals` are the quotas with `scope: secret`, keyed by name. Each of them limits the total usage of an
+      account. Quotas that are being deleted are left out, because they accept no new bindings.
     """
 
     secrets: Sequence[str]
@@ -43,8 +44,10 @@ class OwnedAccounts:
 
     @property
     def spare_total(self) -> RawQuota | None:
-        """The account total that no binding refers to yet, if there is exactly one. It's assumed to be meant
-        for the next account.
+        """The quota with `scope: secret` that is presumably meant for the next account.
+
+        That is the one that no binding refers to yet. The result is None unless there is exactly one such
+        quota.
         """
         unused = set(self.totals).difference(*map(self.totals_in, self.bindings))
         return self.totals[unused.pop()] if len(unused) == 1 else None
@@ -79,8 +82,10 @@ async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
 
 
 async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
-    """Shows and handles the form that binds a quota to a namespace. `created` is the quota if the same form
-    has just created it.
+    """Shows and handles the form that binds a quota to a namespace.
+
+    The form for a new quota can also bind it. In that case it calls this view, and passes the new quota as
+    `created`.
     """
     await visit.require("create", "secretbindings")
     quota = created or cast("RawQuota", await visit.named("quotas"))
@@ -115,8 +120,8 @@ async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
 async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str]:
     """Binds the quota and redirects, or returns the effects that the user must confirm first.
 
-    If the namespace already has bindings for the account, the quota is added to them, because an additional
-    binding wouldn't limit anything.
+    If the namespace already has bindings for the account, the quota is added to those. Creating another
+    binding wouldn't limit anything, because the team could keep using the old ones.
     """
     target_namespace = name_in(visit.form, "project")
     secret = name_in(visit.form, "secretRef.name")

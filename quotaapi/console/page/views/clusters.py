@@ -45,7 +45,9 @@ _COMPARED: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """Compares a cluster's worst-case charge with its actual usage. Both are formatted in the same unit, and
+    """One row in the table that compares a cluster's worst-case usage with its actual usage.
+
+    Quotas charge the cluster for the worst case. `worst` and `real` are formatted in the same unit, and are
     empty if unknown.
     """
 
@@ -96,7 +98,8 @@ async def detail(visit: Visit) -> Screen:
 def _seen_from_inside(obj: ChargedObject) -> ChargedObject:
     """Adapts an object for the table in its cluster's detail view.
 
-    This removes the details that the view already shows, and moves a node's size into the standard columns.
+    The owner and the cluster's name are removed, because the view already shows them. A node's metrics are
+    renamed, for example from `nodes.cpu` to `cpu`, so that they appear in the standard columns.
     """
     amounts = {metric.removeprefix("nodes."): nanos for metric, nanos in obj.amounts.items()}
     return replace(obj, amounts=amounts, owner="", shoot="", place=obj.place.partition("/")[2])
@@ -105,7 +108,10 @@ def _seen_from_inside(obj: ChargedObject) -> ChargedObject:
 def compared(
     cluster: ChargedObject, inside: Sequence[ChargedObject], currency: str = ""
 ) -> list[Comparison]:
-    """Compares a cluster's charge with the objects that a meter reports in it."""
+    """Compares the amounts that quotas charge for a cluster with its actual usage.
+
+    `inside` are the objects, such as nodes and volumes, that a meter has found in the cluster.
+    """
     types = Counter(obj.type for obj in inside)
     real = Counter[str]()
     for metered in inside:

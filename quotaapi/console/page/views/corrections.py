@@ -89,7 +89,11 @@ async def _bill_of_day(visit: Visit) -> Bill | None:
 
 
 async def _send(visit: Visit, bill: Bill | None) -> list[Effect]:
-    """Creates the Correction and redirects to the bill or, if the user hasn't confirmed it yet, returns its effects."""
+    """Creates the Correction and redirects to the bill.
+
+    If the user hasn't confirmed the Correction yet, this only does a dry run, and returns the effects to
+    confirm.
+    """
     confirmation = confirming.confirmation(visit)
     request = _request(visit.form, bill)
     request = replace(

@@ -1,5 +1,7 @@
-"""The "Would it fit?" forms, one for a Shoot cluster and one for plain amounts. Both ask the server with a
-QuotaReview.
+"""The two "Would it fit?" forms.
+
+One checks a Shoot cluster, and the other checks amounts that the user enters directly, such as 4 GPUs. Both
+get their answer by sending a QuotaReview to the server.
 """
 
 import asyncio
@@ -212,7 +214,11 @@ async def _described(form: Form) -> Object:
 
 
 def _built(form: Form) -> Object:
-    """Builds a Shoot from the form. Region, zone and version are required, but do not change the charge."""
+    """Builds a Shoot from the form.
+
+    The region, zone and version are placeholders. The API requires them, but they don't affect the quota
+    usage.
+    """
     kind, _, binding = form["binding"].partition("/")
     profile, _, rest = form["machine"].partition("/")
     provider, _, machine = rest.partition("/")

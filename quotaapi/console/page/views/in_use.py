@@ -107,9 +107,10 @@ def _can_group_objects(filters: Filters) -> bool:
 
 
 def _first_grouping(found: Breakdown) -> str:
-    """Returns the default grouping, which is one step finer than the active filters.
+    """Returns the grouping to use if the URL doesn't specify one.
 
-    Clusters and plain claims have no workload, so they are listed as individual objects.
+    It is one level more detailed than the active filters. For example, a single namespace is grouped by
+    workload. Clusters have no workload, so a namespace that has any is listed by object instead.
     """
     filters = found.filters
     total = found.bill.in_use_total

@@ -73,7 +73,11 @@ async def prices(visit: Visit) -> Screen:
 async def _save(
     visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]
 ) -> tuple[list[str], CostEstimate | None]:
-    """Saves the prices and redirects, or returns the warnings and the new cost that must be confirmed first."""
+    """Saves the prices and redirects.
+
+    If the user must confirm the change first, nothing is saved, and the warnings and the estimated cost are
+    returned instead.
+    """
     confirming.require_unchanged(visit, meter)
     spec = {name: value for name, value in meter["spec"].items() if name != "prices"}
     if listed := prices_of(rows):
@@ -102,11 +106,10 @@ async def _save(
 
 
 async def _confirming_operation(visit: Visit, meter: RawMeter, steep: Sequence[Object]) -> Object:
-    """Returns the JSON patch operation that confirms steep price increases through an annotation on the
-    Meter.
+    """Returns a JSON patch operation that annotates the Meter to confirm steep price increases.
 
-    If the Meter still has an old confirmation for one of these prices, this function first removes it,
-    because the server only accepts a confirmation that is new.
+    The server only accepts a confirmation that the Meter doesn't have yet. So if an old confirmation for one
+    of these prices is still there, this function first sends a patch that removes it.
     """
     annotations = dict_at(meter, "metadata", "annotations")
     entries = sorted({confirmation_of(price) for price in steep})

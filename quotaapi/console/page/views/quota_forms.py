@@ -1,7 +1,7 @@
 """The forms that create, edit and delete a quota.
 
-The user must confirm a change that selects different namespaces, starts to stop workloads, or causes a
-warning.
+The user must confirm a change if it selects different namespaces, if it lets the quota stop running
+workloads, or if the server warns about it.
 """
 
 from collections import Counter
@@ -46,8 +46,10 @@ from quotaapi.console.page.visit import Screen, Visit
 
 
 async def create(visit: Visit) -> Screen:
-    """Shows and handles the form for a new quota with a namespace selector. A child quota needs no
-    cluster-wide permission.
+    """Shows and handles the form for a new quota with a namespace selector.
+
+    Department admins use the same form to create child quotas, for which they need no cluster-wide
+    permission.
     """
     visit.form.setdefault("spec.scope", "shared")
     if not visit.posted:
@@ -136,8 +138,9 @@ async def _change(visit: Visit, quota: RawQuota) -> list[str]:
 
 
 async def _selection(visit: Visit, old: ReadOnlyObject, new: RawQuota) -> list[str]:
-    """Returns sentences about which namespaces the quota would select, if its selector changed or the user
-    asked for a preview.
+    """Returns sentences that tell the user which namespaces the quota would select.
+
+    The list is empty unless the selector has changed or the user asked for a preview.
     """
     selector = selector_of(new)
     before = selector_of(old)

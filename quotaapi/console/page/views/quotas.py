@@ -51,10 +51,10 @@ async def quota_table(visit: Visit, quotas: Sequence[RawQuota]) -> Table[Fullnes
 
 
 async def read_departments(visit: Visit, quotas: Sequence[RawQuota]) -> dict[str, Tree | None]:
-    """Returns the quotas that the user may divide into child quotas but can't list, which is typical of a
-    department admin.
+    """Returns the quotas under which the user may create child quotas, but which they can't list.
 
-    The result maps each quota's `namespace/name` to its tree, or to None if the user may not read that.
+    This is typically the case for a department admin and their department's quota. The result maps each
+    quota's `namespace/name` to its tree. The value is None if the user may not read the tree.
     """
     listed = set(map(namespace_and_name, quotas))
     keys = [key for key in await reader.divisible_quotas(visit) if key not in listed]
@@ -72,8 +72,9 @@ async def may_divide(visit: Visit, quota: RawQuota) -> bool:
 
 
 async def meters_of(visit: Visit, quota: RawQuota) -> list[RawMeter] | None:
-    """Returns the existing Meters that measure a quota's metrics, judging by their names, or None if the user
-    may not list Meters.
+    """Returns the Meters that measure a quota's metrics, or None if the user may not list Meters.
+
+    The Meters are matched by name. For example, `requests.cpu` is measured by the Meter called `pods`.
     """
     meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters")))
     needed = {

@@ -105,8 +105,10 @@ async def _send(visit: Visit, request: Object) -> list[str]:
 
 
 def _topic(asked: Object) -> str:
-    """Returns a prefix for a new QuotaRequest's name: the last word of its only metric, such as "gpu", or
-    else "more".
+    """Returns a prefix for the name of a new QuotaRequest.
+
+    If the request is for a single metric, the prefix is the last word of that metric, such as "gpu".
+    Otherwise it is "more".
     """
     metrics = [*asked["metrics"], *budget_metrics(asked)]
     words = re.findall("[a-z]+", metric_word(metrics[0]).lower()) if len(metrics) == 1 else []
@@ -201,8 +203,9 @@ def _approval_path(visit: Visit) -> str:
 
 
 async def _readable_request(visit: Visit) -> RawQuotaRequest:
-    """Returns the QuotaRequest named in the URL. If the user may not read it directly, it's looked up in
-    their UsageReports.
+    """Returns the QuotaRequest named in the URL.
+
+    If the user may not read QuotaRequests, it is looked up in the UsageReports of the user's quotas.
     """
     try:
         return cast("RawQuotaRequest", await visit.named("quotarequests"))
@@ -227,8 +230,10 @@ def _offered(request: RawQuotaRequest) -> Object:
 
 
 def _decision(form: Form, request: RawQuotaRequest) -> Object:
-    """Builds the approval decision from the form. Its UID ensures that it only applies to the request that
-    the user reviewed.
+    """Builds the decision on a quota request from the submitted form.
+
+    The decision includes the UID of the request that the user reviewed, so it can't apply to a new request
+    with the same name.
     """
     chosen = form.get("decision", form.get("chosen", ""))
     decision: Object = {

@@ -1,5 +1,6 @@
-"""The start page, which shows either the overview or a team member's namespace, and the form for choosing a
-namespace.
+"""The start page, and the form for choosing a namespace.
+
+Administrators get the overview as their start page, and team members get their own namespace.
 """
 
 from collections.abc import Sequence
@@ -26,8 +27,9 @@ _MAX_TRIED: Final = 40
 
 
 async def start(visit: Visit) -> Screen:
-    """Shows the overview to administrators, and their own namespace to team members. Issues that need
-    attention come first.
+    """Shows the start page, which begins with the issues that need attention.
+
+    Administrators see the overview, and team members see their own namespace.
     """
     chosen = visit.query.get("namespace", "")
     if not visit.everywhere:
@@ -99,8 +101,9 @@ async def choose(visit: Visit) -> Screen:
 async def _own_namespaces(visit: Visit) -> list[str]:
     """Searches for namespaces in which the user has permissions.
 
-    It first tries the namespaces of the quotas that QuotaRequests refer to, and then the namespaces that the
-    user may list.
+    Kubernetes can't answer this directly, so a limited number of candidates are checked one by one. The first
+    candidates are the namespaces of the quotas that QuotaRequests refer to. After those come all namespaces,
+    if the user may list them.
     """
     requests = await if_allowed(visit.items("quotarequests")) or ()
     names = [

@@ -151,7 +151,11 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
 async def _observed(
     visit: Visit, namespace: str, applied: Sequence[RawAppliedQuota]
 ) -> consumers.Summary | None:
-    """Returns a usage summary to show instead of the remaining quota, if the namespace has no limits or budgets."""
+    """Returns a usage summary for a namespace that has no limits or budgets.
+
+    The view shows it in place of the remaining quota. Returns None if the namespace does have limits or
+    budgets, or if there is nothing to show.
+    """
     if any(limited_metrics(quota["spec"]) for quota in applied):
         return None
     bills = await consumers.this_month(visit, namespace)
@@ -182,7 +186,7 @@ def _table(
 
 
 async def _endable_accounts(visit: Visit, bindings: Sequence[Object]) -> list[str]:
-    """Returns the cloud accounts for which the user may end the namespace's access."""
+    """Returns the cloud accounts whose access the user may revoke, by deleting the namespace's bindings to them."""
     allowed: dict[str, bool] = {}
     for binding in bindings:
         if "deletionTimestamp" not in binding["metadata"]:

@@ -13,11 +13,11 @@ from quotaapi.kube.errors import Refused
 
 
 async def review_claim(session: Session, claim: Object) -> Object:
-    """Checks a claim with a dry run, and returns the result like a QuotaReview's status: `allowed`, `reason`
-    and `causes`.
+    """Checks whether a claim would be admitted, using a dry run.
 
-    If a claim with that name exists, the change to its spec is checked. Raises KubeError if the claim is
-    refused for a reason other than a quota.
+    The result has the fields `allowed`, `reason` and `causes`, like the status of a QuotaReview. If a claim
+    with the same name already exists, the dry run updates its spec instead of creating it. Raises KubeError
+    if the claim is refused for a reason other than a quota.
     """
     name = text_at(claim, "metadata", "name")
     stored = await session.find("quotaclaims", name) if name else None

@@ -18,9 +18,10 @@ from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import counted
 
 EXCEEDED_QUOTA: Final = "exceeded quota"
-"""The phrase that identifies a quota problem in messages that have no structured causes.
+"""The phrase by which a quota problem is recognised in the text of a message.
 
-These are warnings and refusals by core ResourceQuotas. Both APIs guarantee this wording.
+It is needed for messages that have no structured causes: warnings, and refusals by Kubernetes' own
+ResourceQuotas. Both quotaapi and Kubernetes guarantee this wording.
 """
 
 

@@ -2,11 +2,13 @@
 
 A workload's usage comes from its pods, but a dry run doesn't create any. The plugin therefore does separate
 dry runs for one pod and for one of each volume claim. These go through the cluster's admission control, such
-as LimitRanges and sidecar injection, and the meter reports the charge for each of them. The server then
-checks the sum over all replicas in a QuotaReview.
+as LimitRanges and sidecar injection. For each of them, the meter reports the charge, which is the amount of
+each metric that would count against quotas. The server then checks the sum over all replicas in a
+QuotaReview.
 
-If the meter doesn't report a charge, the sum only contains the built-in metrics, and lacks the metrics that
-come from prices and expressions. The verdict says so if a quota has a limit or a budget for such a metric.
+If the meter doesn't report a charge, the plugin computes the built-in metrics itself. It can't compute the
+metrics that come from a Meter's prices and expressions, such as `cost`. If a quota has a limit or a budget
+for one of those, the verdict says that it couldn't be checked.
 """
 
 from collections import Counter
@@ -39,10 +41,10 @@ _APPLY: Final = {
 
 
 async def review_object(session: Session, obj: Object) -> Object:
-    """Checks whether creating an object, or applying it if it exists, would fit, and returns
-    `ObjectVerdict.status`.
+    """Checks whether an object would fit its quotas, and returns the result of `ObjectVerdict.status`.
 
-    Raises KubeError if a dry run is refused for a reason other than a quota.
+    If the object already exists, this checks the effect of applying the new version. Raises KubeError if a
+    dry run is refused for a reason other than a quota.
     """
     verdict = ObjectVerdict()
     try:
@@ -63,8 +65,10 @@ def _is_about_quota(error: Refused) -> bool:
 
 
 class _Price(NamedTuple):
-    """The charge for one object. `built_in` is computed by the plugin, and `quoted` is the meter's answer, if
-    it gave one.
+    """The quota usage of one object, from two sources.
+
+    `built_in` is computed by the plugin, and contains only the built-in metrics. `quoted` is the usage that
+    the meter reported for a dry run, or None if it reported nothing.
     """
 
     built_in: Usage
@@ -152,7 +156,11 @@ class _Review:
             await self._review_sum(increase)
 
     async def _new_usage(self, new: Template, old: Template | None) -> tuple[Counter[str], bool]:
-        """Returns the increase in usage from a template's objects, and whether that result covers every metric."""
+        """Returns how much the usage would grow if the objects from the template `old` were replaced by those
+        from `new`.
+
+        The second value is false if some metrics, such as `cost`, couldn't be checked for all replicas.
+        """
         old_count = old.count if old else 0
         is_changed = old is not None and old.obj != new.obj
         if not new.count or (new.count <= old_count and not is_changed):
@@ -171,11 +179,12 @@ class _Review:
         return new_usage, is_quoted or is_single
 
     async def _new_price(self, template: Template, *, only_replaces: bool) -> _Price:
-        """Returns the charge for one object from a new template. Raises ConsoleError if the object is
+        """Returns the quota usage of one object from a new template. Raises ConsoleError if the object is
         refused.
 
-        If the object `only_replaces` another one, the limits don't need headroom for both, so only a budget
-        can refuse it.
+        Set `only_replaces` if the new objects take the place of existing ones, without adding replicas. The
+        dry run counts the new object on top of the old one, so it could exceed a limit needlessly. In that
+        case, only a refusal by a budget is raised.
         """
         try:
             return await self._price(template)
@@ -193,8 +202,11 @@ class _Review:
             raise ConsoleError(why, error.status, error.causes) from error
 
     async def _check_admission(self, template: Template) -> None:
-        """Does a dry run for a template that needs no additional quota, because a LimitRange or a policy may
-        still refuse it.
+        """Checks with a dry run whether a template's objects would be admitted, and records a refusal in the
+        verdict.
+
+        This is for templates that need no additional quota. A LimitRange or a policy can still refuse their
+        objects.
         """
         try:
             await self._session.call("POST", self._path_of(template), template.obj, query=_DRY_RUN)
@@ -209,8 +221,9 @@ class _Review:
         return f"/api/v1/{self._namespace}/{template.plural}"
 
     async def _old_price(self, template: Template) -> _Price:
-        """Returns the charge for one object from the template that is being replaced, even if it would be
-        refused now.
+        """Returns the quota usage of one object from the template that is being replaced.
+
+        If a dry run of that object is refused, the usage is computed from the template instead.
         """
         try:
             return await self._price(template)

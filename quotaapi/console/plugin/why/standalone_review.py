@@ -56,7 +56,10 @@ def _templates(session: Session, obj: Object) -> Iterable[Template]:
 
 
 def _charge(template: Template, meter_spec: Object) -> Usage:
-    """Returns the charge for one object, with its cost on the most expensive node that it could get."""
+    """Returns the quota usage of one object from a template.
+
+    The cost assumes the most expensive node on which the object could run.
+    """
     try:
         usage = template.cost()
     # No API server has validated the manifest, so any field may have the wrong type.

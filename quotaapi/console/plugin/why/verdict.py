@@ -40,8 +40,9 @@ class ObjectVerdict:
     currency: str = ""
 
     def status(self) -> Object:
-        """Returns the verdict in the format of a QuotaReview's status, with additional fields for this
-        class's other attributes.
+        """Returns the verdict in the format of a QuotaReview's status.
+
+        Attributes that a QuotaReview doesn't have, such as `notes`, are added as extra fields.
         """
         warnings = list(dict.fromkeys(self.warnings))
         more = {
@@ -79,8 +80,10 @@ class ObjectVerdict:
 
 
 def priced_by_meters(applied: Sequence[RawAppliedQuota]) -> list[str]:
-    """Returns the limited metrics that only a Meter's prices or expressions can compute: `cost`, and custom
-    names with a domain.
+    """Returns the metrics that the quotas limit, but that the plugin can't compute itself.
+
+    These are `cost`, and custom metrics such as `example.com/licenses`. Their values come from a Meter's
+    prices or expressions.
     """
     return sorted(
         {

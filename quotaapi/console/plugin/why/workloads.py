@@ -21,8 +21,10 @@ class Template:
     count: int
 
     def cost(self, admitted: Object | None = None) -> Usage:
-        """Returns the usage of one such object. If `admitted` is given, it's used instead, as the object
-        after mutating admission.
+        """Returns the quota usage of one object that is created from this template.
+
+        Admission plugins can change an object, for example by adding a sidecar. To take that into account,
+        pass the object that a dry run returned as `admitted`.
         """
         obj = admitted or self.obj
         counted = {count_metric(self.plural): NANOS}
@@ -34,8 +36,10 @@ class Template:
 def templates_of(workload: Object) -> dict[str, Template]:
     """Returns the pod and volume claim templates of a valid workload, or an empty dict for other objects.
 
-    Each template's key stays the same when the workload is updated. A pod with a scheduling gate is treated
-    as its own template, because it's only charged in full once the gate is removed.
+    The keys stay the same when the workload is updated, so they can be used to match old and new templates.
+
+    A pod with a scheduling gate is only charged in full once the gate is removed. For such a pod, the result
+    is a template of the same pod without the gate.
     """
     if workload.get("kind") == "Pod" and is_gated(workload):
         return {"": Template(PODS, _instance("Pod", workload["metadata"]["name"], workload), 1)}
