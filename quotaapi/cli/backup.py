@@ -72,8 +72,8 @@ async def _save(options: argparse.Namespace, file: Path) -> int:
 def _delete_old(directory: Path, keep: int) -> None:
     """Deletes all but the newest `keep` backups.
 
-    It also deletes partial files that interrupted runs left behind, if they are older than every remaining
-    backup.
+    An interrupted run can leave a partial file behind. Such a file is deleted too, if it is older than every
+    remaining backup.
     """
     oldest_kept = sorted(directory.glob(_DATED_PATTERN))[-keep:][0]
     for pattern in (_DATED_PATTERN, f"{_DATED_PATTERN}.*.partial"):

@@ -66,8 +66,8 @@ def add_connection_flags(
 ) -> None:
     """Adds kubectl's connection flags to a parser. They only appear in the help if `listed` is true.
 
-    Set `again` for a subcommand whose parent parser also has these flags, so that users can put them either
-    before or after the subcommand.
+    Set `again` if `parser` is for a subcommand, and its parent parser already has these flags. Users can then
+    put the flags either before or after the subcommand.
     """
     group = parser.add_argument_group("connection options, as in kubectl")
     unset = argparse.SUPPRESS

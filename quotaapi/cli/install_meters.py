@@ -1,12 +1,12 @@
 """The command `quotaapi install-meters`, with which the Helm chart creates and updates the built-in Meters.
 
 Meters can't be ordinary objects of the chart, because their API only exists once the chart's servers are
-running. Administrators also edit them directly, for example to change a price in the web UI, and an upgrade
-must not undo that.
+running. Administrators also edit Meters directly, for example to change a price in the web UI. An upgrade
+must not undo those edits.
 
-So the command records its settings in an annotation on each Meter. On the next run, it only writes the
-settings that have changed since then. As a result, the most recent change wins, whether it came from Helm or
-from an administrator.
+So the command records the settings from Helm in an annotation on each Meter. The next run compares its
+settings with the annotation, and only writes those that differ. As a result, the most recent change wins,
+whether it came from Helm or from an administrator.
 """
 
 import argparse

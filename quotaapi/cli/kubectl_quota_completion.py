@@ -1,7 +1,8 @@
-"""Shell completion for `kubectl quota`, which kubectl finds as `kubectl_complete-quota` on the PATH.
+"""Shell completion for `kubectl quota`. kubectl finds this program on the PATH as `kubectl_complete-quota`.
 
-kubectl passes the words after `quota`. The last of them is the one being typed, and may be empty. kubectl
-expects one candidate per line, followed by a colon and one of Cobra's ShellCompDirectives.
+The arguments are the words that follow `quota` on the command line. The last word is the one being typed, and
+may be empty. The program prints one candidate per line. It ends the output with a colon and one of Cobra's
+ShellCompDirectives.
 """
 
 import argparse

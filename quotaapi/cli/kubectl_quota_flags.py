@@ -123,8 +123,8 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
 def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
     """Adds the flags that the plugin has in common with kubectl.
 
-    They are added to the top-level parser and again to each `command`, so that they can come before or after
-    it.
+    Call this for the top-level parser, and again for the parser of each subcommand. Users can then put the
+    flags before or after the subcommand.
     """
     group = parser.add_argument_group("common options")
 

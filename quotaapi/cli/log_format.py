@@ -73,7 +73,10 @@ def _fields(record: logging.LogRecord) -> dict[str, Any]:
 
 
 def _escaped(message: str) -> str:
-    """Escapes control characters and indents continuation lines, so that quoted input can't forge a log entry."""
+    """Escapes the control characters in a message, and indents every line after the first.
+
+    Otherwise, a message that includes a client's input could look like several log entries.
+    """
     if message.isprintable():
         return message
     shown = (char if char.isprintable() or char in "\n\t" else repr(char)[1:-1] for char in message)

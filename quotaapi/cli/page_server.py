@@ -1,4 +1,6 @@
-"""Serves the web UI on a socket, for `quotaapi ui` and for the commands that start their own temporary server."""
+"""Serves the web UI on a socket. This module is used by `quotaapi ui`, and by the commands that start their
+own temporary server.
+"""
 
 import argparse
 import asyncio

@@ -10,7 +10,9 @@ T4: Final = "Tesla-T4"
 
 
 class Department(NamedTuple):
-    """A department. Its `admin` divides its quota among the teams, and stores the teams' quotas in `namespace`."""
+    """A department. The user `admin` divides the department's quota among its teams. The teams' quotas are
+    stored in `namespace`.
+    """
 
     namespace: str
     admin: str
@@ -35,9 +37,9 @@ class Team(NamedTuple):
 class Workload(NamedTuple):
     """A set of identical pods that were created `age` days ago.
 
-    They ran for `days` days, or are still running if that is 0. Each pod has 4Gi of memory per CPU.
-    `replicas` is the number of pods that got a node. Another `pending` pods have been waiting for one for an
-    hour.
+    `days` is how long they ran, or 0 if they are still running. Each pod has 4Gi of memory per CPU.
+    `replicas` is the number of running or finished pods. `pending` is the number of additional pods, which
+    have spent the last hour waiting for a node.
     """
 
     namespace: str

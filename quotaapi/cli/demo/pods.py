@@ -41,7 +41,8 @@ class Pods:
             yield from writes.admit(self._now - _HOUR, None, self._claim(workload, index))
 
     def of_batch_job(self, job: Workload) -> Iterator[StoryRequest]:
-        """Yields the API requests for a job that ran on every working day until now, in varying sizes.
+        """Yields the API requests for a job that ran on every working day until now. The job's size varies
+        from day to day.
 
         All runs share one claim, whose status changes at midnight. A separate claim for each run would take
         three times as many requests, and slow down the start of the demo.
@@ -62,7 +63,9 @@ class Pods:
             previous = quarters
 
     def of_refused(self, workload: Workload) -> Iterator[StoryRequest]:
-        """Yields refused attempts to create a pod. The last attempt was exactly `age` days ago."""
+        """Yields requests that try to create a workload's pods, and are refused. The last request was sent
+        exactly `workload.age` days ago.
+        """
         last, _ = self._lifetime(workload)
         pause = min(_HOUR, last - last.replace(hour=0, minute=0, second=0)) / workload.replicas
         for index in range(workload.replicas):

@@ -165,7 +165,8 @@ def _correction(now: datetime) -> StoryRequest:
 def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
     """Yields the API requests that mark the Meters as ready.
 
-    Each one reports the number of objects that still exist after the requests in `past`.
+    Each request also sets the Meter's object count. `past` contains the earlier requests, and an object is
+    counted if they create it and don't delete it.
     """
     claims = (
         request.body

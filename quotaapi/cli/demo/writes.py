@@ -97,11 +97,11 @@ def metered(resource: ApiResource, key: Key, metrics: Mapping[str, str]) -> Obje
 
 
 def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryRequest]:
-    """Yields the API requests that create a meter's claim at `start`, and delete it at `end` if that is
-    given.
+    """Yields the API request that creates a meter's claim at `start`. If `end` is given, a second request
+    deletes the claim at that time.
 
-    The object counts as pending until `set_running` is used. A claim that will be deleted doesn't get the
-    meter's finalizer, which saves the request to remove it.
+    The claim's object counts as pending until a request from `set_running` starts it. The claim only gets the
+    meter's finalizer if it is never deleted. That way, no extra request is needed to remove the finalizer.
     """
     if end is None:
         claim = {**claim, "metadata": {**claim["metadata"], "finalizers": [METER_FINALIZER]}}
@@ -109,7 +109,9 @@ def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[Stor
 
 
 def refuse(at: datetime, claim: Object) -> StoryRequest:
-    """Returns a request to create a metered claim that is expected to exceed a quota."""
+    """Returns a request that tries to create a meter's claim. The server is expected to refuse it for
+    exceeding a quota.
+    """
     return replace(create(at, _METER_USER, claim), is_refused=True)
 
 
@@ -140,7 +142,9 @@ def run(
 
 
 def report(at: datetime, since: datetime, meter: str, objects: int) -> StoryRequest:
-    """Returns the request that marks a Meter as having been ready since the given time."""
+    """Returns the request that marks a Meter as ready. The request is sent at `at`, and says that the Meter
+    became ready at `since`.
+    """
     ready = {
         "type": "Ready",
         "status": "True",

@@ -1,7 +1,7 @@
-"""Finds the namespaces whose pods quotaapi needs in order to run.
+"""Finds the namespaces that quotaapi depends on, such as the one in which its etcd runs.
 
-If such a namespace is metered, an outage can become permanent: quotaapi can't work until those pods are replaced, and the
-replacements are refused until quotaapi works.
+If such a namespace is metered, an outage can become permanent. quotaapi can't work until the failed pods
+there are replaced, and the replacements are refused until quotaapi works.
 """
 
 from urllib.parse import urlsplit
@@ -16,7 +16,7 @@ from quotaapi.cli.doctor.state import ClusterState
 def dependencies(state: ClusterState) -> dict[str, str]:
     """Returns the namespaces that quotaapi depends on.
 
-    Each one maps to a description of a component that runs there, such as "its etcd".
+    The result maps each namespace to a description of what runs there, such as "its etcd".
     """
     found = {}
     for daemon_set in state.daemon_sets:

@@ -45,7 +45,7 @@ def _kubeconfig(given: Path | None) -> Kubeconfig | None:
 
 
 def object_name(options: argparse.Namespace) -> str:
-    """Returns the name of the webhook configuration and the Secret."""
+    """Returns the name that the meter uses for both its webhook configuration and its Secret."""
     return configuration.SHOOT_NAME if options.shoot else configuration.NAME
 
 
@@ -108,7 +108,10 @@ async def _ask_cluster(cluster: KubeClient, *, observes: bool) -> tuple[str, str
 
 
 async def _server_namespace(cluster: KubeClient, *, observes: bool) -> str:
-    """Returns the namespace of the server that is registered in the cluster, or an empty string."""
+    """Returns the namespace in which the quota server runs, according to the cluster's APIService.
+
+    Returns an empty string if no server is registered in the cluster.
+    """
     api_services = "/apis/apiregistration.k8s.io/v1/apiservices"
     try:
         registered = await find_by_list(cluster, api_services, f"{VERSION}.{GROUP}")

@@ -1,4 +1,6 @@
-"""Implements `quotaapi meter --try`, which prints the charges of objects in files, without a cluster or a server."""
+"""Implements `quotaapi meter --try`, which reads objects from files and prints their charges. It needs
+neither a cluster nor a server.
+"""
 
 import sys
 from collections.abc import Iterator, Sequence

@@ -25,10 +25,10 @@ A meter that is still running would recreate them within this time.
 
 
 async def uninstall(options: argparse.Namespace) -> None:
-    """Removes the meter's webhook and Secret from the cluster, and its claims and status entries from the
-    server.
+    """Uninstalls the meter. Raises InstallationError, KubeError or ClusterAccessError.
 
-    Raises InstallationError, KubeError or ClusterAccessError.
+    The meter's webhook and Secret are removed from the cluster. Its claims and its entries in the status of
+    the Meters are removed from the quota server.
     """
     async with AsyncExitStack() as stack:
         name = options.cluster
@@ -48,7 +48,9 @@ async def uninstall(options: argparse.Namespace) -> None:
 
 
 async def _clear(options: argparse.Namespace, cluster: KubeClient) -> str:
-    """Removes the meter's objects from the cluster, if it still exists. Returns the cluster's name."""
+    """Removes the meter's objects from the cluster, and returns the cluster's name. The cluster may no longer
+    exist, in which case nothing is removed.
+    """
     try:
         return await _remove_objects(options, cluster)
     except KubeUnavailable as error:

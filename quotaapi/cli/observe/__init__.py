@@ -1,3 +1,3 @@
-"""The `quotaapi observe` command, which measures a cluster's usage with a temporary server and shows it in
-the web UI.
+"""The `quotaapi observe` command, which measures a cluster's usage and shows it in the web UI. It runs its
+own temporary server.
 """

@@ -1,11 +1,11 @@
 """Configures a temporary server to count everything in a cluster without limiting anything.
 
-The bill covers every namespace even without a quota. But the rankings by workload and by label are part of a
-quota's usage report, so there is one quota without limits, which selects all namespaces.
+The bill needs no quota. But the rankings by workload and by label do, because they are part of a quota's
+usage report. So this module creates one quota. It selects all namespaces, and has no limits.
 
-A meter ignores metrics whose names are chosen by tenants, such as `requests.example.com/fpga`, unless a quota
-or a price refers to them. So each device that the meter finds is given a price: the GPU price for a GPU, and
-zero for anything else.
+Tenants can choose the names of some metrics, such as `requests.example.com/fpga`. The meter ignores such a
+metric unless a quota or a price refers to it. So this module sets a price for each type of device that the
+meter finds. A GPU gets the GPU price, and any other device gets a price of zero.
 """
 
 import asyncio
@@ -55,7 +55,7 @@ _PROGRESS_SECONDS: Final = 3.0
 
 
 async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> None:
-    """Creates a quota that selects all namespaces, and the Meters. Raises KubeError.
+    """Creates the Meters, and one quota that selects all namespaces. Raises KubeError.
 
     `versions` maps the name of each Meter to the API version of its resource.
     """
@@ -120,7 +120,10 @@ async def until_counted(server: KubeClient, service: MeterService) -> list[str]:
 
 
 def _is_done(meter: Object) -> bool:
-    """Reports whether a Meter has finished counting everything that it can under its current spec."""
+    """Reports whether a Meter has finished counting, even if some objects couldn't be counted.
+
+    The result is False if the Meter's status still describes an older spec.
+    """
     condition = ready_condition(next(iter(clusters_of(meter)), None))
     is_current = condition.get("observedGeneration") == meter["metadata"]["generation"]
     is_over = condition.get("status") == "True" or condition.get("reason") == "NotCharged"

@@ -1,4 +1,6 @@
-"""Finds out which resources the user is allowed to observe, by trying to list and watch them as the meter will."""
+"""Finds out which resources the user is allowed to observe. It tries to list and watch each resource, just as
+the meter will later.
+"""
 
 import asyncio
 from contextlib import aclosing

@@ -22,9 +22,11 @@ class RejectedCertificate(Exception):
 def check_bundle(pem: bytes, name: str, source: str) -> None:
     """Checks that a PEM bundle can be used as the APIService's caBundle. Raises RejectedCertificate.
 
-    `source` names the file in error messages. The bundle normally contains CAs. If all its certificates have
-    subject alternative names, they are taken to be self-signed serving certificates instead. One of them must
-    then be valid for `name`.
+    The bundle normally contains CAs. But if every certificate in it has subject alternative names, the bundle
+    is assumed to contain self-signed serving certificates. One of them must then be valid for the DNS name
+    `name`.
+
+    `source` is the file name to show in error messages.
     """
     try:
         found = ServerCertificate.all_of(pem)

@@ -284,7 +284,7 @@ async def _unregister(client: KubeClient, location: ServiceLocation) -> None:
 
 
 def _created_objects(location: ServiceLocation) -> Sequence[Object]:
-    """Returns the objects that `register` creates, except for the namespace, which may contain other objects."""
+    """Returns the objects that `register` creates. The namespace is left out, because it may contain other objects."""
     _, *objects = registration(location, b"")
     secrets = serving_secret(location, ServiceCertificate()), etcd_secret(location, {})
     return [*reversed(objects), *secrets]

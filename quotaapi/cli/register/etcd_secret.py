@@ -1,8 +1,11 @@
-"""Issues and renews the certificate for the Helm chart's etcd, which `quotaapi register` stores in a Secret.
+"""Issues and renews the certificate for the Helm chart's etcd. `quotaapi register` stores this certificate in
+a Secret.
 
-etcd members and clients share one certificate. A client can already write every key, so it gains nothing by
-posing as a member. etcd reloads its certificate for each connection, but only reads its CA at startup. So the
-CA keeps the same name and key permanently. That key is stored in the Secret, but isn't mounted into any pod.
+etcd members and clients share one certificate. A client can already write all data in etcd, so it gains
+nothing by posing as a member.
+
+etcd reloads its certificate for each connection, but only reads its CA at startup. So the CA's name and
+private key never change. The private key is stored in the Secret, but isn't mounted into any pod.
 """
 
 from base64 import b64decode, b64encode

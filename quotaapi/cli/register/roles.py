@@ -92,10 +92,10 @@ def _readable(resources: Sequence[Resource]) -> Sequence[Object]:
 
 
 def _answered(resource: Resource) -> Sequence[str]:
-    """Returns the verbs that RBAC should let through to the server for a resource.
+    """Returns the verbs that RBAC should allow on a resource.
 
-    They may include `watch` even if the resource can't be watched. The server then responds with an error
-    that says what to watch instead, which is more helpful than a 403.
+    They may include `watch` even if the resource can't be watched. A watch request then reaches the server,
+    whose error message says what to watch instead. That is more helpful than a 403.
     """
     return (*resource.verbs, "watch") if resource.watch_instead else resource.verbs
 
@@ -110,8 +110,8 @@ def _writable(writers: Writers) -> Sequence[Object]:
 def _rules(paths: Sequence[tuple[str, Sequence[str]]], verbs: Sequence[str]) -> Sequence[Object]:
     """Returns RBAC rules that grant `verbs` on some resources.
 
-    `paths` pairs each resource or subresource with the verbs that it supports, and only those are granted.
-    Resources that end up with the same verbs share a rule.
+    `paths` pairs each resource or subresource with the verbs that it supports. A verb is only granted on the
+    resources that support it. Resources that end up with the same verbs share a rule.
     """
     by_verbs: dict[tuple[str, ...], list[str]] = {}
     for path, served in paths:
@@ -120,7 +120,11 @@ def _rules(paths: Sequence[tuple[str, Sequence[str]]], verbs: Sequence[str]) -> 
 
 
 def _public_readers(name: str) -> Sequence[Object]:
-    """Returns a role and its binding for each kind that every authenticated user may read."""
+    """Returns the roles and bindings for the public kinds. A kind is public if every authenticated user may
+    read it.
+
+    Each public kind gets one role and one binding.
+    """
     everyone = {"kind": "Group", "name": "system:authenticated", "apiGroup": _RBAC}
     objects: list[Object] = []
     for resource in RESOURCES:

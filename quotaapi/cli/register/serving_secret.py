@@ -50,7 +50,8 @@ async def current_or_new(
 ) -> ServiceCertificate:
     """Returns the certificate in the Secret if it is still usable, and otherwise a new one.
 
-    The new CA bundle includes the old CAs, since servers use the old certificate for up to a minute.
+    A new certificate's CA bundle also includes the old CAs, because the servers keep using the old
+    certificate for up to a minute.
     """
     found = await find_serving(client, location)
     if is_usable(found, location.server_names, now):

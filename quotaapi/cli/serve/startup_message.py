@@ -1,4 +1,6 @@
-"""Prints the startup messages, which say how to reach the server, and warn if its store is empty."""
+"""Prints the server's startup messages. They say how to reach the server, and include a warning if its store
+is empty.
+"""
 
 import logging
 import shlex

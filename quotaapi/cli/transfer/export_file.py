@@ -1,14 +1,15 @@
 """Writes and reads the file that `quotaapi export` creates.
 
-The file is in JSON Lines format. It has a first line, one line for each stored record in key order, and a last line:
+The file is in JSON Lines format. Between its first and its last line, it has one line for each stored record,
+in key order:
 
     {"kind":"QuotaapiExport","format":5}
     {"key":"garden.sapcloud.io/quotas/platform/vision","header":{"charge":{"pods":"3"}},"value":{"apiVersion":...}}
     {"records":1,"sha256":"9f86d0..."}
 
-`format` is the stored format that the records are in (`storage.etcd.records`). The checksum covers all preceding lines, so
-a file that was truncated or modified is detected. The file contains no time and no revision. Two exports of the same data
-are therefore identical, and can be compared with `cmp`.
+`format` is the version of the records' storage format (see `storage.etcd.records`). The checksum covers all
+preceding lines, so it reveals whether the file was truncated or modified. The file contains no export time
+and no etcd revision. So two exports of the same data are identical, and can be compared with `cmp`.
 """
 
 import hashlib

@@ -23,9 +23,11 @@ def is_exported(key: str) -> bool:
 
 
 async def export_store(store: EtcdStore, file: IO[bytes]) -> int:
-    """Writes all data in a store to a file, as of one revision, and returns the number of records.
+    """Writes all data in a store to a file, and returns the number of records. All records are read at the
+    same revision.
 
-    Raises EmptyStore, StorageError, Unavailable and OSError. The file then lacks its last line, and can't be imported.
+    Raises EmptyStore, StorageError, Unavailable and OSError. After an error, the file lacks its last line,
+    and can't be imported.
     """
     writer = ExportWriter(file)
     async for page in read_pages(store, "", revision=await store.current_revision()):
@@ -41,9 +43,9 @@ async def export_store(store: EtcdStore, file: IO[bytes]) -> int:
 
 
 async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> int:
-    """Writes the records of a checked export to an empty store, and returns the revision at which it is complete.
+    """Imports an export file into an empty store, and returns the store's revision at the end of the import.
 
-    Raises CannotLoad, StorageError and TransactionError.
+    The file must have passed `check_export`. Raises CannotLoad, StorageError and TransactionError.
     """
     _, found = await store.read([leader_election.KEY])
     if found[leader_election.KEY].record is not None:
@@ -52,9 +54,10 @@ async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> i
 
 
 def _work_items_last(records: Iterable[Record]) -> Iterator[Record]:
-    """Yields the records, with the pending changes of quota lifetimes last.
+    """Yields all records, but moves those under `PENDING_LIFETIMES` to the end.
 
-    Such a change only applies to Shoots that were stored before it, so the Shoots have to be imported first.
+    Each of those records is a pending change to a quota's lifetime. The change only applies to a Shoot if the
+    Shoot was stored first. So the Shoots have to be imported before these records.
     """
     work_items = []
     for record in records:

@@ -1,6 +1,8 @@
 """The `quotaapi verify` command, which recomputes every ledger at every revision that etcd still has.
 
-A ledger is a stored sum of charges, such as the usage of a quota or a namespace. Only `command`, `checkpoint`
-and `revisions` do I/O. The other modules use the server's code only for storage keys, limits and an object's
-bindings. They share no arithmetic with quota admission, so that a bug there isn't repeated here.
+A ledger is a stored sum of charges, such as the usage of a quota or a namespace.
+
+Only the modules `command`, `checkpoint` and `revisions` do I/O. The other modules rely on the server's code
+for just three things: storage keys, limits, and finding an object's bindings. They share no arithmetic with
+quota admission, so that a bug there isn't repeated here.
 """

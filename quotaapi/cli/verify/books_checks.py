@@ -1,13 +1,15 @@
 """Checks the daily spending that bills are computed from.
 
-A ledger keeps the spending of recent days, which the code calls its *books*. Once a day has ended, its
-spending moves from the ledger to the history. The rules are:
+A ledger keeps the spending of recent days. The code calls this data the ledger's *books*. Once a day has
+ended, its spending moves from the ledger to the history. The rules are:
 
-* Each write of a ledger must add exactly its previous rate, multiplied by the time since the ledger's
-  previous timestamp.
-* A day that ends is assigned to the *owners* (quotas and billing labels) that were stored before the write.
-* A day may only leave the ledger in a revision that adds the same amounts to the history, rounded down to the
-  history's unit. That revision must also list the account in the index for each of the day's quotas.
+* Each time a ledger is written, its spending must grow by exactly rate * time. The rate is the one that was
+  stored before, and the time is measured from the ledger's previous timestamp.
+* A ledger stores its *owners*, which are quotas and billing labels. When a write ends a day, the day must be
+  assigned to the previous owners, not to the newly written ones.
+* A revision that removes a day from the ledger must add the same amounts to the history, rounded down to the
+  history's unit. It must also list the ledger's account (see `account_of`) in the index of each quota that
+  owns the day.
 * Nothing else may change a recorded day until it is old enough to be pruned.
 
 These rules ensure that the history is correct when it is written, so a periodic verification never has to
@@ -32,11 +34,10 @@ TO_STAY = f"to be kept for {KEPT_DAYS} days"
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the keys of the history records that must be looked up before `check_books` can check a
-    revision.
+    """Yields the keys of the history records that `check_books` needs for a revision.
 
-    These are the days that the revision writes, and any index entries for those days that it doesn't write
-    itself.
+    These include the key of each day that the revision writes to the history. They also include the keys of
+    that day's index entries, unless the revision changes those entries too.
     """
     for key, record in step.changes.items():
         if key.startswith(DAYS) and record is not None:
@@ -53,7 +54,8 @@ def member_keys(recorded_day: Record) -> list[str]:
 
 
 def books_in(account: str, read: Callable[[str], Record | None]) -> list[StoredBooks]:
-    """Returns an account's daily spending, once for each record in which it is stored.
+    """Returns a list of an account's books (its daily spending), with one item for each record that contains
+    them.
 
     In a consistent store, the list has at most one item.
     """
@@ -123,10 +125,11 @@ def _check_account(
 
 
 def _is_taken_over(books: StoredBooks, quotas: Mapping[str, StoredQuota]) -> bool:
-    """Reports whether a quota with bindings has been replaced by a quota of the same name with a selector.
+    """Reports whether the quota that owns these books has been replaced by one that has a selector.
 
-    In that case, the old quota's ledger drops its current day, because the namespace's own ledger already
-    counts that day under the same quota name.
+    The old quota used bindings, and the new one has the same name. In that case, the old quota's ledger drops
+    the current day's spending. The namespace's own ledger already counts that spending under the same quota
+    name.
     """
     keys = (object_key("quotas", *owner.name.split("/")) for owner in books.owners.quotas)
     return any(key in quotas and quotas[key].selects for key in keys)
@@ -140,7 +143,9 @@ def _check_ended_days(
     recorded: Collection[date],
     findings: Findings,
 ) -> None:
-    """Checks that every day that has ended is either still in the ledger, or was added to the history."""
+    """Checks that no past day is lost. Each one must either still be in the ledger, or have been added to the
+    history.
+    """
     key = keys_of(account)[0]
     for day in sorted({*expected.ended, *after.ended, *recorded}):
         wanted = expected.ended.get(day, Day(Counter(), expected.owners))
@@ -161,7 +166,7 @@ def _time_of_removal(books: StoredBooks, recorded: Mapping[date, Record]) -> int
 
 
 def _check_recorded(step: Step, key: str, added: Day, findings: Findings) -> None:
-    """Checks that a revision increases a day in the history by exactly the amounts in `added`.
+    """Checks that a revision adds exactly the amounts in `added` to one day of the history.
 
     If `added` is empty, the day's amounts must stay the same.
     """

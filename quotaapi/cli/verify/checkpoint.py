@@ -18,9 +18,9 @@ _log = logging.getLogger(__name__)
 
 
 async def load_checkpoint(store: EtcdStore) -> int:
-    """Returns the revision from which to resume, or 0 if none is stored or it has been compacted.
+    """Returns the stored revision from which to resume. Raises Unavailable.
 
-    Raises Unavailable.
+    Returns 0 if no revision is stored, or if etcd has compacted that revision.
     """
     _, found = await store.read([_CHECKPOINT])
     record = found[_CHECKPOINT].record

@@ -137,11 +137,11 @@ def _check_usages(
 ) -> None:
     """Checks a namespace's QuotaUsage for one quota.
 
-    While the namespace has grants or charges on the quota, it must have exactly one QuotaUsage, with the
-    correct content.
+    If the namespace has grants or charges on the quota, there must be exactly one such QuotaUsage, and its
+    content must be correct.
 
-    The limits in a QuotaUsage are only checked in revisions that write it. They may lag behind the quota,
-    because a quota can have too many QuotaUsages to update in one revision.
+    The limits in a QuotaUsage are only checked if this revision writes the QuotaUsage. At other times they
+    may be out of date, because a quota can have too many QuotaUsages to update in one revision.
     """
     findings.checks += 1
     quota, namespace = quota_in_namespace
@@ -176,8 +176,8 @@ def _check_usages(
 def _limits_in(state: VerifiedState, quota: StoredQuota, of: str | QuotaInNamespace) -> Sums:
     """Returns a quota's limits, including grants.
 
-    `of` says whose grants count. It is the quota's key for all grants, or a (quota, namespace) pair for the
-    grants of one namespace.
+    `of` selects the grants. Pass the quota's key to include all of them. Pass a (quota, namespace) pair to
+    include only the grants of that namespace.
     """
     hard = sums_of(quota.hard)
     for terms in state.grants_of[of].values():

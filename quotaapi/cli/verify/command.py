@@ -93,7 +93,8 @@ async def _run(options: argparse.Namespace) -> int:
 
 
 async def verify_whole_store(store: EtcdStore, revision: int) -> int:
-    """Verifies one revision including the history of the bill, prints the result, and returns the exit code.
+    """Verifies the whole store at one revision, including the history of spending. Prints the result, and
+    returns the exit code.
 
     Raises Unreadable, StorageError and Unavailable.
     """
@@ -106,8 +107,10 @@ async def verify_whole_store(store: EtcdStore, revision: int) -> int:
 async def _verify(
     store: EtcdStore, wanted: RevisionRange, *, growth: bool, with_history: bool
 ) -> tuple[RevisionRange, Verifier, list[LedgerViolation]]:
-    """Runs a verification. Returns the revisions checked, the verifier with its statistics, and the first
-    violations.
+    """Runs a verification, and returns three things: the range of checked revisions, the verifier, and the
+    first violations.
+
+    The verifier contains the statistics.
     """
     now = datetime.now(UTC)
     verifier = Verifier(growth=growth, now_seconds=int(now.timestamp()))

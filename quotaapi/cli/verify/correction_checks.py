@@ -1,7 +1,9 @@
 """Checks Corrections, and finds the budgets that each Correction must adjust.
 
-A Correction never changes, and is retained for as long as the day that it corrects. The revision that creates
-it must add its amounts to the sum of that day's Corrections, and must not take the day's spending below zero.
+A Correction never changes. It is kept for as long as the corrected day is kept.
+
+The history stores the sum of each day's Corrections. A new Correction must be added to that sum in the
+revision that creates it. It must not make the day's spending negative.
 """
 
 from collections import Counter, defaultdict
@@ -27,10 +29,10 @@ from quotaapi.cli.verify.stored_spending import date_of
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the keys of the history records that must be looked up before a revision's Corrections can be
-    checked.
+    """Yields the keys of the history records that are needed to check a revision's Corrections.
 
-    For each corrected day, these are its spending and the sum of its Corrections.
+    Each corrected day has two such records. One contains the day's spending, and the other the sum of its
+    Corrections.
     """
     for correction in _created(step):
         yield day_key(correction.date, correction.namespace)
@@ -39,7 +41,9 @@ def wanted_history(step: Step) -> Iterator[str]:
 
 
 def check_corrections(step: Step, findings: Findings) -> None:
-    """Checks the Corrections that a revision changes, and the stored sum of Corrections for each affected day."""
+    """Checks each Correction that a revision changes. Also checks the stored sum of Corrections for each
+    affected day.
+    """
     added: dict[str, Sums] = defaultdict(Counter)
     for correction in _created(step):
         added[corrected_key(correction.date, correction.namespace)].update(correction.spent)
@@ -63,7 +67,7 @@ def check_corrections(step: Step, findings: Findings) -> None:
 
 
 def check_floor(key: str, day: Day | None, corrected: Sums, findings: Findings) -> None:
-    """Checks that a corrected day exists, and that its Corrections don't take it below zero.
+    """Checks that a corrected day exists, and that its Corrections don't make its spending negative.
 
     `day` must be in the history's unit (see `Day.in_hours`).
     """
@@ -78,9 +82,10 @@ def check_floor(key: str, day: Day | None, corrected: Sums, findings: Findings) 
 
 
 def budget_corrections(step: Step, quotas: Mapping[str, StoredQuota]) -> BudgetCorrections:
-    """Returns a revision's new Corrections, keyed by the ledgers whose budgets they must adjust.
+    """Returns a mapping from a ledger's key to the new Corrections that must adjust the ledger's budget
+    spending.
 
-    A Correction adjusts each quota that applied on its day and still exists.
+    A Correction adjusts every quota that applied on the corrected day, unless the quota no longer exists.
     """
     found: dict[str, list[StoredCorrection]] = defaultdict(list)
     for correction in _created(step):

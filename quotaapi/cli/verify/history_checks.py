@@ -1,8 +1,10 @@
 """Checks that the whole stored history of spending is consistent, for `quotaapi verify --history`.
 
-The amounts of a recorded day can only be checked when the day is written (see `books_checks.py`), because
-they aren't stored anywhere else. Two things can still be checked later: that the index for reports by quota
-lists every day, and that Corrections match their stored sums.
+The amounts of a recorded day can only be checked when the day is written (see `books_checks.py`). Afterwards,
+there is no other copy to compare them with. Two things can still be checked later:
+
+* Every day must be listed in the index that is used to report spending by quota.
+* The Corrections must match their stored sums.
 """
 
 from collections import Counter, defaultdict

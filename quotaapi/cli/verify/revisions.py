@@ -123,11 +123,11 @@ async def _follow(
     verifier: Verifier,
     report: Callable[[LedgerViolation], None],
 ) -> None:
-    """Passes every revision after `span.first` to the verifier, up to `span.last`.
+    """Passes the revisions to the verifier, starting after `span.first` and ending with `span.last`.
 
-    The watch may never deliver the last revision, because that can be a write outside the key prefix. So
-    whenever events stop arriving, the verifier's data is compared with etcd at the last revision. If they
-    match, it is done.
+    The last revision may have changed only keys outside the watched prefix. In that case, the watch never
+    delivers it. So whenever events stop arriving, this function compares the verifier's data with etcd's data
+    at the last revision. If they match, it returns.
     """
     reached = span.first
     idle = 0
@@ -156,7 +156,8 @@ async def _check(
 ) -> list[LedgerViolation]:
     """Checks one revision, and returns its violations.
 
-    It also checks the position of each event, because watches rely on positions to resume.
+    It also checks that each event's `position` equals its index within the revision. Watches need correct
+    positions in order to resume.
     """
     if not events:
         return []
@@ -187,7 +188,10 @@ async def _history(
 
 
 async def _is_complete(backend: Backend, last: int, verifier: Verifier) -> bool:
-    """Returns whether the verifier has the same version of every object and ledger as etcd at the last revision."""
+    """Returns whether the verifier has caught up with revision `last`.
+
+    It has caught up if every object and every ledger has the same version in the verifier as in etcd.
+    """
     unseen = sum(not key.startswith(INTERNAL) for key in verifier.versions)
     async for page in _read_present(backend, last):
         for record in page:

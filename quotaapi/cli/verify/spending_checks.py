@@ -1,15 +1,15 @@
-"""Checks the running totals of spending against budgets.
+"""Checks the running totals that record how much of each budget has been spent.
 
-Each write of a ledger must add exactly its previous rate, multiplied by the time since the ledger's previous
-timestamp. Corrections are kept in a separate signed sum, which may only change by the Corrections that are
-created in the same revision.
+Each time a ledger is written, its spending must grow by exactly rate * time. The rate is the one that was
+stored before, and the time is measured from the ledger's previous timestamp. Corrections are kept in a
+separate signed sum. A revision may only change that sum by adding the Corrections that it creates.
 
-A namespace's totals are stored in its QuotaUsage while it uses the quota. At other times they are kept in one
-of two internal records, called *idle* and *retired*. The totals must survive the moves between these three
-places for as long as their quota exists.
+While a namespace uses a quota, the namespace's totals are stored in its QuotaUsage. At other times they are
+kept in one of two internal records, called *idle* and *retired*. As long as the quota exists, the totals must
+not be lost when they move between these three places.
 
-A namespace and its quota's total must change with the same timestamp, so that the total always equals the sum
-of the namespaces.
+A quota's own total must always equal the sum over its namespaces. So when a namespace's charge changes, the
+namespace's total and the quota's total must get the same timestamp.
 """
 
 from collections import Counter
@@ -38,11 +38,11 @@ BudgetCorrections = Mapping[str, Sequence[StoredCorrection]]
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the keys of the history records that must be looked up before `check_spending` can check a
-    revision.
+    """Yields the keys of the history records that `check_spending` needs for a revision.
 
-    These are *retired* records, which keep the totals of namespaces that no longer use a quota. One is needed
-    if the revision changes it, or if its namespace starts using the quota again.
+    These are *retired* records. Such a record keeps a namespace's totals after the namespace has stopped
+    using a quota. The record is needed if the revision changes it, or if the namespace starts using the quota
+    again.
     """
     for key, record in step.changes.items():
         if key.startswith(RETIRED_SPENDING):
@@ -85,7 +85,7 @@ def check_spending(
 def _holders(
     keys: Sequence[str], read: Callable[[str], Record | None], quota_uids: Container[str]
 ) -> list[Record]:
-    """Returns the records under `keys` that contain spending against a budget.
+    """Reads the records under `keys`, and returns those that contain budget spending.
 
     Records under `RETIRED_SPENDING` are ignored if their quota has been deleted.
     """
@@ -133,7 +133,7 @@ def _corrected(spending: StoredSpending, corrections: Sequence[StoredCorrection]
 
 
 def _check_time_of_total(step: Step, key: str, own: StoredSpending, findings: Findings) -> None:
-    """Checks that a change to a QuotaUsage's charge has the same timestamp as the change to its quota's total."""
+    """Checks that a QuotaUsage and its quota's total get the same timestamp when the QuotaUsage's charge changes."""
     old = step.before(key)
     usage = old or step.after(key)
     if not key.startswith(USAGES) or usage is None:

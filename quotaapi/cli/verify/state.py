@@ -1,15 +1,17 @@
 """Tracks the stored objects and ledgers, and computes the balances that the ledgers should have.
 
-The expected balances are computed only from the charged objects, the bindings, and the quotas that each
-namespace's ledger lists:
+The expected balances have only three inputs: the charged objects, the bindings, and the list of quotas in
+each namespace's ledger. They are computed as follows:
 
     for a binding                 the number of its objects, and the sum of their charges
     for a namespace               the same, for all of its objects
     for a quota                   the sum of the balances of all bindings that refer to it
     for a quota in a namespace    the same, for the bindings in that namespace
 
-An object and its bindings are always in the same namespace. A quota with a selector has no bindings. Its
-balance is instead the sum over all namespaces whose ledgers list the quota with its uid.
+An object and its bindings are always in the same namespace.
+
+A quota with a selector has no bindings, so its balance is a sum over namespaces instead. A namespace is
+included if its ledger lists the quota, and the listed uid matches.
 """
 
 from collections import Counter, defaultdict
@@ -52,13 +54,15 @@ QuotaInNamespace = tuple[str, str]
 class Affected:
     """Collects the objects and ledgers that one revision affects, so that only these have to be checked.
 
-    Most fields are sets of keys. `quotas` and `quotas_in_namespaces` map each key to the charge that was
-    expected before the revision. `namespaces` does the same, but with the revision's price changes already
-    applied.
+    Most fields are sets of keys. `quotas`, `quotas_in_namespaces` and `namespaces` map each key to its
+    expected charge before the revision. In `namespaces`, that charge already includes the revision's price
+    changes.
 
-    `exempt` is the part of each change that isn't subject to limits. It consists of price changes (an
-    object's charge changed, but its body didn't), the usage of namespaces that have joined a quota, and the
-    `observed` amounts of claims.
+    `exempt` contains the amounts that aren't subject to limits. They come from three sources:
+
+    * Price changes. A price has changed if an object has a new charge but the same body.
+    * The existing usage of a namespace that joins a quota.
+    * The `observed` amounts of claims.
     """
 
     charged: set[str] = field(default_factory=set)

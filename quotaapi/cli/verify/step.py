@@ -28,10 +28,10 @@ _USAGE_PREFIXES: Final = (USAGES, IDLE_SPENDING, RETIRED_SPENDING)
 class Step:
     """The changes in one etcd revision, together with the records as they were before it.
 
-    `changes` maps each changed key to its new record, or to None if it was deleted. The earlier records are
-    in two mappings. `followed` contains the ones that the verifier always keeps in memory. `history` contains
-    the records from the history of spending that were looked up for this revision. Days before `oldest_day`
-    may have been pruned.
+    `changes` maps each changed key to its new record, or to None if the key was deleted. The earlier records
+    are in two mappings, `followed` and `history`. The verifier always keeps the `followed` records in memory.
+    The `history` records belong to the history of spending, and were looked up just for this revision. Days
+    before `oldest_day` may have been pruned.
     """
 
     changes: Mapping[str, Record | None]
@@ -62,8 +62,8 @@ def account_of(key: str) -> str | None:
 def keys_of(account: str) -> tuple[str, ...]:
     """Returns the keys under which an account's spending can be stored.
 
-    A namespace's own spending is always in its ledger. The spending of a QuotaUsage can also be in one of two
-    internal records, which keep it while the namespace isn't using the quota.
+    A namespace's own spending is always in its ledger. A QuotaUsage's spending has three possible keys. It is
+    in the QuotaUsage while the namespace uses the quota, and otherwise in one of two internal records.
     """
     if "/" in account:
         return tuple(prefix + account for prefix in _USAGE_PREFIXES)
@@ -71,6 +71,9 @@ def keys_of(account: str) -> tuple[str, ...]:
 
 
 def split_dated_key(key: str) -> tuple[date, str]:
-    """Extracts the date and the account from the key of a recorded day, or of a day's sum of Corrections."""
+    """Extracts the date and the account from a key in the history.
+
+    The key belongs either to a day's spending or to the sum of a day's Corrections.
+    """
     _, day, account = key.split("/", 2)
     return date.fromisoformat(day), account

@@ -1,7 +1,7 @@
-"""Parses the daily spending in ledgers and in the history, as well as Corrections, for the verifier.
+"""Parses daily spending and Corrections for the verifier.
 
-The daily spending in a ledger is called its *books*. This module also computes how they should change over
-time.
+Daily spending is stored both in ledgers and in the history. The part in a ledger is called the ledger's
+*books*. This module also computes how the books should change over time.
 """
 
 from collections import Counter
@@ -38,7 +38,11 @@ class Owners:
 
 @dataclass(frozen=True, slots=True)
 class Day:
-    """One day's spending. The unit is nanos times milliseconds in a ledger, and nanos times hours in the history."""
+    """One day's spending, measured as an amount multiplied by a time.
+
+    The amount is in nanos (billionths). The time is in milliseconds if the day is in a ledger, and in hours
+    if it is in the history.
+    """
 
     spent: Sums
     owners: Owners
@@ -63,7 +67,10 @@ class StoredBooks:
     ended: Mapping[date, Day] = field(default_factory=dict)
 
     def carried_to(self, until: int) -> "StoredBooks":
-        """Returns the daily spending that the ledger should have at `until`, before any day moves to the history."""
+        """Returns the daily spending that the ledger should have at the time `until`.
+
+        Days that have ended by then are still included, as if none had moved to the history.
+        """
         today = Counter(self.today)
         ended = dict(self.ended)
         for end, amounts in daily_steps(rate_of(self.charge), self.at, until):

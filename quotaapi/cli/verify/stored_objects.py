@@ -1,4 +1,4 @@
-"""The parts of stored objects that the verifier needs, and the violations that it reports."""
+"""Defines the verifier's view of each kind of stored object, and the violations that the verifier reports."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -67,10 +67,10 @@ class StoredCharge:
     """The verifier's view of a charged object, such as a claim or a Shoot.
 
     `body` is a hash of the object. If the charge changes while the hash stays the same, the cause was a price
-    change. `observed` is the part of a claim's charge that isn't subject to limits. `spends` contains the
-    amounts that the object should be billed for, or None if it is billed for its whole charge.
+    change. `observed` contains the amounts in a claim's charge that are exempt from limits. `spends` contains
+    the amounts that the object should be billed for. It is None if the object is billed for its whole charge.
 
-    Equal values are shared between objects, so they must not be modified.
+    Don't modify the values in these fields, because instances with equal values share them.
     """
 
     bindings: tuple[str, ...]
@@ -156,9 +156,9 @@ def read_charged(kind: ChargedKind, record: Record) -> StoredCharge:
 
 
 def _shared(sums: Sums) -> LedgerBalance:
-    """Returns a cached balance for one object.
+    """Returns the balance of a single object whose charge is `sums`. Equal charges share one cached balance.
 
-    The pods of a workload have equal amounts, so sharing their balances saves most of the memory.
+    All pods of a workload have the same charge, so this sharing saves most of the memory.
     """
     return _balance_of(tuple(sums.items()))
 
@@ -169,10 +169,11 @@ def _balance_of(amounts: tuple[tuple[str, int], ...]) -> LedgerBalance:
 
 
 def _running(claim: Object) -> Sums | None:
-    """Returns the amounts that a claim should be billed for, or None if it isn't for an object in a cluster.
+    """Returns the amounts that a claim should be billed for. Returns None if the claim doesn't refer to an
+    object in a cluster.
 
-    These are the amounts in its status.running. While anything is running, the claim itself also counts as
-    one.
+    The amounts come from the claim's status.running. If any of them is positive, the result also counts the
+    claim itself, as 1 in the metric `CLAIM_COUNT`.
     """
     if not (claim["spec"].get("objectRef") or {}).get("cluster"):
         return None
@@ -181,9 +182,10 @@ def _running(claim: Object) -> Sums | None:
 
 
 def _observed(claim: Object) -> Sums:
-    """Returns the part of a claim's charge that isn't subject to limits.
+    """Returns the amounts in a claim's charge that are exempt from limits.
 
-    This is its status.observed. If its spec asks for nothing, the count of the claim itself is exempt too.
+    They come from the claim's status.observed. If the claim's spec asks for nothing, the result also counts
+    the claim itself, as 1 in the metric `CLAIM_COUNT`.
     """
     observed = sums_of(_status(claim, "observed"))
     if not sums_of(claim["spec"].get("metrics")).total():
@@ -280,10 +282,10 @@ def sums_of(charge: Charge | None) -> Sums:
 
 
 def rate_of(charge: Sums) -> Sums:
-    """Returns the amounts that a stored charge is spending.
+    """Returns the rate of spending for a stored charge.
 
-    A stored charge can have adjustment entries, whose names begin with `-` or `+`. For example, the result
-    for `cpu` is the entry `cpu`, minus the entry `-cpu`, plus the entry `+cpu`.
+    The rate is the charge with its adjustments applied. An adjustment is an entry whose name begins with `-`
+    or `+`. For example, the entries `cpu: 4`, `-cpu: 3` and `+cpu: 1` give a `cpu` rate of 4 - 3 + 1 = 2.
     """
     rate: Sums = Counter()
     for name, nanos in charge.items():

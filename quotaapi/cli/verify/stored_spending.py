@@ -109,7 +109,11 @@ def carried_to(before: StoredSpending, until: int) -> StoredSpending:
 
 
 def daily_steps(rate: Sums, start: int, until: int) -> Iterator[tuple[int, Sums]]:
-    """Splits a time span at each midnight, and yields each piece's end time and the amounts spent in it at `rate`."""
+    """Splits a time span into pieces at each midnight.
+
+    For each piece, it yields the end time and the amounts that are spent during the piece at the given
+    `rate`.
+    """
     while start < until:
         end = min(until, start - start % DAY + DAY)
         yield end, Counter({metric: nanos * (end - start) for metric, nanos in rate.items()})
@@ -128,8 +132,8 @@ def end_of(day: date) -> int:
 def wrong_metrics(expected: Sums, found: Sums) -> list[str]:
     """Returns the metrics whose amounts differ between `expected` and `found`.
 
-    The server only stores a limited number of metrics. Once `found` has reached that limit, a missing custom
-    metric isn't reported.
+    The server only stores a limited number of metrics. If `found` is at that limit, the server may have
+    dropped some custom metrics. In that case, a custom metric isn't reported for being missing from `found`.
     """
     has_dropped = count_names(found) >= MAX_IDLE_NAMES
     return [

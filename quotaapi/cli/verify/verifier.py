@@ -43,12 +43,13 @@ class Statistics:
 class Verifier:
     """Checks a sequence of etcd revisions.
 
-    Call `load` once, and then `apply` for each revision. Both return the violations that they find. With
-    `growth`, they also report revisions that raised a usage above its limit, unless the cause was a price
-    change or a namespace joining a quota.
+    Call `load` once, and then `apply` for each revision. Both return the violations that they find. If
+    `growth` is set, it is also a violation to raise a usage above its limit. That doesn't apply if the usage
+    rose because a price changed, or because a namespace joined a quota.
 
-    Old days may be deleted from the history. To decide whether a day is old enough, the verifier uses the
-    Unix time `now_seconds` or the newest timestamp in any ledger, whichever is later.
+    A day may only be deleted from the history once it is old enough. To calculate its age, the verifier needs
+    the current time. It uses the Unix time `now_seconds` or the newest timestamp in any ledger, whichever is
+    later.
     """
 
     def __init__(self, *, growth: bool = False, now_seconds: int = 0) -> None:
@@ -61,9 +62,9 @@ class Verifier:
         self._followed: dict[str, Record] = {}
 
     def add(self, records: Iterable[Record]) -> None:
-        """Adds some of the first revision's records.
+        """Adds one page of the records that exist at the first revision.
 
-        Call this for each page before calling `load`, so that the records don't all have to be in memory at
+        Call this for each page, and then call `load`. That way, the records don't all have to be in memory at
         once.
         """
         for record in records:
@@ -71,7 +72,10 @@ class Verifier:
             self._follow(record.key, record)
 
     def load(self, revision: int, records: Iterable[Record] = ()) -> list[LedgerViolation]:
-        """Checks all balances at the first `revision`, which consists of `records` and everything passed to `add`."""
+        """Checks all balances at the first revision, and returns the violations.
+
+        The store's content at that revision is `records` plus everything that was passed to `add`.
+        """
         self.add(records)
         findings = Findings(revision)
         check(self.state, self.state.take_affected(), findings)
@@ -84,7 +88,10 @@ class Verifier:
         return HistoryCheck(map(read_correction, records), self._oldest_day, Findings(revision))
 
     def wanted_history(self, changes: Sequence[Change]) -> set[str]:
-        """Returns the keys in the history whose previous values `apply` needs for the next revision."""
+        """Returns the keys of the history records that `apply` needs in order to check `changes`.
+
+        The caller must look up these records as they were before the changes.
+        """
         step = Step(dict(changes), self._followed, _NO_HISTORY, self._oldest_day)
         return {
             *spending_checks.wanted_history(step),
