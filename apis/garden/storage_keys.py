@@ -77,10 +77,10 @@ def idle_spending_key(usage_key: str) -> str:
 
 
 def idle_spending_prefix(namespace: str = "") -> str:
-    """Returns the key prefix for the records that preserve a namespace's spending while it has no QuotaUsage.
+    """Returns the key prefix for the records of idle spending.
 
-    The prefix covers all namespaces unless `namespace` is given. Namespaces sort in the same order as with
-    `resource_prefix`.
+    While a namespace has no QuotaUsage for a quota, such a record preserves its spending. The prefix covers
+    all namespaces unless `namespace` is given. Namespaces sort in the same order as with `resource_prefix`.
     """
     return f"{IDLE_SPENDING}{namespace}/" if namespace else IDLE_SPENDING
 
@@ -110,11 +110,13 @@ def parse_day_key(key: str) -> tuple[date, str]:
 
 
 def members_prefix(day: date, quota: str = "") -> str:
-    """Returns a key prefix for looking up who spent under a quota in the month that contains `day`.
+    """Returns a key prefix in the index of who has spent under a quota.
 
-    The index has one entry for each account (see `admission.quota.history`) that spent under the quota. An
-    entry's key is the quota's prefix followed by the account name. `quota` is given as `namespace/name`. If
-    it is empty, the prefix covers all quotas.
+    The index is divided by month, and `day` selects the month. It has one entry for each account that spent
+    under the quota (see `admission.quota.history`). An entry's key is the quota's prefix followed by the
+    account name.
+
+    `quota` is given as `namespace/name`. If `quota` is empty, the prefix covers all quotas.
     """
     month = f"{MEMBERS}{day:%Y-%m}/"
     return f"{month}{quota}/" if quota else month
@@ -137,20 +139,20 @@ def refusals_key(day: date, namespace: str = "") -> str:
 
 
 def count_marker_key(resource: str, namespace: str) -> str:
-    """Returns the key of the marker record for a resource's object count in a namespace.
+    """Returns the key of a marker record, which makes concurrent create requests conflict.
 
-    If a core ResourceQuota limits that count, every create also writes the marker, so that concurrent creates
-    conflict. All namespaces share a fixed set of 1024 markers per resource, so markers never have to be
-    cleaned up.
+    A core ResourceQuota can limit how many objects of `resource` a namespace has. In that case, every request
+    that creates such an object also writes the marker. Each resource has a fixed set of 1024 markers, and all
+    namespaces share them. Markers therefore never have to be cleaned up.
     """
     return f"{INTERNAL}counts/{resource}/{crc32(namespace.encode()) % 1024}"
 
 
 def pending_lifetime_key(quota_key: str, binding_key: str = "") -> str:
-    """Returns the key of a work item which records that a quota's cluster lifetime still has to be applied.
+    """Returns the key of the work item for applying a quota's cluster lifetime.
 
-    The work item covers all of the quota's clusters. If `binding_key` is given, it only covers the clusters
-    that use that binding.
+    The work item records that the lifetime has not been applied yet. By default, it covers all of the quota's
+    clusters. If `binding_key` is given, it only covers the clusters of that binding.
     """
     paths = [quota_key.removeprefix(resource_prefix("quotas"))]
     if binding_key:
@@ -185,8 +187,9 @@ def split_object_key(key: str) -> tuple[str, str, str]:
 
 
 def parse_ledger_key(key: str) -> tuple[str, str, str] | None:
-    """Parses a ledger's key into the (resource, namespace, name) of its binding or quota. Returns None for
-    any other key.
+    """Parses a ledger's key, and returns the (resource, namespace, name) of the ledger's binding or quota.
+
+    Returns None for any other key.
     """
     match key.removeprefix(LEDGERS).split("/"):
         case ["bindings", resource, namespace, name]:

@@ -26,11 +26,11 @@ class Subresource:
 
 @dataclass(frozen=True, slots=True)
 class ApiGroup:
-    """The kinds in one API group and version, in the order in which discovery lists them.
+    """The kinds in one API group and version. Discovery lists them in the order of `resources`.
 
-    `subresources` and `tables` are keyed by the resource's plural name. If a kind has an entry in `tables`,
-    that declaration is used to render it as a Table. This lets its columns depend on the server's
-    configuration.
+    `subresources` and `tables` are keyed by the resource's plural name. `tables` can hold an alternative
+    declaration of a kind, and Tables are then rendered from that one. This lets the kind's columns depend on
+    the server's configuration.
     """
 
     resources: Sequence[Resource]

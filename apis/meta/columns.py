@@ -9,7 +9,10 @@ from apis.meta.values import Object
 
 
 def text_cell(*path: str) -> Callable[[Object, Header], object]:
-    """Returns a function that fills a table cell with the string or integer at `path` in an object, if present."""
+    """Returns a function that fills a table cell.
+
+    The function reads the string or integer at `path` in an object, if there is one.
+    """
 
     def cell(obj: Object, _header: Header) -> object:
         found = at(obj, *path)

@@ -271,7 +271,10 @@ def entity_too_large(message: str) -> StatusError:
 
 
 def expired(message: str) -> StatusError:
-    """Returns a 410 error for a compacted resourceVersion or continue token, which makes the client list again."""
+    """Returns a 410 error, which makes the client list again.
+
+    It means that the client's resourceVersion or continue token has been compacted.
+    """
     return StatusError(410, "Expired", message)
 
 

@@ -52,10 +52,10 @@ MAX_DESCRIBED_DEFAULTS: Final = 10
 def explain_defaults(
     errors: Sequence[FieldError], defaulted: Mapping[str, str]
 ) -> list[FieldError]:
-    """Adds a note to each error about a defaulted field, saying where the default value came from.
+    """Adds a note to each error about a defaulted field. The note says where the default value came from.
 
-    Without it, users would see an error about a value that they never wrote. `defaulted` maps the path of
-    each defaulted field to the object that supplied the default.
+    Without the note, users would see an error about a value that they never wrote. `defaulted` is keyed by
+    field path, and names the object that supplied each default.
     """
     return [
         FieldError(error.type, error.field, f"{error.message}; this is the default of {by}")
@@ -66,10 +66,10 @@ def explain_defaults(
 
 
 def describe_defaults(defaulted: Mapping[str, str]) -> list[str]:
-    """Returns a sentence for each defaulted field, saying where its value came from.
+    """Returns one sentence for each defaulted field. The sentence says where the field's value came from.
 
-    These are added to a refusal that isn't about one particular field. For errors that are, use
-    `explain_defaults`.
+    These sentences are added to a refusal that isn't about one particular field. For field errors, use
+    `explain_defaults` instead.
     """
     return [
         f"{path} is the default of {by}"

@@ -1,8 +1,8 @@
 """Reads nested fields from objects of any shape, like the helpers in apimachinery's `unstructured` package.
 
-A kind's defaulting and validation functions see objects that haven't passed schema validation yet. The
-functions here therefore return an empty value if a type is wrong, and leave it to schema validation to report
-the error.
+A kind's defaulting and validation functions run on objects that haven't passed schema validation yet, so a
+field may have the wrong type. The functions here then return an empty value. Schema validation reports the
+error.
 """
 
 from collections.abc import Mapping

@@ -70,12 +70,15 @@ _NOUNS_OF_CLASSES = {
 
 
 def metric_noun(metric: str, among: Iterable[str] = (), before: str = "") -> str:
-    """Returns a friendly name for a metric to use inside a sentence, such as `GPUs` or `memory`.
+    """Returns a metric's friendly name, such as `GPUs` or `memory`. The name is meant for use inside a
+    sentence.
 
-    If the metric has no friendly name, its real name is returned. `among` lists the other metrics that are
-    displayed with it. If one of them has the same friendly name, the real name is added to tell them apart:
-    `CPUs (requests.cpu)`. `before` is a noun that should follow the name. For example, `before="budget"`
-    gives `GPU budget`.
+    If the metric has no friendly name, its real name is returned.
+
+    `among` lists the other metrics that are displayed. If one of them has the same friendly name, the real
+    name is added, as in `CPUs (requests.cpu)`.
+
+    `before` is a noun to put the name in front of. For example, `before="budget"` gives `GPU budget`.
     """
     name = canonical_metric(metric) or metric
     noun, detail = _noun_and_class(name)
@@ -89,9 +92,10 @@ def metric_noun(metric: str, among: Iterable[str] = (), before: str = "") -> str
 
 
 def metric_title(metric: str, among: Iterable[str] = (), before: str = "") -> str:
-    """Returns a friendly name for a metric to use in a heading or label, such as `Memory`.
+    """Returns a metric's friendly name for a heading or label, such as `Memory`.
 
-    This is the capitalized form of `metric_noun`. A metric that has no friendly name is not capitalized.
+    This is the capitalized form of `metric_noun`. If the metric has no friendly name, its real name is
+    returned without capitalizing it.
     """
     noun = metric_noun(metric, among, before)
     is_known = _noun_and_class(canonical_metric(metric) or metric)[0]
@@ -99,9 +103,10 @@ def metric_title(metric: str, among: Iterable[str] = (), before: str = "") -> st
 
 
 def amount_phrase(metric: str, amount: str, before: str = "") -> str:
-    """Appends a short name for the metric to a formatted amount, as in `8 GPUs`, `1 pod` or `400 GPU hours`.
+    """Returns `amount` followed by the metric's short name, as in `8 GPUs`, `1 pod` or `400 GPU hours`.
 
-    A metric without a friendly name is shown without its domain, so example.com/licenses gives `5 licenses`.
+    `amount` is already formatted. A metric without a friendly name is shown without its domain, so
+    example.com/licenses gives `5 licenses`.
     """
     noun = metric_noun(metric, before=before)
     if amount == "1" and (noun != metric or metric in _NOUNS):
@@ -110,8 +115,9 @@ def amount_phrase(metric: str, amount: str, before: str = "") -> str:
 
 
 def _noun_and_class(metric: str) -> tuple[str, str]:
-    """Returns the friendly name of a canonical metric, and the device or storage class that it applies to.
-    Either may be empty.
+    """Returns a canonical metric's friendly name and its device or storage class. Either may be empty.
+
+    For example, `storage.premium` gives ("storage", "premium").
     """
     for suffix, noun in _NOUNS_OF_CLASSES.items():
         if metric.endswith(suffix):
@@ -141,10 +147,10 @@ def readable(metric: str, text: str) -> str:
 
 
 def shown_amount(metric: str, nanos: int, form: Format | None = None) -> str:
-    """Formats an amount for a refusal message. Sizes and money are formatted as in `readable`, and counts in
-    canonical form.
+    """Formats an amount for a refusal message.
 
-    If `form` is given, it overrides the metric's own quantity format.
+    Sizes and money are formatted as in `readable`. Counts are shown in canonical form. If `form` is given, it
+    overrides the metric's own quantity format.
     """
     if metric == COST:
         return _money(nanos)
@@ -174,14 +180,14 @@ def decimal_text(nanos: int, *, is_money: bool = False) -> str:
 
 
 def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
-    """Formats a limit and some amounts (in nanos) in the same unit, so that they are easy to compare.
+    """Formats a limit and some amounts in the same unit, so that they are easy to compare.
 
-    For example, the result may be `1024Gi` and `80Gi`, or `10` and `0.5`. The limit comes first, and its
-    suffix decides whether the unit is binary or decimal.
+    The amounts are given in nanos. The result starts with the limit, as in [`1024Gi`, `80Gi`] or [`10`,
+    `0.5`]. The limit's suffix decides whether the unit is binary or decimal.
 
-    The unit is normally chosen to suit the smallest amount. However, if the largest amount is in Ti, for
-    example, the unit is no smaller than Gi. A rounded amount starts with a tilde. Money has no unit, and has
-    at least two decimals.
+    The unit is normally chosen to suit the smallest amount, but it is at most one step below the unit of the
+    largest. For example, if the largest amount is in Ti, the unit is Gi or Ti. A rounded amount starts with a
+    tilde. Money has no unit, and has at least two decimals.
     """
     if metric == COST:
         return [shown_amount(COST, nanos) for nanos in (limit.nanos, *amounts)]
@@ -197,12 +203,13 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
 
 
 def rounded_parts(amounts: Sequence[int], step: int, total: int | None = None) -> list[int]:
-    """Rounds amounts to multiples of `step` in such a way that they still add up to their rounded total.
+    """Rounds amounts to multiples of `step`, so that the results add up to the rounded total.
 
-    The total is the exact sum, rounded half up. All amounts are first rounded down. The ones that lost the
-    most are then rounded up instead, until the total is reached. Amounts may be negative.
+    The rounded total is the exact sum, rounded half up. If an earlier rounding has already determined the
+    total, pass it as `total`.
 
-    If the total has already been determined by an earlier round of rounding, pass it as `total`.
+    All amounts are first rounded down. The ones that lost the most are then rounded up instead, until the
+    total is reached. Amounts may be negative.
     """
     rounded = [amount - amount % step for amount in amounts]
     wanted = sum(amounts) if total is None else total
@@ -257,7 +264,10 @@ class PlainUnit:
         return NANOS * (GIBI if self.is_size else 1)
 
     def number(self, nanos: int) -> Decimal:
-        """Converts nanos to a number in this unit with up to nine decimals, for exported files and for sorting."""
+        """Converts nanos to a number in this unit, with up to nine decimals.
+
+        The number is meant for exported files and for sorting.
+        """
         return Decimal(decimal_text(nanos * NANOS // self.nanos))
 
     def rounded(self, nanos: int) -> int:

@@ -133,7 +133,10 @@ _STATUS = Struct(
 
 
 def with_currency(obj: _ObjectT, currency: str) -> _ObjectT:
-    """Returns an AppliedQuota or a UsageReport with `spec.currency` set, or unchanged if `currency` is empty."""
+    """Returns an AppliedQuota or a UsageReport with `spec.currency` set to `currency`.
+
+    If `currency` is empty, the object is returned unchanged.
+    """
     if not currency:
         return obj
     spec = {**dict_at(obj, "spec"), "currency": currency}

@@ -1,4 +1,7 @@
-"""The schema of the Bill fields that the overview uses: the teams with their limits, and the forecast for the month."""
+"""The schema of the Bill fields for the overview.
+
+These fields contain the teams, their limits, and the forecast for the month.
+"""
 
 from typing import Final
 

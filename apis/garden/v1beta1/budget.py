@@ -157,12 +157,18 @@ def budget_status(doc: str) -> Struct:
 
 
 def budget_metrics(obj: object, *path: str) -> Mapping[str, Any]:
-    """Returns `budget.metrics` from the struct at `path` in an object, or an empty mapping if there is no budget."""
+    """Returns an object's `budget.metrics`, or an empty mapping if there is no budget.
+
+    `path` leads to the parent of `budget`, such as `spec`.
+    """
     return dict_at(obj, *path, "budget", "metrics")
 
 
 def period_of(obj: object, *path: str) -> Period:
-    """Returns `budget.period` from the spec or status at `path` in an object. It defaults to `Month`."""
+    """Returns an object's `budget.period`. The default is `Month`.
+
+    `path` leads to the parent of `budget`, such as `spec` or `status`.
+    """
     return Period(at(obj, *path, "budget", "period") or Period.MONTH)
 
 
@@ -177,10 +183,11 @@ def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
 
 
 def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
-    """Returns whether a Quota with `whenSpent: Evict` has stopped evicting pods because it is being deleted.
+    """Returns whether a Quota has `whenSpent: Evict` but is being deleted. Such a quota no longer evicts
+    pods.
 
-    Deleting a quota ends its grants, which can suddenly exhaust its budget. A finalizer can then keep the
-    quota around for any length of time. Without this rule, deleting a quota could therefore get pods evicted.
+    Otherwise, deleting a quota could get pods evicted. The deletion ends the quota's grants, and that can
+    suddenly exhaust its budget. A finalizer can then keep the quota around for any length of time.
     """
     is_terminating = bool(at(quota, "metadata", "deletionTimestamp"))
     return is_terminating and declared_when_spent(quota) is WhenSpent.EVICT
@@ -258,7 +265,10 @@ def unit_of(metric: str, currency: str = "") -> str:
 
 
 def quote_numbers(obj: object, *path: str) -> None:
-    """Replaces the JSON numbers in the budget at `path` with strings, in place. Other values are left to validation."""
+    """Converts the JSON numbers in `budget.metrics` to strings, in place.
+
+    `path` leads to the parent of `budget`. Values of other types are left for validation to check.
+    """
     if type(amounts := at(obj, *path, "budget", "metrics")) is dict:
         amounts.update({name: coerce(value) or value for name, value in amounts.items()})
 

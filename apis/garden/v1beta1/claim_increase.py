@@ -1,14 +1,14 @@
-"""The annotation with which a meter declares that a claim has new usage, even though its charge stays the
-same.
+"""The annotation that declares new usage in a claim. A meter needs it when the claim's charge stays the same.
 
-A claim is named after its object. When a StatefulSet replaces `web-0`, the claim may still be charged for the
-previous pod, so its charge doesn't increase. That is correct for limits, because the two pods never exist at
-the same time. But a spent budget still has to refuse the new pod. The meter therefore lists the new pod's
-metrics in an annotation, together with an ID that is unique to the request:
+A claim is named after its object. When a StatefulSet replaces the pod `web-0`, the claim may still be charged
+for the previous pod. The new pod then doesn't increase the charge. That is correct for limits, because the
+two pods never exist at the same time. But a spent budget still has to refuse the new pod. The meter therefore
+lists the new pod's metrics in an annotation. They are preceded by an ID that is unique to the request:
 
     quota.garden.sapcloud.io/increase: 5f0c9a41d2e7:cost,pods,requests.cpu
 
-An update that changes the annotation is refused if the budget for one of these metrics is spent.
+If an update changes the annotation, the budgets for these metrics are checked. The update is refused if one
+of them is spent.
 """
 
 from collections.abc import Iterable

@@ -20,8 +20,9 @@ OWNER_INDEX: Final = "owner"
 
 
 class Owner(NamedTuple):
-    """Identifies the Meter or Shoot that owns a claim, by storage key. An empty `uid` matches any object with
-    that key.
+    """Identifies a claim's owner, which is a Meter or a Shoot.
+
+    `key` is the owner's storage key. An empty `uid` matches any object with that key.
     """
 
     key: str
@@ -41,8 +42,9 @@ def meter_name(group: str, resource: str) -> str:
 
 
 def resource_of(claim: Object) -> str:
-    """Returns the resource type of the object that a claim represents, such as `pods`. The Meter for that
-    resource has the same name.
+    """Returns the resource type of a claim's object, such as `pods`.
+
+    This is also the name of the Meter for that resource.
     """
     ref = at(claim, "spec", "objectRef")
     return meter_name(text_at(ref, "group"), text_at(ref, "resource"))
@@ -67,9 +69,9 @@ def shoot_owner(namespace: str, ref: object) -> Owner:
 
 
 def owner_index(claim: Object) -> tuple[str, ...]:
-    """Returns a claim's values for `OWNER_INDEX`, which are its Meter and its Shoot.
+    """Returns the values under which a claim is listed in `OWNER_INDEX`: its Meter and its Shoot.
 
-    The result is empty for a terminating claim that no longer has the meter's finalizer, because there is
+    The result is empty if the claim is terminating and no longer has the meter's finalizer. Such a claim has
     nothing left to release.
     """
     if "deletionTimestamp" in claim["metadata"] and not is_metered(claim):

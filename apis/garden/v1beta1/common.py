@@ -75,9 +75,9 @@ def metric_quantities(doc: str, *, minimum: str = "0", most: int = MAX_METRICS) 
 def metric_name_errors(
     path: str, metrics: Mapping[str, Any], known: tuple[str, ...] | None = None
 ) -> Iterator[FieldError]:
-    """Yields errors for unknown metrics, and for a metric that is listed under both its name and its alias.
+    """Yields an error for each metric that is unknown or is listed twice, under its name and its alias.
 
-    If only some metrics are accepted, `known` lists their names, with `<class>` standing for any volume
+    Pass `known` to accept only the metric names in that list. In these names, `<class>` stands for any volume
     class.
     """
     first: dict[str, str] = {}
@@ -98,8 +98,8 @@ def metric_name_errors(
 def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> FieldError:
     """Returns the validation error for an unknown metric.
 
-    If `known` is None, all metrics are accepted. The error then gives a hint, because the full list would be
-    too long.
+    `known` lists the accepted metrics, and None means all of them. That list would be too long to show, so
+    the error then gives a hint instead.
     """
     if known is None:
         hint = (

@@ -1,7 +1,7 @@
-"""The Correction kind, which adds an amount to or subtracts it from a namespace's spending on one day.
+"""The Correction kind, which raises or lowers a namespace's spending for one day.
 
-`admission.quota.write_rules.correction_change` checks a Correction against the bill and applies it to
-budgets.
+`admission.quota.write_rules.correction_change` checks a Correction against the bill. It also applies the
+Correction to budgets.
 """
 
 from collections.abc import Iterator

@@ -48,8 +48,9 @@ def label_selector(doc: str) -> Struct:
 
 
 def selector_errors(path: str, selector: object) -> Iterator[FieldError]:
-    """Yields the errors in a label selector that the schema cannot detect, like apimachinery's
-    ValidateLabelSelector.
+    """Validates a label selector like apimachinery's ValidateLabelSelector.
+
+    It yields only the errors that the schema cannot detect.
     """
     if len(codec.encode(selector)) > MAX_SELECTOR_BYTES:
         why = (

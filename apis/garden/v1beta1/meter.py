@@ -63,12 +63,12 @@ def group_and_resource(name: str) -> tuple[str, str]:
 
 
 def count_metric(name: str) -> str:
-    """Returns the metric that counts the objects of the Meter with this name."""
+    """Returns the metric for the number of objects that a Meter counts. `name` is the Meter's name."""
     return f"count/{name}"
 
 
 def fails_closed(spec: object) -> bool:
-    """Returns whether a Meter with this spec refuses API requests when their quotas cannot be checked."""
+    """Returns whether a Meter refuses API requests if it cannot check their quotas. `spec` is the Meter's spec."""
     return text_at(spec, "action") == DENY and text_at(spec, "failurePolicy") != IGNORE
 
 

@@ -67,7 +67,10 @@ def nanos_in(price: Object, field: str) -> int | None:
 
 
 def rate_of_price(price: Object) -> Fraction:
-    """Returns the hourly price of one unit of the metric, such as one CPU or one byte, for a valid entry."""
+    """Returns the hourly price of one unit of a metric, such as one CPU or one byte.
+
+    `price` must be a valid entry of `spec.prices`.
+    """
     return Fraction(nanos_in(price, "perHour") or 0, nanos_in(price, "per") or NANOS)
 
 
@@ -118,12 +121,11 @@ class _Entry(NamedTuple):
 
 
 def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
-    """Yields an error for each price in a Meter that rises more than tenfold, unless the update confirms the
-    increase.
+    """Yields an error for each of a Meter's prices that rises more than tenfold without a confirmation.
 
-    The check compares the old and new rate on every possible node, rather than entry by entry. It therefore
-    also catches an increase that results from changing `per`, or from adding, removing or reordering entries.
-    A metric that had no price before is not checked.
+    The check doesn't compare the lists entry by entry. Instead, it compares the old and the new rate on every
+    possible node. That way it also catches indirect increases, which come from changing `per` or from adding,
+    removing or reordering entries. If a metric had no price before, it is not checked.
     """
     if at(new, "spec", "prices") == at(old, "spec", "prices"):
         return
@@ -148,11 +150,10 @@ def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:
 
 
 def _steeply_replaced(entry: _Entry, new: list[_Entry], old: list[_Entry]) -> _Entry | None:
-    """Returns the old entry that `entry` replaces, if the new price is more than ten times as high. Otherwise
-    returns None.
+    """Returns an old entry whose price `entry` raises more than tenfold, or None if there is none.
 
-    An entry replaces an old one if there could be a node on which the old one used to apply and the new one
-    applies now.
+    Only the old entries that `entry` replaces are considered. It replaces an old entry if some possible node
+    matched that entry before and matches `entry` now.
     """
     for candidate in old:
         if is_steep(candidate.rate, entry.rate):

@@ -1,7 +1,9 @@
-"""The status of a Meter. It has one entry for each cluster, from which the server derives an overall `Ready`
-condition.
+"""The status of a Meter.
 
-Each cluster's meter writes only its own entry, using server-side apply on /status with its own field manager.
+The status has one entry for each cluster. The server derives an overall `Ready` condition from these entries.
+
+Each cluster's meter writes only its own entry. It uses server-side apply on /status, and has its own field
+manager.
 """
 
 from collections.abc import Mapping, Sequence
@@ -147,8 +149,9 @@ def shoot_index(meter: Object) -> tuple[str, ...]:
 
 
 def ready_condition(status: object) -> Mapping[str, Any]:
-    """Returns the `Ready` condition from a Meter's status or from one cluster's entry, or an empty mapping if
-    there is none.
+    """Returns the `Ready` condition, or an empty mapping if there is none.
+
+    `status` is either a Meter's whole status or the entry for one cluster.
     """
     return find_condition(status, READY) or {}
 

@@ -1,4 +1,4 @@
-"""Validates the name of a Meter, which determines the resource that it meters."""
+"""Validates the name of a Meter. The name determines which resource is metered."""
 
 import re
 from collections.abc import Iterator

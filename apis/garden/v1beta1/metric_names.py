@@ -184,9 +184,10 @@ def _qualified(name: str) -> QuotaMetric:
 
 
 def count_names(names: Iterable[str]) -> int:
-    """Returns how much these canonical metric names count towards the limits on a ledger's size.
+    """Counts canonical metric names, for the purpose of limiting a ledger's size.
 
-    Each name counts as 1 per 128 characters, rounded up. Built-in names are free.
+    A name of up to 128 characters counts as 1, a name of up to 256 counts as 2, and so on. Built-in names
+    count as 0.
     """
     return sum(ceil(len(name) / _CHARACTERS_PER_NAME) for name in names if not is_fixed_name(name))
 
@@ -218,11 +219,10 @@ def format_of(metric: str) -> Format:
 
 
 def format_of_limit(metric: str, limit: str) -> Format:
-    """Returns the quantity format for amounts that are displayed next to `limit`, which must be a valid
-    quantity.
+    """Returns the quantity format in which to display amounts next to `limit`.
 
-    This is normally the limit's own format. Shoot metrics always keep their default format, which matches
-    CloudProfiles.
+    This is normally the limit's own format. Shoot metrics always keep their default format, so that they look
+    the same as in CloudProfiles. `limit` must be a valid quantity.
     """
     found = _resolve(metric)
     quantity = Quantity.parse(limit)

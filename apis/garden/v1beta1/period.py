@@ -42,7 +42,7 @@ class Period(StrEnum):
                 return None
 
     def bounds(self, moment: datetime) -> tuple[datetime, datetime] | None:
-        """Returns the times at which the period that contains `moment` starts and renews. Returns None for `Once`."""
+        """Returns the start time and the renewal time of the period around `moment`. Returns None for `Once`."""
         if (days := self.around(moment.astimezone(UTC).date())) is None:
             return None
         return datetime.combine(days[0], time(), UTC), datetime.combine(days[1], time(), UTC)

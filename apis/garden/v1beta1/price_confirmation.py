@@ -43,11 +43,12 @@ def confirmation_entry(name: str, price: str) -> str:
 def confirmation_errors(
     path: str, name: str, *, old_price: str, new_price: str, new: Object, old: Object
 ) -> list[FieldError]:
-    """Checks that an update confirms a more than tenfold increase of the price at `path`, and returns an
-    error if not.
+    """Returns an error unless the update confirms the new price at `path`.
 
-    The error has the type `FieldValueForbidden`. No other error about a price's amount has that type, so
-    clients can use it to tell that a confirmation is needed.
+    Call this for a price that rises more than tenfold.
+
+    The error has the type `FieldValueForbidden`. Clients can tell from this type that a confirmation is
+    needed, because no other error about a price's amount has it.
     """
     entry = confirmation_entry(name, new_price)
     if entry in confirmed_entries(old):

@@ -1,7 +1,7 @@
 """The Quota kind, which sets limits and budgets.
 
-A quota applies either to the namespaces that it selects, or to the shoots and claims whose bindings refer to
-it.
+A quota is attached in one of two ways. Either it selects namespaces, and applies to those. Or bindings refer
+to it, and it applies to the shoots and claims that use these bindings.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -310,8 +310,8 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:
     """Yields a warning for each metric that has a budget but no limit.
 
-    Metrics that were already in that state in `old` are skipped, so that the warning isn't repeated on every
-    update.
+    A metric is skipped if the same was already true in `old`. Otherwise, every update would repeat the
+    warning.
     """
     for name in sorted(unlimited_budgets(new) - unlimited_budgets(old)):
         yield (
@@ -356,10 +356,10 @@ def _lifetime(obj: Object, _header: Header) -> object:
 
 
 def _used(obj: Object, _header: Header) -> object:
-    """Formats the Used column, which shows the usage and the limits including grants.
+    """Formats the Used column, which shows the usage and the limits. The limits include grants.
 
-    With `scope: project`, only the declared limits are shown, because usage and grants are in the
-    QuotaUsages.
+    A quota with `scope: project` keeps its usage and grants in QuotaUsages. For such a quota, the column
+    shows only the declared limits.
     """
     limits = dict_at(obj, "spec", "metrics")
     currency = text_at(obj, "spec", "currency")

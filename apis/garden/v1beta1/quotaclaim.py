@@ -65,18 +65,20 @@ def charged_of(claim: Object) -> dict[str, str]:
 
 
 def running_of(claim: Object) -> dict[str, str] | None:
-    """Returns the amounts in a claim's `status.running`, which count against budgets. The format is the same
-    as for `charged_of`.
+    """Returns the amounts in a claim's `status.running`. These amounts count against budgets.
 
-    Only claims for objects in a cluster have this field. For any other claim, the result is None, and its
-    whole charge counts against budgets.
+    The result has the same format as that of `charged_of`.
+
+    A claim only has this field if it represents an object in a cluster. For any other claim, the result is
+    None. The whole charge of such a claim counts against budgets.
     """
     return _largest(claim, _RUNNING) if _is_of_a_cluster(claim) else None
 
 
 def state_of(claim: Object) -> str:
-    """Returns whether a metered object's claim is Running, Pending or Inactive, or an empty string for any
-    other claim.
+    """Returns a claim's state: Running, Pending or Inactive.
+
+    Returns an empty string if the claim doesn't represent a metered object.
     """
     if not _is_of_a_cluster(claim):
         return ""
@@ -150,10 +152,10 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def _metered_errors(ref: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Validates the `spec.objectRef` of a claim that a meter maintains, and yields the errors.
+    """Yields the errors in the `spec.objectRef` of a meter's claim.
 
-    The reference must name a resource that could have a Meter. It must also name a cluster, because that is
-    what protects the claim from being changed by other users.
+    The reference must name a resource that could have a Meter. It must also name a cluster, because the
+    cluster name protects the claim from changes by other users.
     """
     for field in ("cluster", "resource"):
         if not ref.get(field):

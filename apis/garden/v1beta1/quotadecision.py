@@ -62,14 +62,14 @@ DECISION: Final = Schema(
 
 
 def check(decision: Object, request: Object, now: datetime) -> list[FieldError]:
-    """Validates a decision against the QuotaRequest that it is for. The decision must already match its schema."""
+    """Validates a decision against its QuotaRequest. The decision must already have passed schema validation."""
     if decision["decision"] == GRANT and "deletionTimestamp" in request["metadata"]:
         return [field_errors.forbidden("decision", "the request is being deleted")]
     return list(_decision_errors(decision, request["spec"], now))
 
 
 def status_of(decision: Object, request: Object, *, by: str, now: datetime) -> Object:
-    """Returns the new status of a QuotaRequest after a decision that has passed `check`."""
+    """Returns the status that a decision gives to its QuotaRequest. The decision must have passed `check`."""
     before = dict_at(request, "status")
     time = format_rfc3339(now)
     status: Object = {"decidedBy": by, "decidedAt": time}

@@ -159,9 +159,9 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:
-    """Yields an error for each limit or budget that `terms` tries to raise, but that the quota doesn't have.
+    """Yields an error for each attempt to raise a limit or budget that the quota doesn't have.
 
-    `terms` is the `spec` or the `status.granted` of a valid QuotaRequest.
+    `terms` describes the increase. It is the `spec` or the `status.granted` of a valid QuotaRequest.
     """
     metadata = quota["metadata"]
     spec = quota["spec"]

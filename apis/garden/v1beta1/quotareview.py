@@ -1,7 +1,6 @@
-"""The QuotaReview kind, which checks whether some amounts or a Shoot would be admitted, without storing
-anything.
+"""The QuotaReview kind, which checks whether some amounts or a Shoot would be admitted.
 
-The result also shows how the quotas would be affected.
+A review stores nothing. Its result also shows how the quotas would be affected.
 """
 
 from collections.abc import Iterator

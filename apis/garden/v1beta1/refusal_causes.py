@@ -177,9 +177,10 @@ Shortage = ExceededLimit | ExhaustedBudget | TooFastForBudget
 
 
 def shortages_of(causes: Iterable[Mapping[str, Any]]) -> list[Shortage]:
-    """Parses the exceeded limits and budgets from the causes in a Status or a QuotaReview.
+    """Returns the exceeded limits and budgets, parsed from the causes of a Status or a QuotaReview.
 
-    Causes that aren't in the documented format are skipped, because any webhook can send these reasons.
+    A cause is skipped if it isn't in the documented format. That can happen because any webhook can send a
+    cause with the same `reason`.
     """
     found = []
     for cause in causes:
@@ -189,7 +190,10 @@ def shortages_of(causes: Iterable[Mapping[str, Any]]) -> list[Shortage]:
 
 
 def objections_of(causes: Iterable[Mapping[str, Any]]) -> list[str]:
-    """Returns the messages of a quota refusal's `Objection` causes, which are reasons other than limits and budgets."""
+    """Returns the messages of the `Objection` causes in a quota refusal.
+
+    An objection is any reason for the refusal other than a limit or a budget.
+    """
     return [text_at(cause, "message") for cause in causes if text_at(cause, "reason") == OBJECTION]
 
 
@@ -221,15 +225,15 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
 def refusal_message(
     shortages: Sequence[Shortage], objections: Sequence[str] = (), *, with_advice: bool = False
 ) -> str:
-    """Builds the message for a quota refusal, which is the text after "is forbidden: ".
+    """Builds the message for a quota refusal. This is the text after "is forbidden: ".
 
-    Each quota's `namespace/name` is added after the amounts, because the quota is usually in a different
-    namespace from the refused object. If `with_advice` is set, the message ends by explaining how to get more
-    quota.
+    The message gives each quota's `namespace/name` after the amounts, because the quota is usually in a
+    different namespace from the refused object. If `with_advice` is set, the message ends by explaining how
+    to get more quota.
 
-    If the request would use up a whole budget within a minute, the message leaves out all other limits and
-    budgets. Mentioning them would add the words `exceeded quota`, which make clients wait and retry, and such
-    a request can't succeed by waiting.
+    If the request would use up a whole budget within a minute, waiting won't help it succeed. The message
+    then leaves out all other limits and budgets. Mentioning them would add the words `exceeded quota`, and
+    these words make clients wait and retry.
     """
     if mistakes := [shortage for shortage in shortages if isinstance(shortage, TooFastForBudget)]:
         return "; ".join(
@@ -253,7 +257,7 @@ def refusal_message(
 
 
 def _next_step(shortage: ExceededLimit | ExhaustedBudget) -> str:
-    """Returns advice on how to get an increase of the quota whose limit or budget was exceeded."""
+    """Returns advice on how to get the exceeded limit or budget raised."""
     next_steps = shortage.next_steps
     ways = ["use `kubectl quota request`"] if next_steps.requestable else []
     if next_steps.contact:
@@ -274,10 +278,10 @@ def _quota_message(shortages: Sequence[Shortage]) -> str:
 
 
 def exceeded_message(quota: str, rows: Sequence[Sequence[str]]) -> str:
-    """Builds a message in the format of kube-apiserver's ResourceQuota, which Tekton, Argo and Jenkins
-    recognise.
+    """Builds a message in the same format as kube-apiserver's ResourceQuota errors.
 
-    Each row contains a metric, followed by the requested quantity, the used quantity and the limit.
+    Tekton, Argo and Jenkins recognise this format. Each row contains a metric, the requested quantity, the
+    used quantity and the limit.
     """
     requested, used, limited = (",".join(f"{r[0]}={r[n]}" for r in rows) for n in (1, 2, 3))
     return f"exceeded quota: {quota}, requested: {requested}, used: {used}, limited: {limited}"

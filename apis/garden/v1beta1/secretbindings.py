@@ -1,8 +1,10 @@
-"""The three binding kinds, which attach quotas to the secret of a cloud provider account.
+"""The three binding kinds. A binding attaches quotas to the secret of a cloud provider account.
 
-A PrivateSecretBinding refers to a secret in its own namespace, a CrossSecretBinding refers to one in another
-namespace, and a SecretBinding can do either. The owner of a secret decides which quotas apply to it, so a
-binding to a secret in another namespace may only refer to quotas in that namespace.
+A PrivateSecretBinding refers to a secret in its own namespace. A CrossSecretBinding refers to a secret in
+another namespace. A SecretBinding can do either.
+
+The owner of a secret decides which quotas apply to it. So if the secret is in another namespace, the
+binding's quotas must be in the secret's namespace too.
 """
 
 from collections.abc import Callable, Iterator, Mapping

@@ -1,5 +1,6 @@
-"""The Shoot kind, which describes a cluster. Its schema declares only the fields that matter here, and
-preserves all others.
+"""The Shoot kind, which describes a cluster.
+
+The schema declares only the fields that matter to quotaapi. All other fields are preserved.
 """
 
 from collections.abc import Iterator
@@ -182,7 +183,7 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def binding_of(shoot: Object) -> tuple[str, str]:
-    """Returns the (kind, name) of the shoot's binding, which is in the shoot's namespace."""
+    """Returns the (kind, name) of the shoot's binding. The binding is in the same namespace as the shoot."""
     ref = at(shoot, "spec", "cloud", "secretBindingRef")
     return text_at(ref, "kind") or DEFAULT_BINDING_KIND, text_at(ref, "name")
 

@@ -53,8 +53,9 @@ def whole_machines(nanos: int) -> int | None:
 
 
 def whole_gibi(nanos: int) -> int | None:
-    """Converts nanos (10^-9) of bytes to a number of Gi for volumeSize. Returns None if it isn't a valid
-    volume size.
+    """Converts a size to a whole number of Gi, for `volumeSize`.
+
+    The size is given in nanos (10^-9) of a byte. Returns None if it isn't a valid volume size.
     """
     size, rest = divmod(nanos, _GIBI)
     return size if not rest and 0 < size < 10**10 else None
@@ -118,7 +119,7 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 def _default_errors(path: str, limited: str, amounts: Mapping[str, Any]) -> Iterator[FieldError]:
     """Yields an error for each default that can't be written into a worker group.
 
-    Either worker groups have no field for the metric, or the amount is not valid for that field.
+    This happens if worker groups have no field for the metric, or if the amount is not valid for that field.
     """
     for metric, text in amounts.items():
         canonical = canonical_metric(metric)

@@ -42,8 +42,9 @@ def _phrase(metric: str, amount: str, currency: str) -> str:
 
 
 def _highest_usage(obj: Object, now: datetime) -> str | None:
-    """Formats the limit or budget with the highest usage in a Quota, QuotaUsage or AppliedQuota, for example
-    `6/8 GPUs`.
+    """Formats the limit or budget that is closest to being used up, for example `6/8 GPUs`.
+
+    `obj` is a Quota, a QuotaUsage or an AppliedQuota.
     """
     currency = text_at(obj, "spec", "currency")
     if fullest := max(_usages(obj, now, currency), key=lambda usage: usage[0], default=None):

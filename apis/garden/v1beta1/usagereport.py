@@ -286,7 +286,7 @@ USAGE_REPORT: Final = Struct(
 
 
 def is_grouping(text: str) -> bool:
-    """Returns whether a string is a valid value for the `groupBy` parameter when grouping objects."""
+    """Returns whether `text` is a valid way to group objects, as a value of the `groupBy` parameter."""
     key = text.removeprefix(LABEL_PREFIX)
     return text in (WORKLOAD, CREATOR) or (key != text and not label_key(key))
 
@@ -298,6 +298,9 @@ def is_group(text: str) -> bool:
 
 
 def revealed(obj: Object, *fields: str) -> Object:
-    """Returns a copy of an object for use in a report, with only the public metadata and the given top-level fields."""
+    """Returns the parts of an object that a report may show.
+
+    The result is a copy that contains only the public metadata and the given top-level fields.
+    """
     metadata = {name: obj["metadata"][name] for name in METADATA_FIELDS if name in obj["metadata"]}
     return {"metadata": metadata} | {name: obj[name] for name in fields if name in obj}

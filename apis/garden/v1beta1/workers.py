@@ -135,7 +135,10 @@ def provider_of(shoot: Object) -> str | None:
 
 
 def workers_of(shoot: Object) -> list[tuple[str, dict[str, Any]]]:
-    """Returns the field path and the contents of each of a shoot's worker groups, across all providers."""
+    """Returns the field path and the contents of each worker group in a shoot.
+
+    It includes the worker groups of all providers.
+    """
     cloud = dict_at(shoot, "spec", "cloud")
     return [
         (f"spec.cloud.{provider}.workers[{index}]", worker)

@@ -53,7 +53,7 @@ def compose(data: bytes) -> tuple[Any, tuple[str, ...]]:
 
 
 def compose_all(data: bytes) -> Iterator[tuple[Any, tuple[str, ...]]]:
-    """Parses a YAML stream, and yields the value and the paths of duplicate keys for each document."""
+    """Parses a YAML stream. For each document, it yields the value and the paths of any duplicate keys."""
     builder = _Builder()
     for event in _events(data):
         builder.feed(event)

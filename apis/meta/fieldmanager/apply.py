@@ -219,10 +219,10 @@ def _pruned(
 
 
 def _last_applied_fields(live: Object, kind: ObjectType, api_version: str) -> FieldSet:
-    """Returns the fields that were set by the last client-side apply and still have the same values.
+    """Returns the fields that the last client-side apply set, except those that have changed since.
 
-    They are read from the last-applied annotation. kubectl's server-side apply may take them over without a
-    conflict. The result is empty if the annotation is missing or invalid.
+    The fields are read from the last-applied annotation. kubectl's server-side apply may take them over
+    without a conflict. The result is empty if the annotation is missing or invalid.
     """
     text = (live["metadata"].get("annotations") or {}).get(LAST_APPLIED)
     if not text:

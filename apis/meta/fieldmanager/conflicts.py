@@ -36,7 +36,10 @@ def without_fields(conflicts: Conflicts, fields: FieldSet) -> Conflicts:
 
 
 def conflict_status(conflicts: Conflicts) -> StatusError:
-    """Returns the 409 error for an apply with conflicts. It has one cause per field, up to MAX_CAUSES."""
+    """Returns the 409 error that reports the conflicts of a server-side apply.
+
+    The error has one cause per field, up to MAX_CAUSES.
+    """
     found = (
         (entry, path)
         for entry, conflicting in sorted(conflicts, key=lambda conflict: identity(conflict[0]))

@@ -49,7 +49,10 @@ def identity(entry: Entry) -> tuple[str, str, str, str]:
 
 
 def in_order(entries: Entries) -> Entries:
-    """Sorts managedFields entries with applies first, and then by time (to the second) and by manager."""
+    """Sorts managedFields entries.
+
+    `Apply` entries come first. After that, the order is by time (to the second), and then by manager.
+    """
     if len(entries) < 2:
         return entries
     return sorted(

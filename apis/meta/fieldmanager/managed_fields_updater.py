@@ -101,9 +101,9 @@ class ManagedFieldsUpdater:
         return in_order(capped(rest))
 
     def taken_from(self, entries: Iterable[Entry], changed: FieldSet, removed: FieldSet) -> Entries:
-        """Returns `entries` without the `changed` and `removed` fields, which their previous owners lose.
+        """Returns `entries` with the `changed` and `removed` fields taken away from their previous owners.
 
-        Entries for an API version that isn't served are dropped, because their fields can't be interpreted.
+        An entry is dropped if its API version isn't served, because its fields can't be interpreted.
         """
         left = []
         for entry in entries:
@@ -153,10 +153,10 @@ class ManagedFieldsUpdater:
 
 
 def keep_times(new: Object, old: Object) -> None:
-    """Restores the old managedFields in `new` if their timestamps are the only thing that an update changed.
+    """Restores the old managedFields in `new` if an update changed nothing but their timestamps.
 
-    The update then changes nothing at all. This case arises when the server reverts the changes that an apply
-    made.
+    After that, the update changes nothing at all. This case arises when a server-side apply makes changes and
+    the server reverts them.
     """
     before = old["metadata"].get("managedFields")
     after = new["metadata"].get("managedFields")

@@ -251,12 +251,13 @@ def _swagger_operation(operation: OpenAPIOperation) -> Object:
 
 
 def _swagger_consumes(operation: OpenAPIOperation) -> tuple[str, ...]:
-    """Returns the media types that an operation accepts, as listed in OpenAPI v2.
+    """Returns the media types that OpenAPI v2 lists as accepted by an operation.
 
-    Strategic merge patch is omitted for kinds that preserve unknown fields, because their v2 schema has no
-    properties and therefore no merge keys. If v2 offered it, kubectl would compute patches from that schema
-    and assume that lists are replaced, whereas the server merges them. These kinds still offer strategic
-    merge patch in v3, which kubectl has preferred since 1.29.
+    If a kind preserves unknown fields, strategic merge patch is left out. The v2 schema of such a kind has no
+    properties, so it has no merge keys either. kubectl would compute its patches from that schema, and assume
+    that lists are replaced. But the server merges them.
+
+    These kinds still offer strategic merge patch in v3. kubectl has preferred v3 since version 1.29.
     """
     resource = operation.resource
     if resource is None or not preserves_unknown(resource.schema.declaration):

@@ -1,9 +1,10 @@
-"""Encodes OpenAPI v2 as protobuf (gnostic's OpenAPIv2.proto), the only format that old kubectl versions
-request.
+"""Encodes OpenAPI v2 as protobuf, following gnostic's OpenAPIv2.proto.
+
+Old kubectl versions request only this format.
 
 The encoder supports the fields that `builder` uses, and deliberately rejects all others. kube-apiserver
-encodes the cluster's merged document in the same way, so a single unknown field in our document would make
-the whole cluster's document unavailable.
+merges our document into the cluster's document, and encodes the result in the same way. A single unknown
+field in our document would make the cluster's whole document unavailable.
 """
 
 from collections.abc import Callable, Mapping

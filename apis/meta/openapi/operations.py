@@ -65,7 +65,10 @@ class OpenAPIOperation:
 
 
 def definition_name(resource: Resource, kind: str) -> str:
-    """Returns the OpenAPI definition name of a kind, with the group reversed, as in `io.k8s.networking.v1.Ingress`."""
+    """Returns the OpenAPI definition name of a kind, such as `io.k8s.networking.v1.Ingress`.
+
+    The parts of the group's name appear in reverse order.
+    """
     reverse = ".".join(reversed(resource.group.split(".")))
     return f"{reverse}.{resource.version}.{kind}"
 

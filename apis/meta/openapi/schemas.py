@@ -1,11 +1,11 @@
 """Converts a kind's schema to OpenAPI.
 
-The v3 schema contains everything that is declared. In v2, however, a struct that preserves unknown fields has
-no properties. This is because old versions of kubectl validate against v2, and would reject any field that
+The v3 schema contains everything that is declared. In v2, however, a struct has no properties if it preserves
+unknown fields. This is because old versions of kubectl validate against v2, and would reject any field that
 isn't listed. kube-apiserver does the same for custom resources.
 
-Terraform also reads v2, and expects to get such a struct back exactly as it sent it. Nothing in the struct
-may therefore have a default or a canonical form (decision 53).
+Terraform also reads v2. When it sends a struct without properties, it expects to get exactly the same value
+back. Nothing in such a struct may therefore have a default or a canonical form (decision 53).
 """
 
 from dataclasses import dataclass

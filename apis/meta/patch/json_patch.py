@@ -168,7 +168,10 @@ _OPERATIONS: Final[Mapping[str, Callable[[_Application, Operation], None]]] = {
 
 
 def _pointer(operation: Operation, name: str) -> list[str]:
-    """Splits the JSON pointer in the operation's field `name` into segments. An empty list means the whole document."""
+    """Splits a JSON pointer into segments. An empty result means the whole document.
+
+    `name` says which field of the operation contains the pointer.
+    """
     text = operation.get(name)
     if text is None:
         raise _FailedError(f"it has no {name}")

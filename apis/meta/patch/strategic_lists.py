@@ -141,11 +141,13 @@ def _check_order(changes: Items, order: Items, key: str) -> None:
 
 
 def _sorted(merged: Items, order: Items, current: Items, key: str) -> Items:
-    """Sorts a merged list. Items that appear in `order` follow it, and the others keep their order from
+    """Sorts a merged list.
+
+    The items form two groups. Those that appear in `order` are sorted by it. The others keep their order from
     `current`.
 
-    The two groups are then interleaved. Each item that isn't in `order` is placed before the first ordered
-    item that it used to precede.
+    The two groups are then interleaved. An item of the second group is placed before the first item of the
+    other group that came after it in `current`.
     """
     places = _places(order, key)
     before = _places(current, key)

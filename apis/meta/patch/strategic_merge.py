@@ -120,7 +120,10 @@ def _retain(result: Json, patch: Json) -> None:
 
 
 def _merge_ordered_lists(result: Json, patch: Json, node: SchemaNode | None) -> set[str]:
-    """Merges the lists that have a `$setElementOrder` directive into `result`, and returns their field names."""
+    """Merges each list that has a `$setElementOrder` directive, and returns the field names of these lists.
+
+    The merged lists are written to `result`.
+    """
     merged_lists = set()
     for directive, order in patch.items():
         if not directive.startswith(ORDER):
@@ -181,7 +184,7 @@ def _set_field(result: Json, key: str, value: Any) -> None:
 
 
 def _without_directives(value: Any) -> Any:
-    """Returns a value from a patch without its nulls and directives, so that it can be stored without merging."""
+    """Returns a patch value with its nulls and directives removed. The result can be stored without merging."""
     if isinstance(value, dict):
         return {
             key: _without_directives(item)

@@ -126,17 +126,18 @@ def _within(a: str, b: str, edits: int, *, replace: bool) -> bool:
 
 
 def by_resemblance(node: Struct) -> Meant | None:
-    """Returns a function that recognizes misspellings of the fields in `node.aliases`, or None if there are
-    no such fields.
+    """Returns a function that recognizes misspelled field names.
+
+    The function covers the fields in `node.aliases`. If there are none, None is returned instead.
     """
     return meaning(node.aliases) if node.aliases else None
 
 
 def by_case(node: Struct) -> Meant | None:
-    """Returns a function that recognizes unknown fields that differ from a declared field only in case.
+    """Returns a function that recognizes a declared field's name in the wrong case.
 
-    These matter because Go's encoding/json ignores case, so Go clients would mistake such a field for the
-    declared one. Returns None if the struct drops unknown fields, or declares no fields.
+    Such unknown fields matter because Go's encoding/json ignores case. Go clients would mistake them for the
+    declared field. Returns None if the struct drops unknown fields, or declares no fields.
     """
     declared = {name.casefold(): name for name in node.fields}
     return (

@@ -152,9 +152,9 @@ def _annotation_bytes(annotations: Mapping[str, str]) -> int:
 
 
 def _validate_owners(owners: Sequence[Mapping[str, Any]], path: str) -> list[FieldError]:
-    """Validates owner references, and returns the errors.
+    """Validates owner references, and returns at most MAX_ERRORS errors.
 
-    It stops at MAX_ERRORS. The errors could otherwise be huge, because each one about a second controller
+    Without that limit, the result could be huge. Each additional controller causes an error, and that error
     lists all owners.
     """
     errors: list[FieldError] = []

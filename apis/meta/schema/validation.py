@@ -61,7 +61,10 @@ def _check_struct(node: Struct, *, root: bool) -> Check:
 
 
 def _resembling_field(name: str, value: Mapping[str, Any], meant: Meant | None) -> str:
-    """Returns a hint if the object contains a likely misspelling of the missing field, or else an empty string."""
+    """Returns a hint if the missing field `name` seems to be misspelled in the object.
+
+    Otherwise, it returns an empty string.
+    """
     other = next((key for key in value if meant is not None and meant(key) == name), None)
     return "" if other is None else f"{other} is an unknown field, use {name} instead"
 
@@ -117,11 +120,10 @@ _Identify = Callable[[Any], Any]
 
 
 def _identifier(node: ListOf) -> _Identify | None:
-    """Returns a function that extracts a list item's identity for detecting duplicates, or None for atomic
-    lists.
+    """Returns a function that extracts a list item's identity. Returns None if the list is atomic.
 
-    In a set, the identity is the item itself. In a list of type map, it is an object with the item's key
-    fields.
+    The identity is used to detect duplicates. In a set, it is the item itself. In a list of type map, it is
+    an object with the item's key fields.
     """
     match node.semantics:
         case ListType.SET:

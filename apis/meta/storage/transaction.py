@@ -1,8 +1,10 @@
-"""Transactions, through which every write is made, and their possible outcomes.
+"""Transactions and their possible outcomes. Every write is made through a transaction.
 
-A transaction consists of guards and writes. A *guard* is a precondition that a key hasn't changed since it
-was read. An admission decision and the write that it allows form one transaction: the guards cover all data
-that the decision was based on, and the writes update the objects and their ledgers.
+A transaction consists of guards and writes. A *guard* is a precondition: it requires that a key hasn't
+changed since it was read.
+
+When admission allows a request, the decision becomes one transaction. Its guards cover all data that the
+decision was based on. Its writes update the objects and their ledgers.
 """
 
 from collections.abc import Mapping, Sequence
@@ -23,10 +25,11 @@ class Put:
 
 @valueclass
 class Delete:
-    """A write that deletes `key`. The transaction must have a guard that requires the key to exist.
+    """A write that deletes `key`.
 
-    The resourceVersion of a deletion is derived by counting the transaction's etcd events. Deleting a missing
-    key produces no event, which would throw off that count.
+    The transaction must have a guard that requires the key to exist. This is because the resourceVersion of a
+    deletion is derived by counting the transaction's etcd events. Deleting a missing key produces no event,
+    so the count would be wrong.
     """
 
     key: str

@@ -41,7 +41,7 @@ def is_member(node: FieldSet) -> bool:
 
 
 def as_member(node: FieldSet | None) -> FieldSet:
-    """Returns `node` with its own path included in the set, in addition to its children. None is treated as empty."""
+    """Returns `node` marked as a member of the set. Its children are kept, and None is treated as an empty node."""
     if not node:
         return LEAF
     return node if _SELF in node else {_SELF: LEAF, **node}

@@ -42,10 +42,11 @@ class AtomicListType(LeafType):
 
 
 class AssociativeListType:
-    """The base class for the merge types of lists whose items are merged and owned individually.
+    """The base class for the merge types of associative lists.
 
-    Each item is identified by its value or its key fields (see `element`). An item for which that fails, for
-    example because its keys are missing, has no owner. Stored objects never contain such items.
+    In an associative list, each item is merged and owned individually. An item is identified by its value or
+    its key fields (see `element`). If an item can't be identified, it has no owner. That happens if its keys
+    are missing, for example. Stored objects never contain such items.
     """
 
     __slots__ = ("_item",)
@@ -160,7 +161,7 @@ class AssociativeListType:
 
 
 class SetListType(AssociativeListType):
-    """The merge type for a list of type set, whose items are scalars that are identified by their value."""
+    """The merge type for a list of type set. Each item is a scalar, and is identified by its value."""
 
     __slots__ = ()
 

@@ -27,7 +27,10 @@ class MergeType(Protocol):
     """
 
     def all_paths(self, value: Any) -> FieldSet:
-        """Returns every path in `value`, including its own. These are the fields that are added or removed with it."""
+        """Returns the path of `value` itself and every path inside it.
+
+        Adding or removing the value adds or removes all of these fields.
+        """
         ...
 
     def to_field_set(self, value: Any) -> FieldSet | None:

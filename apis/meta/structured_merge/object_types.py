@@ -189,7 +189,10 @@ def _holds_ignored(owner: MergeType, value: Any) -> bool:
 
 
 def _leaf_or_type(owner: MergeType | None) -> Any:
-    """Returns LEAF for a leaf type, because its paths don't depend on its value. Other types are returned as is."""
+    """Returns LEAF if `owner` is a leaf type, and otherwise `owner` itself.
+
+    The paths of a leaf type are the same for every value.
+    """
     return LEAF if isinstance(owner, LeafType) else owner
 
 

@@ -131,10 +131,9 @@ def canonical_quantity(text: str) -> str:
 
 
 def coerce(value: object) -> str | None:
-    """Converts a JSON string or number to text that can be parsed as a quantity. Returns None for other
-    types.
+    """Returns a JSON string or number as text, for the quantity parser. Returns None for other types.
 
-    The text isn't necessarily a valid quantity.
+    It doesn't check that the text is a valid quantity.
     """
     if isinstance(value, str):
         return value
