@@ -1,10 +1,10 @@
 """Implements locking, reading and committing for all writers in this process, on top of the watch cache.
 
-The newest value of a key comes from the watch cache, unless this process knows of a later write that the
-cache hasn't received yet (see `uncached_writes`). That value may still be stale, because other replicas write
-too. Every transaction therefore has *guards*, which make it fail if a key that it depends on has changed.
-When a guard fails, the key's current value is returned and remembered, so that the next attempt uses it. Keys
-under `UNCACHED` are always read from etcd.
+A key's newest value normally comes from the watch cache. If this process knows of a write that the cache
+hasn't received yet, it uses that value instead (see `uncached_writes`). Either value may be stale, because
+other replicas write too. To detect this, every transaction has *guards*. A guard makes the transaction fail
+if a certain key has changed. When a guard fails, the key's current value is returned and remembered, so that
+the next attempt uses it. Keys under `UNCACHED` are always read from etcd.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
@@ -140,7 +140,7 @@ class CachedTransactor(Locks):
         return found
 
     def _known_without_cache(self, key: str) -> Snapshot | None:
-        """Returns the last value that this process wrote or read for `key`, whichever is newer, or None."""
+        """Returns the newest value that this process has written or read for `key`, or None if there is none."""
         written = self._uncached_writes.known(key)
         read = self._live_reads.get(key)
         if read is not None and (written is None or read[0] > written[0]):

@@ -40,16 +40,15 @@ Predicate = Callable[[Facts], bool]
 
 @dataclass(frozen=True, slots=True, eq=False)
 class HiddenIndex:
-    """The definition of an index over the hidden records under `prefix`, for use with
-    `Reader.by_hidden_index`.
+    """Defines an index of the hidden records under `prefix`. Pass it to `Reader.by_hidden_index`.
 
     Hidden records are internal records, such as ledgers, that API clients never see. Declare each index as a
     constant.
 
-    `values` returns the index values under which a record can be found. `source` returns the part of the
-    record that those values depend on, and `values` is only called again when that part changes. `source`
-    must be cheap, because hidden records can change thousands of times per second. Neither function may raise
-    an exception.
+    `values` returns the index values under which a record can be found. Those values depend on only one part
+    of the record, and `source` returns that part. `values` is called again only if that part changes.
+    `source` must be cheap, because hidden records can change thousands of times per second. Neither function
+    may raise an exception.
     """
 
     prefix: str
@@ -212,14 +211,15 @@ class Reader(Protocol):
     def by_index(
         self, resource: str, index: str, value: str, *, limit: int = 0
     ) -> Sequence[Record]:
-        """Returns up to `limit` cached records that have the given value in an index, in key order.
+        """Looks up `value` in one of the cache's indexes, and returns up to `limit` matching records in key
+        order.
 
         The records may be stale, so use them for messages and reports, but never for decisions.
         """
         ...
 
     def by_hidden_index(self, index: HiddenIndex, value: str) -> Sequence[Record]:
-        """Returns the cached hidden records that have the given value in `index`, in key order.
+        """Looks up `value` in `index`, and returns the matching hidden records from the cache, in key order.
 
         The records may be stale. An index is built when it is first used, and is kept up to date from then
         on.
@@ -332,8 +332,8 @@ class Backend(Protocol):
     def history(
         self, after_revision: int, until_revision: int
     ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]], None]:
-        """Yields the revisions after `after_revision` with their events, including the previous value of each
-        changed key.
+        """Yields each revision after `after_revision` together with its events. Each event includes the key's
+        previous value.
 
         `until_revision` is the last revision that the caller needs, and etcd must already have reached it.
         The generator doesn't stop by itself. It eventually yields that revision or a later one, and the

@@ -6,10 +6,10 @@ that it writes, and a shared lock on the keys that it only guards (requires to b
 `apis.meta.storage.transactor.Transactor` describes the two ways to lock, and the lock order that prevents
 deadlocks.
 
-*No starvation.* While a task is waiting for a key in `lock_object`, `try_lock` fails for that key. The
-existing locks on the key therefore drain, and the task that releases the last one hands the key directly to
-the first waiter. Fairness among admission batches is the job of their scheduler (`admission.quota`): a batch
-that has waited too long queues for its keys with `lock_object`.
+*No starvation.* While a task is waiting for a key in `lock_object`, `try_lock` fails for that key. So no new
+locks are taken on the key, and the existing ones are eventually released. The task that releases the last one
+hands the key directly to the first waiter. Fairness among admission batches is the job of their scheduler
+(`admission.quota`): a batch that has waited too long queues for its keys with `lock_object`.
 
 *Cancellation.* A task that is cancelled while it is waiting leaves the queue. If it has already been handed
 the key but hasn't run yet, the key goes to the next waiter. In both cases, nothing stays locked.

@@ -77,10 +77,10 @@ class RestoreDetector:
         self._last_cached = None
 
     def newest_write(self, guards: Mapping[str, int]) -> SeenWrite | None:
-        """Returns the newest write that is known for any of the keys in `guards`, or None if none is known.
+        """Returns the newest known write to any of the keys in `guards`, or None if none is known.
 
-        The etcd transaction checks that this key still has the same write ID, so that it fails if etcd was
-        restored.
+        The etcd transaction checks that the written key still has the same write ID. This check makes the
+        transaction fail if etcd was restored.
         """
         known = (self._writes.get(key) for key in guards)
         guarded = (write for write in known if write and write.revision == guards[write.key])
@@ -113,7 +113,10 @@ class RestoreDetector:
         return self._report(write.revision == compared.revision and write != compared)
 
     async def check_resume(self, after_revision: int, read: ReadWriteId) -> None:
-        """Checks that etcd wasn't restored, before the cache's watch resumes. Raises Expired or Unavailable."""
+        """Checks that etcd wasn't restored. Call this before the cache's watch resumes.
+
+        Raises Expired or Unavailable.
+        """
         if self._last_cached is not None and self._last_cached.revision > after_revision:
             self._last_cached = (
                 None  # the watch starts earlier and will deliver the last write again
@@ -125,7 +128,8 @@ class RestoreDetector:
             raise
 
     async def check_history(self, read: ReadWriteId) -> None:
-        """Checks that etcd wasn't restored, by reading back the last write that the cache received.
+        """Checks that etcd wasn't restored. To do so, it looks up the cache's most recent write in etcd's
+        history.
 
         Raises Expired if etcd's history doesn't contain that write, and Unavailable if etcd can't be reached.
         """

@@ -4,9 +4,9 @@ The cache learns about a write when the etcd watch delivers it, a few millisecon
 then, the writers in this process would see values that they have already replaced. Values that were written,
 deleted or read from etcd are therefore kept here until the cache has caught up with them.
 
-Each entry is valid at a certain revision, and so is the cache. Whichever revision is later wins, and an entry
-is dropped once the cache has reached its revision. A deleted key has an entry without a record (a tombstone)
-at the revision of its deletion.
+Each entry records the revision at which its value is valid. The entry is used only if that revision is later
+than the cache's. Once the cache has reached that revision, the entry is dropped. A deleted key has an entry
+without a record (a tombstone) at the revision of its deletion.
 """
 
 from collections import OrderedDict

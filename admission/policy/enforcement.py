@@ -75,7 +75,10 @@ class Enforcement:
         self._annotations.setdefault(f"{policy.name}/{key}", {})[value] = None
 
     def conclude(self) -> None:
-        """Publishes the audit annotations, and then raises a StatusError for the first denial, if there was one."""
+        """Publishes the audit annotations, and then raises a StatusError if the request was denied.
+
+        If there were several denials, the error reports the first one.
+        """
         for key, values in self._annotations.items():
             trace.annotate(key, ", ".join(values))
         if self._denial is not None:

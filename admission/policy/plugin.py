@@ -1,8 +1,8 @@
 """Applies ValidatingAdmissionPolicies, following k8s.io/apiserver/pkg/admission/plugin/policy/validating.
 
-A policy is evaluated once for each matching binding and each parameter object that the binding selects.
-Evaluation continues after a denial, so that every warning and audit annotation is reported. The client gets
-the first denial.
+A policy is evaluated for each matching binding. If the binding selects several parameter objects, the policy
+is evaluated once for each of them. Evaluation continues after a denial, so that every warning and audit
+annotation is reported. The client gets the first denial.
 
 If an expression is false, the binding's validationActions apply. Errors are ignored if the policy's
 failurePolicy is Ignore. Otherwise, they are handled as follows:

@@ -25,11 +25,11 @@ _MAX_ANNOTATION_LENGTH: Final = 10 * 1024
 
 @valueclass
 class FailedCheck:
-    """An expression of a policy that evaluated to false or couldn't be evaluated.
+    """A policy expression that evaluated to false or couldn't be evaluated.
 
-    `index` is the expression's position in the policy's `validations`. Match conditions aren't in that list
-    and use 0, and audit annotations use None. `error_type` is copied from the ExpressionError, and is empty
-    if the expression simply evaluated to false.
+    `index` is the expression's position in the policy's `validations`. It is 0 for a match condition, and
+    None for an audit annotation. `error_type` is copied from the ExpressionError, and is empty if the
+    expression simply evaluated to false.
     """
 
     index: int | None

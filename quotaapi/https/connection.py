@@ -93,7 +93,9 @@ class ServerConnection(web.RequestHandler):
         self._unauthenticated = unauthenticated
 
     def authenticated(self) -> None:
-        """Exempts the connection from the limit for clients without credentials."""
+        """Marks the connection as authenticated, so that the memory limit for unauthenticated clients no
+        longer applies.
+        """
         self._unauthenticated.discard(self)
 
     def abort(self) -> None:
@@ -155,7 +157,11 @@ class ServerConnection(web.RequestHandler):
         exc: BaseException | None = None,
         message: str | None = None,
     ) -> web.StreamResponse:
-        """Returns the error response for data that can't be parsed, or for an exception that no filter caught."""
+        """Returns an error response.
+
+        aiohttp calls this if it can't parse the client's data, or if an exception escapes from the request
+        filters.
+        """
         if request.writer.output_size > 0:
             raise ConnectionError("the response has begun, so no error can be sent")
         if status == HTTPStatus.BAD_REQUEST:
@@ -189,7 +195,7 @@ def expects_continue(expectation: str) -> bool:
 
 
 def closing_response(error: errors.StatusError) -> web.Response:
-    """Returns a response that contains the error's Status object and closes the connection once it is sent."""
+    """Returns a response with the error's Status object as its body. The connection closes after this response."""
     response = web.Response(
         status=error.code,
         body=codec.encode(error.status()),

@@ -22,8 +22,8 @@ def current_or_new_files(
     them as needed.
 
     The result maps file names to PEM contents, and the certificate is valid for the DNS `names`. `found`
-    contains the existing files, if any, which are reused while they are usable and not about to expire.
-    Raises KeyError, TypeError or ValueError if files exist but their CA is unusable.
+    contains any existing files. They are reused if they are usable and not about to expire. Raises KeyError,
+    TypeError or ValueError if files exist but their CA is unusable.
     """
     authority = _authority(found) if found else pki.issue_authority(now)
     if pki.needs_renewal(authority.cert, now):

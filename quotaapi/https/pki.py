@@ -75,8 +75,8 @@ def issue_authority(now: datetime, lifetime: timedelta | None = None) -> KeyPair
 def renew_authority(authority: KeyPair, now: datetime) -> KeyPair:
     """Returns a renewed CA with the same name and key.
 
-    Both the old and the new CA can verify certificates signed by either of them, so clients can keep using
-    the old one until it expires.
+    The old CA can verify certificates that the new CA signs, and vice versa. So clients can keep using the
+    old CA until it expires.
     """
     return _self_signed(authority.cert.subject, authority.key, now)
 

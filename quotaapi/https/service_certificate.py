@@ -1,7 +1,7 @@
 """Issues and checks the serving certificates that `quotaapi register` and the meter store in Secrets.
 
-Each certificate has its own CA, whose key is discarded after signing. As a result, the caBundle that
-kube-apiserver is given trusts this one certificate and nothing else.
+Each certificate has its own CA, whose key is discarded after signing. The CA can never sign another
+certificate. So when kube-apiserver gets this CA as its caBundle, it trusts only this one certificate.
 """
 
 from collections.abc import Sequence
@@ -32,8 +32,9 @@ alternative names.
 
 @dataclass(frozen=True, slots=True)
 class ServiceCertificate:
-    """A serving certificate, its private key, and the CA bundle that kube-apiserver uses to verify it, in PEM
-    format.
+    """A serving certificate with its private key and CA bundle. All three are in PEM format.
+
+    kube-apiserver uses the bundle to verify the certificate.
     """
 
     cert: bytes = b""
@@ -89,8 +90,9 @@ def names_of(certificate: ServiceCertificate) -> Sequence[str]:
 
 
 def is_issued_here(certificate: ServiceCertificate) -> bool:
-    """Returns whether the certificate came from `issue_service_certificate`, rather than an operator or
-    another program.
+    """Returns whether `issue_service_certificate` created the certificate.
+
+    The result is False for a certificate from an operator or another program.
     """
     try:
         return pki.is_issued_here(x509.load_pem_x509_certificate(certificate.cert))

@@ -125,10 +125,9 @@ class KubeClient:
         return cls(None, NO_OVERRIDES, client, monotonic)
 
     def with_token(self, token: str) -> "KubeClient":
-        """Returns a client that authenticates with a bearer token and shares this anonymous client's
-        connections.
+        """Returns a copy of this anonymous client. The copy authenticates with a bearer token.
 
-        Don't close the returned client.
+        Don't close the copy, because it shares this client's connections.
         """
         client = copy.copy(self)
         client._bearer = {"Authorization": f"Bearer {token}"}
@@ -188,7 +187,7 @@ class KubeClient:
     async def watch(
         self, path: str, *, query: Mapping[str, str], seconds: int, accept: str = "application/json"
     ) -> AsyncGenerator[Object, None]:
-        """Yields the events of a watch until kube-apiserver ends it after about `seconds`.
+        """Opens a watch and yields its events. kube-apiserver ends the watch after about `seconds`.
 
         Raises KubeError if the watch fails or the connection stops delivering data.
         """

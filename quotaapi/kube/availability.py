@@ -78,10 +78,10 @@ class MonitoredKubeApi:
 
 
 def _undecided(cause: str) -> errors.StatusError:
-    """Logs why kube-apiserver responded without a usable answer, and returns a 503 error for the client.
+    """Returns the 503 error that the client gets if kube-apiserver's response is unusable. Also logs `cause`.
 
-    This is deliberately not a ClusterUnavailable, which would make `ReviewCache` fall back to an expired
-    decision.
+    The error is deliberately not a ClusterUnavailable. That class would make `ReviewCache` fall back to an
+    expired decision.
     """
     _log.warning("kube-apiserver did not decide: %s", cause)
     return errors.service_unavailable(UNAVAILABLE, RETRY_SECONDS)

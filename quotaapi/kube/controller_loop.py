@@ -39,8 +39,8 @@ _FAILURES: Final = metrics.counter(
 
 
 class ControllerLoop(Generic[K]):
-    """Reconciles the keys that are added to it, up to `workers` at a time, but never the same key
-    concurrently.
+    """Calls `reconcile` for each key that is added. Up to `workers` calls run at a time, but never two for
+    the same key.
 
     `expected` lists the errors that can occur even without a bug, such as outages. Any other error is logged
     with its traceback. `name` is used as a metric label. `clock` is required if `reconcile` returns

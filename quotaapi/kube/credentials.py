@@ -29,10 +29,10 @@ _CLUSTER_INFO: Final = (
 
 
 async def credentials(context: Context) -> Object:
-    """Returns the context's user entry, with `tokenFile` and `exec` replaced by the credentials that they
-    provide.
+    """Returns the context's user entry with its credentials filled in.
 
-    Raises ClusterAccessError or OSError if the credentials can't be obtained.
+    The token from `tokenFile` and the credentials from the `exec` plugin replace those two fields. Raises
+    ClusterAccessError or OSError if the credentials can't be obtained.
     """
     if not context.cluster["server"].startswith("https://"):
         return {}  # Like kubectl, never send credentials over an unencrypted connection.

@@ -34,7 +34,10 @@ async def discover_group(client: "KubeClient", group: str) -> GroupResources:
 
 
 def versions_of(plural: str, served: GroupResources) -> dict[str, bool]:
-    """Returns a mapping from each version that serves the resource to whether the resource is namespaced in it."""
+    """Returns the API versions that serve the resource `plural`.
+
+    Each version maps to whether the resource is namespaced, as in `{"v1": True}`.
+    """
     return {
         version: bool(resource.get("namespaced"))
         for version, resources in served.items()

@@ -82,7 +82,10 @@ class Forbidden(Refused):
 
 
 class NotFound(Refused):
-    """An object doesn't exist, and `details` says which one. A create request gets this if its namespace is missing."""
+    """An object doesn't exist, and `details` says which one.
+
+    If the request tried to create an object, the missing object is its namespace.
+    """
 
 
 class NotServed(NotFound):

@@ -35,8 +35,9 @@ class ClusterEvent:
     """A Kubernetes Event that is waiting to be created. `involved` is a reference to the object that it is
     about.
 
-    If the event can't be created by the time `until`, it is dropped. Normally, repetitions within the same
-    hour produce only one Event. To get one for each repetition, give each a different `occurrence`.
+    If the event can't be created by the time `until`, it is dropped. If the same thing happens several times
+    in the same hour, normally only one Event is created. To get an Event every time, use a different
+    `occurrence` every time.
     """
 
     involved: Object
@@ -152,8 +153,8 @@ class EventRecorder:
             self.offer(event)
 
     async def _create(self, event: ClusterEvent) -> bool:
-        """Tries to create an event. Returns False if the cluster is unavailable, meaning that it should be
-        retried.
+        """Tries to create an event. Returns False if the cluster is unavailable and the caller should try
+        again.
 
         An event that the cluster refuses isn't worth retrying, so the result is True in that case.
         """

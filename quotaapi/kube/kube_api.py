@@ -46,7 +46,7 @@ class KubeResponse:
 
     @property
     def message(self) -> str:
-        """The status code and the message of a Status, for logs."""
+        """A text for logs, such as `HTTP 404: <message>`. The message comes from the Status in the body."""
         text = self.body.get("message", "") if isinstance(self.body, Mapping) else ""
         return f"HTTP {self.status}: {text}"
 

@@ -1,5 +1,4 @@
-"""Lists a collection in pages whose size adapts to the objects, to limit the memory and time that each page
-takes.
+"""Lists a collection page by page, and adapts the page size so that no page takes too much memory or time.
 
 The `limit` parameter counts objects, but tenants control the size of their objects: 500 pods can be 4 GB of
 JSON. So the first page is small, and each later page is sized according to the number of bytes in the
@@ -36,10 +35,10 @@ _GROWTH: Final = 4
 async def list_all(
     client: "KubeClient", path: str, selection: Mapping[str, str], reduce: Callable[[Object], T]
 ) -> tuple[list[T], str]:
-    """Lists a collection, and returns the result of `reduce` for each object along with the list's
-    resourceVersion.
+    """Lists a collection, and calls `reduce` on each object.
 
-    Raises KubeError if a request fails.
+    Returns a pair: the results of those calls, and the list's resourceVersion. Raises KubeError if a request
+    fails.
     """
     items: list[T] = []
     query = dict(selection)

@@ -46,8 +46,8 @@ class ReviewCache(Generic[K, V]):
 
     With a TTL of 0, nothing is stored, but concurrent requests still share one review.
 
-    Each decision takes up `weight_of(key)` of the cache's `size` slots, and must not need more than `size`.
-    When the cache is full, the least recently used decision is evicted.
+    The cache has `size` slots. Each decision takes up `weight_of(key)` slots, and that number must not exceed
+    `size`. When the cache is full, the least recently used decision is evicted.
 
     `spawn` runs each review in a separate task. If the request that started a review is cancelled, the review
     continues for any other requests that are waiting for it.
@@ -122,7 +122,7 @@ class ReviewCache(Generic[K, V]):
             )
 
     def _extend(self, key: K, entry: _CachedDecision[V]) -> None:
-        """Extends a cached decision by another TTL while kube-apiserver is unavailable.
+        """Keeps a cached decision valid for another TTL. This is used if kube-apiserver is unavailable.
 
         Otherwise every request would try to renew the decision, and might have to wait for a timeout.
         """

@@ -1,9 +1,10 @@
-"""A queue of keys that become due immediately, after a delay, or at a wall-clock time, like client-go's
-DelayingQueue.
+"""A queue of keys, like client-go's DelayingQueue.
+
+A key can become due immediately, after a delay, or at a wall-clock time.
 
 Delays use the event loop's timers, which are monotonic. A wall-clock time can't be converted to a delay,
-because the clock may be adjusted or the machine suspended in the meantime. Instead, these times are kept
-sorted, and the earliest one is compared with the clock every `CLOCK_CHECK_SECONDS`. That takes one
+because the clock may be adjusted or the machine suspended in the meantime. Instead, the wall-clock times are
+kept sorted, and the earliest one is compared with the clock every `CLOCK_CHECK_SECONDS`. That takes one
 comparison, no matter how many keys are waiting.
 """
 
@@ -51,8 +52,10 @@ class WorkQueue(Generic[K]):
             self._make_due(key)
 
     def add_at(self, key: K, time: datetime | None) -> None:
-        """Schedules a key for a wall-clock time, replacing any time set by an earlier call. Pass None to
-        cancel that time.
+        """Schedules a key for a wall-clock time.
+
+        This replaces any time that an earlier call set for the key. If `time` is None, the earlier time is
+        just cancelled.
         """
         if (former := self._appointments.pop(key, None)) is not None:
             self._calendar.remove(former)

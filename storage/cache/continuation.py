@@ -1,9 +1,9 @@
 """Encodes and decodes the continue tokens of paginated lists.
 
 A token is the JSON `{"v": 1, "rv": version, "start": rest}` in unpadded, URL-safe base64. `rv` is the
-resourceVersion that all pages share, and `start` is the last key of the previous page, without the list's
-prefix. A token isn't secret and grants no access, because only keys under the request's own prefix are read,
-regardless of `start`.
+resourceVersion that all pages share. `start` is the last key of the previous page, with the list's prefix
+removed. A token isn't secret and grants no access. Whatever `start` contains, the server reads only keys
+under the request's own prefix.
 """
 
 import binascii
@@ -22,7 +22,10 @@ LONGEST = 2048
 
 @dataclass(frozen=True, slots=True)
 class Continuation:
-    """The point at which a paginated list continues: after the key `start_after`, in the state at `version`."""
+    """The point at which a paginated list continues.
+
+    The next page starts after the key `start_after`, and is read at the resourceVersion `version`.
+    """
 
     version: int
     start_after: str

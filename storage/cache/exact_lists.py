@@ -1,4 +1,4 @@
-"""Serves lists at an exact resourceVersion, which may point into the middle of an etcd transaction.
+"""Serves lists at an exact resourceVersion, even if that version is in the middle of an etcd revision.
 
 One etcd revision can contain several writes, and each of them has its own resourceVersion. A list at such a
 version must include the writes up to that one, but not the later writes of the same revision. Otherwise it
@@ -36,8 +36,7 @@ class ExactLists:
         self._synced = synced
 
     async def page(self, prefix: str, options: ListOptions, at: Continuation) -> Page:
-        """Returns a page of the list as it was at exactly `at.version`, which also becomes the page's
-        version.
+        """Returns a page of the list as it was at exactly `at.version`. The page carries that version.
 
         Raises Expired, TooLargeResourceVersion or Unavailable.
         """
@@ -78,9 +77,10 @@ class ExactLists:
 def values_before(
     events: Iterable[Event], prefix: str, version: int
 ) -> Mapping[str, Record | None]:
-    """Finds the keys under `prefix` that changed after `version` but within the same etcd revision.
+    """Returns the values that are needed to undo the writes after `version`.
 
-    Returns the previous value of each of these keys, or None if the key didn't exist.
+    Only writes under `prefix` count, and only if they are in the same etcd revision as `version`. The result
+    maps each written key to its previous value, or to None if the key didn't exist.
     """
     revision = revision_of(version)
     return {
@@ -93,7 +93,10 @@ def values_before(
 
 
 def undo(records: Sequence[Record], before: Mapping[str, Record | None]) -> list[Record]:
-    """Returns `records` in key order, with each key in `before` reverted to the value given there."""
+    """Reverts the keys in `before` to their earlier values, and returns the resulting records in key order.
+
+    If a key's value in `before` is None, its record is left out.
+    """
     kept = [record for record in records if record.key not in before]
     restored = [record for record in before.values() if record is not None]
     return sorted([*kept, *restored], key=lambda record: record.key)

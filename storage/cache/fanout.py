@@ -1,12 +1,12 @@
 """Distributes the watch cache's events to the open watches.
 
 A watcher joins at a certain version. The cache keeps a *window* of recent events, and the ones after that
-version become the watcher's backlog. New events go into the watcher's queue. No event can be missed or
-repeated between the backlog and the queue, because joining is synchronous, and so is applying and publishing
-a revision (in `storage.cache.reflector`).
+version become the watcher's backlog. New events go into the watcher's queue. Joining is one synchronous step.
+Applying and publishing a revision is another (see `storage.cache.reflector`). The two steps can't overlap, so
+no event is missed or repeated between the backlog and the queue.
 
 An event is offered to the watchers of its resource and to the watchers of its namespace. This takes two
-lookups, no matter how many other watchers there are. Selectors are applied when the event is offered, so a
+lookups, no matter how many other watchers there are. Selectors are applied before the event is queued, so a
 queue contains only events that its watcher will receive.
 
 A queue that reaches its size limit accepts no more events. `next` returns the queued events and then raises
@@ -86,7 +86,7 @@ class CacheWatcher:
 
     @property
     def progress(self) -> int:
-        """The version up to which `next` has returned every event."""
+        """The version that the watcher has reached. `next` has returned every matching event up to this version."""
         if waiting := self._backlog or self._queue:
             # `_reached` could be lower than an earlier result, if the selector has filtered out events since.
             return waiting[0].resource_version - 1
@@ -108,10 +108,10 @@ class CacheWatcher:
         self._wake()
 
     def release(self, floor: int) -> None:
-        """Ends the watcher with QueueFull if the cache has dropped any of its undelivered events.
+        """Ends the watcher with QueueFull if it has an undelivered event that the cache has dropped.
 
-        Otherwise a slow watcher would keep those events in memory. `floor` is the version after which the
-        cache still has all events.
+        Otherwise a slow watcher would keep such events in memory. The cache still has every event after the
+        version `floor`.
         """
         waiting = self._backlog or self._queue
         if waiting and waiting[0].resource_version <= floor:

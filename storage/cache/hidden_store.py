@@ -17,7 +17,7 @@ _KeysByValue = dict[str, set[str]]
 
 
 class HiddenStore:
-    """The cached hidden records, sorted by key, with the indexes that have been used so far."""
+    """The cached hidden records, sorted by key. The store also maintains every index that has been used so far."""
 
     def __init__(self, records: Mapping[str, Record]) -> None:
         self._records: SortedDict[str, Record] = SortedDict(records)
@@ -52,7 +52,7 @@ class HiddenStore:
         return (self._records[key] for key in keys)
 
     def by_index(self, index: HiddenIndex, value: str) -> list[Record]:
-        """Returns the records that have `value` in `index`, in key order. Builds the index on first use."""
+        """Looks up `value` in `index`, and returns the matching records in key order. Builds the index on first use."""
         keys = self._indexes.get(index)
         if keys is None:
             keys = self._indexes[index] = {}

@@ -181,7 +181,7 @@ class EtcdLists:
         return seen
 
     def _interned(self, record: Record) -> Record:
-        """Returns the watch cache's instance of `record` if the two are equal, and otherwise `record` itself.
+        """If the watch cache has an equal record, returns that instance. Otherwise returns `record` itself.
 
         This saves memory, because lists then share their unchanged records.
         """

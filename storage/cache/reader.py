@@ -2,7 +2,7 @@
 
 Reads are served from the watch cache if it is recent enough (see `freshness`), and from etcd otherwise. Lists
 at an exact version, and all pages after the first, are handled in `exact_lists`. A watch may start at a
-version that etcd has reached but the cache hasn't.
+version that is ahead of the cache, provided that etcd has reached it.
 """
 
 from collections.abc import AsyncIterator, Mapping, Sequence

@@ -187,8 +187,8 @@ class Reflector:
     async def _session(self) -> bool:
         """Runs one etcd watch, and applies its events until it ends.
 
-        Before that, it loads the cache if necessary, or else checks that etcd wasn't restored. Returns True
-        if the next watch should start immediately, without a backoff.
+        First it loads the cache if necessary. If no load is needed, it checks that etcd wasn't restored.
+        Returns True if the next watch should start immediately, without a backoff.
         """
         if self._must_load:
             await self._load()

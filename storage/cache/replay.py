@@ -2,15 +2,16 @@
 
 The cache keeps a *window* of recent events for each resource. A window starts out empty when the cache is
 loaded, and later drops its oldest events. But etcd keeps every revision until it is compacted, and a watch
-may be refused as "too old" only if its version has been compacted. So a watch that resumes from before the
-window gets its events from this module until it has caught up with the window (see `subscription`).
+may be refused as "too old" only if its version has been compacted. So a watch can resume at a version that is
+older than the window. This module supplies its events until it has caught up with the window (see
+`subscription`).
 
 The events are read on demand rather than when the cache is loaded. This keeps loading fast, and lets a watch
 resume from as far back as etcd's compaction allows.
 
-*The etcd watch.* Events are read by watching the whole prefix from a past revision. The watch includes the
-previous value of each changed key, because selectors are evaluated on both the old and the new value. It also
-includes hidden keys, because the position of a delete is its index among all events of its revision.
+*The etcd watch.* Events are read by watching the whole prefix from a past revision. This etcd watch includes
+the previous value of each changed key, because selectors are evaluated on both the old and the new value. It
+also includes hidden keys, because the position of a delete is its index among all events of its revision.
 
 etcd silently omits a previous value that has been compacted. As long as the client's version V hasn't been
 compacted, this can't affect an event that the client needs: the event is later than V, so its previous value
@@ -18,20 +19,20 @@ existed at V or later. (If V is in the middle of a revision, the revision before
 value therefore means that V has been compacted in the meantime, and the watch ends with Expired.
 
 *Segments.* Events are read in segments of consecutive revisions. A segment exceeds SEGMENT_EVENTS or
-SEGMENT_BYTES by at most one revision. A watch doesn't keep a segment. It takes some events, and then asks
-again with the version that it has reached. A slow client therefore only costs the memory of the events that
-it was given, however far behind it is. Recent segments are cached, up to CACHE_BYTES in total, and until
-CACHE_SECONDS after the last use.
+SEGMENT_BYTES by at most one revision. A client's watch doesn't keep a segment. It takes some events, and then
+asks again with the version that it has reached. A slow client therefore only costs the memory of the events
+that it was given, however far behind it is. Recent segments are cached, up to CACHE_BYTES in total. They are
+dropped once none has been used for CACHE_SECONDS.
 
 *Sharing.* After a server starts, all of its clients resume at once, from similar versions. Only one segment
-is read at a time, and a watch that had to wait first checks whether the segment that was just read contains
-its events. Where possible, segments start at multiples of ALIGNED_REVISIONS and end where the next cached
-segment starts, so watches at slightly different versions use the same segments. As a result, the history is
-read only once for any number of watches, and they share its events.
+is read at a time, so a watch may have to wait for its turn. It then checks whether the new segment already
+contains its events. Where possible, segments start at multiples of ALIGNED_REVISIONS and end where the next
+cached segment starts, so watches at slightly different versions use the same segments. As a result, the
+history is read only once for any number of watches, and they share its events.
 
-*Restores.* When the cache is reloaded, etcd may have been restored, or events may be missing. All segments
-are then dropped, and the watches that were using them end with Expired. A watch also ends with Expired if
-this release can't decode an event, because no event may be skipped.
+*Restores.* A reload of the watch cache means that etcd may have been restored, or that events may be missing.
+All segments are then dropped, and the watches that were using them end with Expired. A watch also ends with
+Expired if this release can't decode an event, because no event may be skipped.
 """
 
 import asyncio
@@ -92,9 +93,9 @@ class Segment:
 
 
 def start_of(version: int) -> int:
-    """Returns the last etcd revision whose events are all at or before `version`.
+    """Returns the etcd revision after which a watch has to read the history, in order to resume at `version`.
 
-    A watch that resumes at `version` has to read the history after that revision.
+    If `version` marks the end of a revision, the result is that revision. Otherwise it is the previous one.
     """
     revision = revision_of(version)
     return revision if position_of(version) == LAST_POSITION else max(revision - 1, 0)

@@ -70,7 +70,7 @@ class ResourceStore:
         return len(self.entries)
 
     def by_index(self, index: str, value: str, *, limit: int = 0) -> list[Record]:
-        """Returns the records that have the given value in an index, in key order.
+        """Looks up `value` in an index, and returns the matching records in key order.
 
         If there are more than `limit` matches, it returns an arbitrary subset of them rather than the first
         ones. That keeps it fast however many matches there are.

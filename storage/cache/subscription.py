@@ -1,5 +1,5 @@
-"""Serves one client watch, by first delivering the past events since its version, and then new events as they
-occur.
+"""Serves one client watch. It first delivers the past events that the client has missed, and then new events
+as they occur.
 
 The source of the events depends on how far the watch is behind the cache's *window* of recent events:
 
@@ -113,7 +113,7 @@ class CacheSubscription:
         self._has_replayed = False
 
     async def _catch_up(self) -> Sequence[Event]:
-        """Returns the next past events, or an empty sequence once the watch has switched to live events."""
+        """Returns the next past events. If the watch has switched to live events, returns an empty sequence."""
         while not self._join_if_near():
             # Yield before taking any events, so that a cancelled call doesn't lose them.
             await asyncio.sleep(0)
@@ -168,7 +168,7 @@ class CacheSubscription:
                 return segment.later(self._reached), list_version(segment.until)
 
     async def _selected(self, found: Sequence[Event], end: int) -> Sequence[Event]:
-        """Filters `found` down to the events that this watch should receive, and advances `progress`.
+        """Returns the events in `found` that this watch should receive. Also advances `progress`.
 
         It stops early if it reaches the limits for one call to `next`. `found` must contain all events up to
         the version `end`.

@@ -6,9 +6,10 @@ each later revision (`apply`). After each call, the cache contains the state at 
 resource's `Window` contains every event after a version called its *floor*. A watch that resumes at any
 version between the floor and `revision` therefore misses nothing.
 
-Objects of registered resources can be listed, indexed and watched. All other keys are *hidden*, such as
-ledgers, the server's own keys, and resources of another release of the server. They are cached because
-writers need their newest values, but are never sent to watches. Keys under `UNCACHED` aren't cached at all.
+Objects of registered resources can be listed, indexed and watched. All other keys are *hidden*. Examples are
+ledgers, the server's own keys, and resources that only another release of the server knows. They are cached
+because writers need their newest values, but are never sent to watches. Keys under `UNCACHED` aren't cached
+at all.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -189,7 +190,7 @@ class WatchCache:
         return window.after(since, most) if window is not None else []
 
     def floor(self, prefix: str) -> int:
-        """Returns the version after which the cache still has all events under `prefix`."""
+        """Returns the floor of the window for `prefix`. The cache still has every event after this version."""
         window = self._windows.get(resource_prefix_of(prefix))
         return window.floor if window is not None else 0
 
@@ -213,14 +214,15 @@ def deletion(raw: RawEvent, last: Record, facts: Facts) -> Event:
 
 
 def concerns(event: Event, prefix: str, wanted: EventFilter | None) -> bool:
-    """Returns whether `event` should be delivered to a watch on `prefix` with the filter `wanted`."""
+    """Returns whether `event` is under `prefix` and passes the filter `wanted`, so that the watch should receive it."""
     return event.record.key.startswith(prefix) and (wanted is None or wanted(event))
 
 
 def event_filter(
     predicate: Predicate | None, *, spec_changes_only: bool = False
 ) -> EventFilter | None:
-    """Returns the function that selects the events for a watch, or None if the watch receives all events.
+    """Returns a function that tells whether a watch should receive an event. Returns None if no filter is
+    needed.
 
     With `spec_changes_only`, updates that don't change an object's generation are skipped. They are still
     delivered if they make the object start or stop matching `predicate`.

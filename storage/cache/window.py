@@ -79,7 +79,10 @@ class Window:
         del self._events[:count], self._versions[:count], self._event_bytes[:count]
 
     def after(self, version: int, most: int | None = None) -> list[Event] | None:
-        """Returns the events after `version`, up to `most` if given. Returns None if some have already been dropped."""
+        """Returns the events after `version`, or None if some of them have already been dropped.
+
+        If `most` is given, it limits the number of events.
+        """
         if version < self.floor:
             return None
         start = bisect_right(self._versions, version)

@@ -128,7 +128,7 @@ class Attempt:
         self._known_write = store.restores.newest_write(group.guards)
 
     async def run(self) -> Sequence[Pending]:
-        """Sends the group, sets the outcome of each transaction, and returns the ones that must be sent
+        """Sends the group and sets the transactions' outcomes. Returns the transactions that must be sent
         again.
 
         Raises TooLarge if etcd rejects the request because of its size. In that case, no outcome has been
@@ -217,10 +217,9 @@ class Attempt:
     def _raise_conflicts(
         self, found: Mapping[str, wire.Message], revision: int
     ) -> Sequence[Pending]:
-        """Fails each transaction whose guarded keys have changed with a TransactionConflict, and returns the
-        others.
+        """Sets a TransactionConflict as the outcome of each transaction that guards a changed key.
 
-        `found` contains the changed keys, as read at `revision`.
+        Returns the other transactions. `found` contains the changed keys, as read at `revision`.
         """
         moved = {key: self._store.snapshot(key, answer) for key, answer in found.items()}
         again = []
@@ -240,7 +239,7 @@ class Attempt:
         error: TransactionError | StorageError,
         if_not_applied: Callable[[], Sequence[Pending]] | None = None,
     ) -> Sequence[Pending]:
-        """Determines whether the Txn was applied after an unclear response, and returns the transactions to
+        """Handles an unclear response by finding out whether the Txn was applied. Returns the transactions to
         send again.
 
         * If it was applied, its transactions succeed, and the result is empty.
@@ -313,8 +312,8 @@ class Attempt:
         database, and that write is applied.
 
         Set `outstanding` if the Txn's own response was lost, and the error came from bumping the epoch
-        afterwards. The Txn could then still be applied later, so if it isn't found now, its outcome is
-        unknown.
+        afterwards. In that case, the Txn could still be applied later. So unless the stored values show that
+        it was applied, its outcome is unknown.
         """
         self._store.space_alarm.raised()
         try:

@@ -249,8 +249,8 @@ class Client:
 
     @contextmanager
     def _exchange(self, endpoint: _Endpoint) -> Iterator[None]:
-        """A context manager for one request to `endpoint`, which counts the request and handles connection
-        errors.
+        """A context manager that wraps one request to `endpoint`. It counts the request and handles
+        connection errors.
 
         After a connection error, the endpoint is avoided for a while, and the error is raised as a storage
         error.

@@ -1,13 +1,14 @@
 """Periodically compacts etcd, which deletes the revisions that are older than the compaction interval.
 
 Without compaction, the database grows until etcd refuses writes. As in kube-apiserver, only one replica
-compacts in each interval, and the replicas coordinate through a compare-and-swap on a shared key. If a
-replica finds that the key's revision hasn't changed for a whole interval, it writes the key and compacts to
-the key's previous revision, which is at least one interval old. The other replicas see the new revision and
-start waiting again.
+compacts in each interval, and the replicas coordinate through a compare-and-swap on a shared key. If the key
+hasn't changed for a whole interval, a replica writes it. That replica then compacts etcd to the key's
+previous revision, which is at least one interval old. The other replicas see the new revision and start
+waiting again.
 
-The key is under the server's prefix. A live watch has therefore delivered every event up to the compacted
-revision, even if almost all revisions come from other tenants of the same etcd.
+The key is under the server's prefix, so every live watch receives an event when the key is written. A live
+watch has therefore already reached the compacted revision. That holds even if almost all revisions come from
+other tenants of the same etcd.
 """
 
 import asyncio

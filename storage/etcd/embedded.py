@@ -8,8 +8,8 @@ Two files in that directory are locked with flock(2). The server locks `lock`, w
 out. etcd itself locks `etcd.pid`, so the process ID in that file is valid for exactly as long as the file is
 locked.
 
-On Linux, the kernel kills etcd when the server dies. On other systems, etcd outlives a server that was
-killed, until the next server that uses the directory stops it.
+On Linux, the kernel kills etcd when the server dies. On other systems, etcd keeps running if the server is
+killed. The next server to use the directory then stops it.
 """
 
 import asyncio
@@ -165,7 +165,10 @@ class EmbeddedEtcd:
         return self._stopping
 
     async def _end_orphan(self) -> None:
-        """Kills any etcd process that a previous server left running in this directory when it was killed."""
+        """Kills any etcd process that is still running in this directory.
+
+        Such a process can be left over if a previous server was killed.
+        """
         pid_file = self._directory / _PID_FILE
         # The kernel may already be killing it.
         if await _is_released(pid_file, within_seconds=1.0):

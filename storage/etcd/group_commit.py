@@ -137,7 +137,7 @@ class GroupCommit:
         return self._limits.writes
 
     def statistics(self) -> CommitStatistics:
-        """Returns the totals since the start, and the number of waiting transactions."""
+        """Returns the counters, which run from the start, and the number of transactions that are waiting now."""
         return replace(self._counters, waiting=self._waiting())
 
     def _waiting(self) -> int:
@@ -231,7 +231,11 @@ class GroupCommit:
         return group.members
 
     def _drop_expired(self, queue: _CommitQueue) -> None:
-        """Removes transactions whose caller was cancelled, and fails those that have waited too long."""
+        """Removes abandoned and expired transactions from the queue.
+
+        A transaction is abandoned if its caller was cancelled. One that has waited too long fails with
+        Unavailable.
+        """
         oldest = self._timeouts.monotonic() - self._timeouts.deadline_seconds
         fresh = []
         for pending in queue.waiting:

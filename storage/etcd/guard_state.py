@@ -39,10 +39,11 @@ class GuardState:
         }
 
     def applied_at(self, txn_id: bytes) -> int:
-        """Returns the revision at which the Txn was applied, by looking for its ID in the current values.
+        """Returns the revision at which the Txn was applied.
 
-        It checks the keys that the Txn writes, and the epoch key. Returns 0 if the ID isn't found. That
-        doesn't prove that the Txn wasn't applied, because its values may have been overwritten.
+        It looks for the Txn's ID in the current values of the epoch key and the keys that the Txn writes.
+        Returns 0 if the ID isn't found. That doesn't prove that the Txn wasn't applied, because its values
+        may have been overwritten.
         """
         guards = zip(self._group.guards, self._ranges, strict=True)
         for found in (self._epoch, *(r for key, r in guards if key in self._group.written)):

@@ -54,12 +54,12 @@ def empty(position: int, txn_id: bytes) -> bytes:
 
 
 def rest(header: Header, body: bytes) -> bytes:
-    """Encodes a record's header and body, leaving out the write ID with which the stored value begins."""
+    """Encodes a record's header and body. The write ID followed by this result makes up the stored value."""
     return b"%b\n%b" % (_header_rest(header), body)
 
 
 def _header_rest(header: Header) -> bytes:
-    """Encodes the header line of a stored value, leaving out the write ID with which it begins."""
+    """Encodes the part of the header line that follows the write ID."""
     if header is NO_HEADER:
         return _EMPTY_HEADER
     fields = header.to_fields()
@@ -72,7 +72,10 @@ def txn_id_of(value: bytes) -> bytes:
 
 
 def write_id_of(value: bytes) -> bytes:
-    """Returns the write ID of a stored value without its closing quote, or empty bytes if the value isn't a record."""
+    """Returns a stored value's write ID, or empty bytes if the value isn't a record.
+
+    The result leaves out the quote at the end of the write ID.
+    """
     return value[: _TXN_ID.stop] if value.startswith(_START) else b""
 
 

@@ -60,7 +60,10 @@ def _create(path: Path) -> IO[bytes]:
 
 
 async def _receive(stream: Stream, file: IO[bytes]) -> None:
-    """Writes a snapshot stream to `file` and verifies it against its last message, which is a SHA-256 checksum."""
+    """Writes a snapshot stream to `file`, and verifies the data.
+
+    The stream's last message is the SHA-256 checksum that the data must match.
+    """
     digest = hashlib.sha256()
     remaining = -1
     while True:

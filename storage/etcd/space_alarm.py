@@ -52,7 +52,8 @@ class SpaceAlarm:
         self.full = True
 
     async def check(self) -> None:
-        """Updates the state from the status of one etcd member, which works even without a quorum.
+        """Reads the status of one etcd member, and updates the alarm's state from it. This works even without
+        a quorum.
 
         If the request fails, the state is left unchanged.
         """

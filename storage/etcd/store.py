@@ -191,7 +191,7 @@ class EtcdStore:
         return revision
 
     async def check_not_compacted(self, revision: int) -> None:
-        """Checks that `revision` can still be read. Raises Expired if it can't, or Unavailable."""
+        """Checks that `revision` can still be read, and raises Expired if it can't. Can also raise Unavailable."""
         try:
             await self._get(PROGRESS_KEY, revision, keys_only=True)
         except FutureRevision as error:
@@ -276,10 +276,9 @@ class EtcdStore:
                     yield revision
 
     async def write_progress_key(self) -> int:
-        """Writes a dummy key, so that every live watch receives an event, and returns the revision of the
-        write.
+        """Writes a dummy key, so that every live watch receives an event.
 
-        Raises Unavailable.
+        Returns the revision of the write. Raises Unavailable.
         """
         return await self.put(PROGRESS_KEY, b"{}")
 

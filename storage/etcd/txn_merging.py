@@ -202,7 +202,11 @@ class Group:
         epoch_revision: int,
         write_id_compares: Sequence[bytes] = (),
     ) -> bytes:
-        """Returns the JSON request for the Txn. It compares the epoch key, `write_id_compares` and then the guards."""
+        """Returns the JSON request for the Txn.
+
+        The request's compares are in this order: the one for the epoch key, `write_id_compares`, and the
+        guards.
+        """
         operations: list[bytes] = []
         for member in self.members:
             for head, rest in member.writes:
@@ -231,7 +235,10 @@ class Group:
         )
 
     def committed(self, revision: int) -> Iterable[tuple[Pending, Committed]]:
-        """Yields each of the group's transactions with its result, given that the group was applied at `revision`."""
+        """Yields a (transaction, result) pair for each member of the group.
+
+        `revision` is the revision at which etcd applied the group.
+        """
         position = 0
         for member in self.members:
             stored: dict[str, Record] = {}

@@ -15,8 +15,8 @@ The progress key is only written if other tenants advance the revision, so a ser
 never writes it.
 
 A watch that starts at exactly the compacted revision silently misses the deletes in that revision (observed
-with etcd 3.4.23 and 3.5.1). So before the first event is passed on, the revision before the start is read,
-which fails if that revision has been compacted.
+with etcd 3.4.23 and 3.5.1). To detect this, the watch reads the revision just before its start revision. It
+does so before it passes on any event. The read fails if that earlier revision has been compacted.
 
 The watch asks etcd to split large responses into fragments. Otherwise, if it starts far in the past, etcd
 sends a thousand revisions in one message, which can be a single 100 MB line of JSON after seconds of silence.
@@ -89,7 +89,7 @@ class EtcdWatch:
             check_revision(self._last, await self._store.current_revision())
 
     async def next(self) -> Sequence[RawRevision]:
-        """Waits for the next message from etcd, and returns the revisions that it completes, each with its
+        """Waits for the next message from etcd. Returns the revisions that are now complete, each with its
         events.
 
         The result can be empty, for example after a silence. A revision without events is a progress

@@ -7,9 +7,9 @@ This package knows nothing about API requests and does no I/O. It consists of:
     library     defines the functions and operators, each with its cost
     evaluation  keeps the state of an evaluation and enforces its cost limit
 
-Expressions run on objects that clients control. For that reason, every step is charged a cost before it runs,
-in proportion to its worst-case time and memory. JSON values are used without conversion, so the parts of an
-object that an expression doesn't read cost nothing.
+Expressions run on objects that clients control. To limit the work that a client can cause, every step is
+charged a cost before it runs. The cost is proportional to the step's worst-case time and memory. JSON values
+are used without conversion, so an expression pays only for the fields that it reads.
 
 Names and argument counts are checked at compile time, and types are checked at run time. Decision 42 explains
 why we don't use an existing library.

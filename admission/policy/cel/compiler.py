@@ -40,7 +40,7 @@ from admission.policy.cel.syntax import Expr, parse
 
 @dataclass(frozen=True, slots=True)
 class Dialect:
-    """A variant of CEL, which determines the functions that expressions may call.
+    """A variant of CEL. The dialect determines which functions an expression may call.
 
     `functions` is keyed by function name and number of parameters. If `full_paths` is set, an error about a
     missing field gives its full path, such as `object.spec.size`. Otherwise it gives only `size`, as cel-go
@@ -172,7 +172,7 @@ def _alternative(node: Expr, scope: _Scope) -> Evaluate:
 
 
 def _item(node: Expr, scope: _Scope) -> tuple[Evaluate, bool]:
-    """Compiles a list item or a map key. Returns the compiled item, and whether it is marked as optional with `?`."""
+    """Compiles a list item or a map key. Returns a pair: the closure, and whether a `?` marks the node as optional."""
     marked = node.kind == "optional_item"
     return _compile(node.operands[0] if marked else node, scope), marked
 

@@ -1,4 +1,4 @@
-"""Validates webhook and policy configurations, covering the rules that their schemas can't express.
+"""Checks webhook and policy configurations for errors that schema validation can't detect.
 
 The functions assume that the objects have already passed schema validation.
 """
@@ -53,7 +53,10 @@ def _can_match(rule: Object, name: str, served: Sequence[Resource]) -> bool:
 
 
 def _matchers(obj: Object) -> Iterator[tuple[str, Object]]:
-    """Yields the field path and value of each section of the object that contains rules and selectors."""
+    """Yields a (field path, section) pair for each section that contains rules and selectors.
+
+    Such a section is a webhook, `spec.matchConstraints` or `spec.matchResources`.
+    """
     for index, webhook in enumerate(obj.get("webhooks", ())):
         yield f"webhooks[{index}]", webhook
     for field in ("matchConstraints", "matchResources"):

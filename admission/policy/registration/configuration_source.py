@@ -39,7 +39,7 @@ class ParamKind:
 
 @valueclass
 class Params:
-    """The objects of a parameter kind, in any order, and whether that kind is namespaced."""
+    """The parameter objects of one kind, in any order. `namespaced` says whether the kind is namespaced."""
 
     objects: Sequence[Object]
     namespaced: bool
@@ -64,7 +64,7 @@ class ConfigurationSource(Protocol):
         ...
 
     async def params(self, kind: ParamKind, namespace: str) -> Params:
-        """Returns the objects of a kind in `namespace`, or all of them if the kind is cluster-scoped.
+        """Returns the `kind` objects in `namespace`. For a cluster-scoped kind, `namespace` is ignored.
 
         Raises StatusError if the kind does not exist or cannot be read.
         """
@@ -95,7 +95,7 @@ class Followers:
             changed(self._known[kind])
 
     def publish(self, kind: str, objects: Iterable[Object]) -> None:
-        """Replaces all objects of a kind, and calls the callbacks registered for it if anything has changed."""
+        """Replaces all objects of a kind. If anything has changed, calls the callbacks for that kind."""
         ordered = sorted(objects, key=lambda obj: obj["metadata"]["name"])
         if ordered != self._known.get(kind):
             self._known[kind] = ordered

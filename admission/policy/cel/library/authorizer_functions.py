@@ -52,8 +52,9 @@ class DecisionNeeded(Exception):
 
 @valueclass
 class _CheckBuilder:
-    """An authorization check that an expression is building, along with the decisions that have been obtained
-    so far.
+    """An authorization check that an expression is still building.
+
+    `decisions` contains the authorizer's answers to earlier checks.
     """
 
     decisions: Mapping[AccessCheck, AccessDecision] = field(compare=False)

@@ -25,8 +25,7 @@ from admission.policy.cel.library.overloads import Overload
 def _ordered(frame: Frame, items: list[Any], passes: int = 1) -> list[Any]:
     """Checks that the items can be compared with each other, and returns them unchanged.
 
-    It also charges for the comparisons that the caller is about to make, which is `passes` comparisons per
-    item.
+    It also charges in advance for the caller's comparisons. `passes` is the number of comparisons per item.
     """
     frame.charge(12 + len(items) * (2 + passes) // 3)
     kinds = set(map(type, items))
@@ -38,7 +37,7 @@ def _ordered(frame: Frame, items: list[Any], passes: int = 1) -> list[Any]:
 
 
 def sorted_by(frame: Frame, items: list[Any], keys: list[Any]) -> list[Any]:
-    """Returns the items sorted by the corresponding entries of `keys`."""
+    """Returns the items in the order of their sort keys. The sort key of `items[i]` is `keys[i]`."""
     _ordered(frame, keys, passes=len(keys).bit_length())
     return [items[at] for at in sorted(range(len(keys)), key=keys.__getitem__)]
 

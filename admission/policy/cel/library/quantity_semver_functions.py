@@ -1,4 +1,4 @@
-"""Kubernetes' libraries for quantities and semantic versions, which share their comparison methods."""
+"""Kubernetes' libraries for quantities and semantic versions. The two types have the same comparison methods."""
 
 import re
 from dataclasses import dataclass
