@@ -42,9 +42,9 @@ class BillRow:
     """One row of the bill: either the spending of a group, or a correction to that spending.
 
     `name` identifies the group. It is a namespace, a label value (empty if the label is missing) or a quota's
-    `namespace/name`. `rounded_cost` is rounded to whole cents in such a way that the rows add up to the
-    total. `net` is the group's spending after its corrections. `day` is only set if the bill is broken down
-    by day, and `labels` only if it is grouped by namespace.
+    `namespace/name`. `rounded_cost` is rounded to whole cents. The rounding ensures that the rows still add
+    up to the total. `net` is the group's spending after its corrections. `day` is only set if the bill is
+    broken down by day. `labels` is only set if the bill is grouped by namespace.
     """
 
     name: str
@@ -79,9 +79,9 @@ class Bill:
     """The spending during `period`, as the server computed it at the time `as_of`.
 
     * `quota` (as `namespace/name`) and `namespace` are set if the bill covers only that quota or namespace.
-    * `units` contains the unit of every metric with any spending, starting with the cost.
+    * `units` contains the unit of each metric that has any spending. The cost comes first.
     * `restricted` contains the metrics that have a limit or a budget.
-    * `total`, `days` and `in_use_total` are absent if the bill is grouped by quota, because such rows
+    * `total`, `days` and `in_use_total` are absent if the bill is grouped by quota, because quotas can
       overlap.
     * `in_use` is empty unless the period includes today.
     * `next_page` is the continue token if a daily bill has more pages.
@@ -128,9 +128,11 @@ class Bill:
         return self.group_by.removeprefix(LABEL_PREFIX)
 
     def exported(self) -> list[list[str]]:
-        """Returns a header and the rows for a spreadsheet, with a column of plain numbers for each metric.
+        """Returns the bill as spreadsheet rows, starting with a header. Each metric has a column of plain
+        numbers.
 
-        There is no row for the total, so that a column can be summed. The plugin and the web UI export the same file.
+        There is no row for the total, so that a column can be summed. The plugin and the web UI export the
+        same file.
         """
         units = self.units.items()
         titles = [f"{metric} {unit.name_over_time}".strip() for metric, unit in units]

@@ -6,9 +6,9 @@ The server offers the same data at three endpoints, each of which requires a dif
     namespaces/NS/bills                     one namespace, from the day on which it was created
     namespaces/NS/quotas/NAME/usage         the spending under one existing quota
 
-A query tries them from the widest to the narrowest. A user who may only read some quotas gets a separate bill
-for each of the top-most ones. Those bills may overlap, so clients show them one after the other and never add
-them up.
+A query tries them from the widest to the narrowest. Some users may only read certain quotas. They get a
+separate bill for each of those quotas, unless a parent's bill already includes it. Those bills may overlap,
+so clients show them one after the other and never add them up.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -110,8 +110,8 @@ async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> l
     """Returns as much of the bill as the user may read.
 
     Normally the list contains a single bill. If the user may not read that bill, they get partial bills
-    instead: one for each of the top-most quotas that they may read, and one for their own namespace. Raises
-    Forbidden if they may not read those either.
+    instead. These are the bills from `read_quota_bills`, and the bill of their own namespace. Raises
+    Forbidden if they may not read the partial bills either.
     """
     try:
         return [await read_bill(asker, query, past=past)]
@@ -130,9 +130,9 @@ async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> l
 
 
 async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
-    """Returns a separate bill for each of the top-most quotas that the user may read.
+    """Returns a separate bill for each quota that the user may read.
 
-    Their child quotas are skipped, because a parent's bill already includes them.
+    A quota is skipped if the bill of one of its ancestors already includes it.
     """
     return await read_topmost_quotas(
         asker, lambda quota: read_bill(asker, replace(query, quota=quota), past=past)
@@ -142,10 +142,12 @@ async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False
 async def read_topmost_quotas(asker: Asker, read: Callable[[QuotaKey], Awaitable[T]]) -> list[T]:
     """Calls `read` for the top-most quotas that the user may read, and returns the results.
 
-    The search goes down each quota tree, and skips a quota's descendants once `read` has succeeded for it. It
-    starts with the parents of the user's own quotas, and with the quotas under which they may create
-    children. This is because a department admin may read the usage of their department's quota, but can't
-    list that quota.
+    The search goes down each quota tree. If `read` succeeds for a quota, that quota's descendants are
+    skipped.
+
+    The search starts above the user's own quotas, at their parents. It also starts at any quota under which
+    the user may create children. These starting points are needed for department admins, who may read the
+    usage of their department's quota but can't list that quota.
     """
     parents = {namespace_and_name(quota): parent_of(quota) for quota in await own_quotas(asker)}
     outside = {*filter(None, parents.values()), *await divisible_quotas(asker)} - parents.keys()
@@ -165,7 +167,8 @@ async def _first_allowed(asker: Asker, query: BillQuery, extra: dict[str, str], 
     """Tries each endpoint that can answer the query, and returns the first bill that the user is allowed to
     read.
 
-    If all endpoints are forbidden, it raises the error that concerns the requested quota or namespace.
+    If all endpoints are forbidden, this raises Forbidden. It prefers the error about the requested quota or
+    namespace to the error about the whole bill.
     """
     refusals = []
     for path, scope, namespace in _places(query, asker.home):
@@ -187,8 +190,8 @@ async def _first_allowed(asker: Asker, query: BillQuery, extra: dict[str, str], 
 def _places(query: BillQuery, home: str) -> Iterator[tuple[str, dict[str, str], str]]:
     """Yields the endpoints that can answer a bill query.
 
-    Each is a tuple of the URL path, the query parameters specific to it, and the namespace to which its
-    response is limited.
+    Each endpoint is a tuple (URL path, query parameters, namespace). The parameters are specific to that
+    endpoint. If the namespace is set, the response covers only that namespace.
     """
     quota = "/".join(query.quota or ())
     yield path_of(BILL.plural), {"quota": quota, "namespace": query.namespace}, query.namespace

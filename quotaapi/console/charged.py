@@ -102,12 +102,12 @@ class ChargedObject:
 
     @property
     def running(self) -> Mapping[str, int]:
-        """The part of the object's usage that is billed, because it is running. Maps each metric to nanos."""
+        """The object's running usage, in nanos for each metric. Only this part of its usage is billed."""
         return nanos_by_metric(self.item["running"]) if "running" in self.item else self.amounts
 
     @property
     def pending(self) -> Mapping[str, int]:
-        """The part of the object's usage that counts against quotas but isn't running. Maps each metric to nanos."""
+        """The object's pending usage, in nanos for each metric. This part counts against quotas, but isn't running."""
         return Counter(self.amounts) - Counter(self.running)
 
     def name_from(self, here: str) -> str:
@@ -151,7 +151,7 @@ def of_report_item(obj: Object) -> ChargedObject:
 def once_each(objects: Iterable[ChargedObject]) -> list[ChargedObject]:
     """Removes duplicates, which occur when several quotas report the same object.
 
-    A claim that has no owner inherits the owner of the Shoot that it belongs to.
+    If a claim belongs to a Shoot and has no owner, it gets the Shoot's owner.
     """
     unique = {obj.item["metadata"]["uid"]: obj for obj in objects}.values()
     owners = {obj.link: obj.owner for obj in unique if obj.type == CLUSTER}

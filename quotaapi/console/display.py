@@ -54,11 +54,11 @@ def unenforced(quotas: Iterable[RawAnyQuota]) -> list[tuple[str, str]]:
 def missing_quotas(
     bindings: Iterable[Object], applied: Iterable[RawAppliedQuota]
 ) -> list[tuple[str, str]]:
-    """Finds the bindings that refer to a quota that doesn't exist.
+    """Finds the bindings that refer to a nonexistent quota.
 
-    Users need to be told about these bindings, which would otherwise appear to be unlimited. The result
-    contains (binding, quota) pairs, with both names in the form `namespace/name`. `applied` must contain the
-    AppliedQuotas of the bindings' namespaces.
+    Users need to be told about these bindings. Otherwise the bindings would appear to be unlimited. The
+    result contains (binding, quota) pairs, with both names in the form `namespace/name`. `applied` must
+    contain the AppliedQuotas of the bindings' namespaces.
     """
     existing = {quota_of(applied_quota) for applied_quota in applied}
     return [
@@ -70,7 +70,9 @@ def missing_quotas(
 
 
 def time_words(moment: datetime) -> str:
-    """Formats a time as in `2027-03-31 14:05 UTC`. For 23:59:59 UTC, the end of a day, only the date is shown."""
+    """Formats a time as in `2027-03-31 14:05 UTC`. If the time is 23:59:59 UTC (the end of a day), only the
+    date is shown.
+    """
     utc = moment.astimezone(UTC)
     return f"{utc:%Y-%m-%d}" if is_end_of_day(utc) else f"{utc:%Y-%m-%d %H:%M} UTC"
 

@@ -1,5 +1,6 @@
-"""Reads trees of parent and child quotas, with each quota's limits, its usage, and the amounts given to its
-children.
+"""Reads trees of parent and child quotas.
+
+For each quota, a tree contains the limits, the usage, and the amounts given to child quotas.
 
 The server computes all amounts. They are read from the parent's UsageReport, because a department admin isn't
 allowed to read the parent Quota itself.
@@ -28,9 +29,9 @@ class DividedLimit:
     """A limit or a budget of one quota in a quota tree. Amounts are in nanos.
 
     `period` is the period of a budget, and is empty for a limit. `limit` applies to all of the quota's
-    namespaces together, and includes the `granted` amount. `per_namespace` is None unless the quota has
+    namespaces together. It includes the `granted` amount. `per_namespace` is None unless the quota has
     `scope: project`. `used` is None if the usage is unknown. `given` is the amount given to child quotas, or
-    None if there are none.
+    None if there are no children.
     """
 
     metric: str
@@ -97,7 +98,8 @@ class Tree:
     def columns(self) -> list[DividedLimit]:
         """The limits and budgets that get a column when the tree is shown as a table.
 
-        There is one for each combination of metric and period that a parent quota in the tree restricts.
+        Only the limits and budgets of parent quotas get a column. Those with the same metric and period share
+        one.
         """
         found: dict[tuple[str, str], DividedLimit] = {}
         for branch in self.branches:
@@ -108,7 +110,7 @@ class Tree:
 
 
 async def read_trees(asker: reader.Asker, quotas: Sequence[RawQuota]) -> list[Tree]:
-    """Returns the quota trees that the given Quotas belong to, either as a parent or as a child.
+    """Returns every quota tree in which one of the given Quotas is a parent or a child.
 
     Trees that the user may not read are left out. Raises KubeError.
     """

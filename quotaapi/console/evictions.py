@@ -52,8 +52,8 @@ async def read_evictions(asker: Asker, quotas: Iterable[RawAnyQuota]) -> Evictio
     """Returns the upcoming evictions that the given quotas cause. Raises KubeError.
 
     Pass a Quota to get the pods in all of its namespaces, or an AppliedQuota to get the pods in its own
-    namespace. Quotas without `whenSpent: Evict` are skipped without an API request, and reports that the user
-    may not read are left out.
+    namespace. Quotas without `whenSpent: Evict` are skipped without an API request. A quota is also skipped
+    if the user may not read its usage report.
     """
     pods: set[Eviction] = set()
     complete = True

@@ -21,7 +21,8 @@ class Bound:
     """The latest expiration time that a quota allows for a Shoot.
 
     If the bound comes from the quota's maximum cluster lifetime, `days` is that lifetime. If it comes from a
-    spent budget, `days` is 0. Users who may update the quota can extend a Shoot beyond the bound.
+    spent budget, `days` is 0. A user can extend a Shoot beyond the bound if they have permission to update
+    the quota.
     """
 
     quota: tuple[str, str]
@@ -51,8 +52,8 @@ def bounds_of(shoot: Object, applied: Iterable[RawAppliedQuota]) -> list[Bound]:
 def expiration_on(day: date, expires: datetime, bound: Bound | None) -> datetime:
     """Returns the new expiration time for a Shoot that is extended until `day`.
 
-    Normally the Shoot keeps the time of day of its current expiration, `expires`. If `day` is the last day
-    that `bound` allows, the bound's exact time is returned instead.
+    Normally the Shoot keeps the time of day of its current expiration, `expires`. If `bound.latest` falls on
+    `day`, that exact time is returned instead.
     """
     if bound is not None and bound.latest.date() == day:
         return bound.latest

@@ -121,8 +121,9 @@ def label_of(path: str) -> str:
 
 
 def _of_fields(causes: Sequence[Object]) -> list[Fault]:
-    """Converts the field errors among a Status's causes to Faults. Paths are truncated, because a webhook can
-    send any text.
+    """Returns a Fault for each cause of a Status that is a field error.
+
+    Long field paths are truncated, because a webhook can send any text.
     """
     return [
         Fault(text_at(cause, "message"), text_at(cause, "field")[:1000])

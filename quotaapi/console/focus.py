@@ -54,10 +54,11 @@ _PROVIDER: Final = "quotaapi"
 
 
 def focus_rows(page: Bill, currency: str) -> Iterator[list[str | None]]:
-    """Yields a FOCUS row, in the order of `COLUMNS`, for each row of a bill that has a cost. None represents
-    a null.
+    """Converts the rows of a bill to FOCUS rows. Rows without a cost are skipped.
 
-    `page` is one page of a bill, which must be grouped by namespace and by day. `currency` is an ISO 4217
+    The cells of each row are in the order of `COLUMNS`. None represents a null.
+
+    `page` is one page of a bill. The bill must be grouped by namespace and by day. `currency` is an ISO 4217
     code.
     """
     for row in page.rows:

@@ -71,8 +71,8 @@ def of_quota(
     `in_namespaces` contains the quota's AppliedQuotas, or is None if the user may not read them.
 
     With `scope: project`, every namespace has its own usage, so the result shows the worst case. For each
-    limit, that is the namespace that is closest to it. For each budget, it is the namespace that runs out
-    first.
+    limit, it shows the namespace that is closest to the limit. For each budget, it shows the namespace that
+    runs out first.
     """
     currency = currency or currency_of(*in_namespaces or ())
     ledgers: list[RawAnyQuota] = [with_currency(quota, currency), *(in_namespaces or ())]
@@ -109,7 +109,7 @@ def of_namespace(applied: RawAppliedQuota, now: datetime) -> Fullness:
 
 
 def in_use(in_namespaces: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
-    """Returns the AppliedQuotas whose namespace has at least one object that counts against the quota."""
+    """Returns the AppliedQuotas that are in use, which means that at least one object counts against them."""
     return [
         applied
         for applied in in_namespaces
@@ -120,7 +120,7 @@ def in_use(in_namespaces: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
 def _rank(limit: AppliedLimit) -> tuple[str, bool, int, int, int]:
     """Returns a sort key that puts the namespace with the highest usage last.
 
-    If the usage is equal, the namespace with the lowest limit comes last. An unused quota therefore shows its
-    base limit, rather than one that a grant has raised.
+    If the usage is equal, the namespace with the lowest limit comes last. The last namespace is the one that
+    is shown. So an unused quota shows its base limit, even if a grant has raised the limit in some namespace.
     """
     return limit.metric, limit.level == "over", limit.percent, limit.used_nanos, -limit.limit.nanos

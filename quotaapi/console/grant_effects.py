@@ -1,8 +1,11 @@
-"""Describes how granting a quota request would change a namespace's limits, and whether its other quotas have
-enough headroom.
+"""Describes what would happen if a quota request were granted.
+
+It says how the namespace's limits would change, and whether the namespace's other quotas have enough
+headroom.
 
 The web UI and the plugin show the same sentences before an administrator decides. Only the server can tell
-whether a grant overcommits a parent quota, so both also show the warnings from a dry run.
+whether a grant overcommits a parent quota, so the web UI and the plugin also show the warnings from a dry
+run.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -32,9 +35,9 @@ from quotaapi.console.names import metric_word, quota_name_of
 
 @dataclass(frozen=True, slots=True)
 class OtherLimit:
-    """A sentence about a second quota that limits the same metric as the quota being raised.
+    """A sentence about another quota's limit on the requested metric.
 
-    `enough` is true if that second quota would let the namespace use the whole grant.
+    `enough` is true if that other quota would let the namespace use the whole grant.
     """
 
     text: str

@@ -28,11 +28,12 @@ from quotaapi.console.names import quota_name_of
 
 @dataclass(frozen=True, slots=True)
 class Headroom:
-    """The remaining quota of a namespace, for objects that use one of the `bindings`.
+    """The quota that remains for a namespace's objects if they use one of the `bindings`.
 
     If `bindings` is empty, it describes objects that use no binding. `quotas` are the AppliedQuotas that
     apply, and `limits` contains the tightest limit for each metric. If `closed` is true, nothing can be
-    created with these bindings, because they are being deleted or refer to a quota that doesn't exist yet.
+    created with these bindings. Either they are being deleted, or they refer to a quota that doesn't exist
+    yet.
     """
 
     bindings: Sequence[str]
@@ -54,9 +55,9 @@ class Headroom:
 
     @property
     def spent(self) -> list[AppliedBudget]:
-        """The budgets that are used up, in quotas with the action Deny.
+        """The budgets that are used up. Only quotas with the action Deny are considered.
 
-        The usage of their metrics can't increase, even if the limits would allow it.
+        The usage of a metric can't increase once its budget is used up, even if the limits would allow it.
         """
         denying = [quota for quota in self.quotas if action_of(quota) is Action.DENY]
         return [budget for budget in applied_budgets(denying) if budget.use.is_exhausted]
@@ -80,8 +81,9 @@ def bindings_of(quota: RawAppliedQuota) -> set[str]:
 def headroom_of(
     applied: Sequence[RawAppliedQuota], binding: str = "", bindings: Iterable[Object] = ()
 ) -> Headroom:
-    """Returns a namespace's remaining quota when it uses the named binding, or no binding if the name is
-    empty.
+    """Returns a namespace's remaining quota for one binding.
+
+    `binding` is the binding's name. If it is empty, the result is for objects that use no binding.
 
     `applied` and `bindings` are the namespace's AppliedQuotas and bindings. `bindings` may be omitted if the
     user can't read them.
@@ -111,9 +113,10 @@ def headroom_by_binding(
 ) -> list[Headroom]:
     """Returns a namespace's remaining quota for each of its bindings.
 
-    To keep the list short, bindings with the same quotas share one entry. If there are several entries, a
-    metric that no binding's quota limits isn't repeated in each of them. It goes into a final entry, which
-    has no bindings.
+    To keep the list short, bindings with the same quotas share one entry.
+
+    Some metrics are only limited by quotas that select the namespace by its labels. If there are several
+    entries, these metrics aren't repeated in each one. They go into a final entry, which has no bindings.
     """
     names = {binding["metadata"]["name"] for binding in bindings}.union(*map(bindings_of, applied))
     groups: defaultdict[object, list[Headroom]] = defaultdict(list)
@@ -138,10 +141,10 @@ def headroom_by_binding(
 
 
 def quota_to_request(found: Iterable[Headroom]) -> str:
-    """Suggests the quota for which a namespace should request an increase.
+    """Suggests which quota a namespace should ask to have raised.
 
     It looks at the tightest limits and at all budgets, and picks the quota with the highest percentage used.
-    Returns its `namespace/name`, or "" if none of the quotas can be raised by a request.
+    Returns that quota's `namespace/name`, or "" if none of the quotas can be raised by a request.
     """
     usable = [headroom for headroom in found if not headroom.closed]
     restrictions: list[AppliedLimit | AppliedBudget] = []
@@ -154,7 +157,7 @@ def quota_to_request(found: Iterable[Headroom]) -> str:
 
 
 def grants_of(headroom: Headroom, requests: Iterable[RawQuotaRequest]) -> list[RawQuotaRequest]:
-    """Returns the granted QuotaRequests that raise the limits in `headroom`, sorted by when they end."""
+    """Returns the granted QuotaRequests that raise the limits in `headroom`. The grant that ends first comes first."""
     quotas = set(map(quota_of, headroom.quotas))
     metrics = {limit.metric for limit in headroom.limits}
 

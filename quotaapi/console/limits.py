@@ -36,8 +36,9 @@ _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 @dataclass(frozen=True, slots=True)
 class _Restriction:
-    """The base class for limits and budgets. `quota` is the quota that sets it, and `name` is the metric's
-    name there.
+    """The base class for limits and budgets.
+
+    `quota` is the quota that sets the limit or budget. `name` is the metric's name, as written in that quota.
     """
 
     quota: RawAnyQuota
@@ -63,7 +64,7 @@ class _Restriction:
 
     @property
     def namespace(self) -> str:
-        """The namespace whose usage this describes, or "" if it describes all of the quota's namespaces together."""
+        """The namespace that the usage belongs to. It is "" if the usage is the total of all the quota's namespaces."""
         is_own = _is_applied(self.quota) and not self.shared
         return text_at(self.quota, "metadata", "namespace") if is_own else ""
 
@@ -116,7 +117,9 @@ class AppliedLimit(_Restriction):
         return "full" if self.percent == 100 else "near" if self.percent >= self.warn_at else "ok"
 
     def pending_share(self, pending: Mapping[str, int]) -> float:
-        """Returns the share of the usage that is pending, from 0 to 1. `pending` has the nanos of each metric."""
+        """Returns the share of the usage that is pending, from 0 to 1. `pending` maps each metric to its
+        pending usage, in nanos.
+        """
         return min(1, pending.get(self.metric, 0) / self.used_nanos) if self.used_nanos else 0
 
     def texts(self, *more: int) -> list[str]:
@@ -217,7 +220,7 @@ class AppliedBudget(_Restriction):
     def _floor(self, nanos: int) -> int:
         """Rounds an amount down for display, so that a budget never looks spent before it is.
 
-        For large budgets that are measured in hours, the amount is rounded to a whole number.
+        If the budget is large and is measured in hours, the amount is rounded to a whole number.
         """
         unit = self.use.unit.nanos
         whole = self.metric != COST and self.use.hard >= 100 * unit and self.use.hard % unit == 0

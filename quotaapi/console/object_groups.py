@@ -112,8 +112,9 @@ def _report_paths(scope: BillQuery) -> tuple[str, ...]:
 
 
 async def _under_quota(asker: Asker, scope: BillQuery, grouping: ObjectGrouping) -> RawUsageReport:
-    """Reads the groups from the quota's UsageReport, which also covers the objects that are charged through
-    bindings.
+    """Reads the groups from the quota's UsageReport.
+
+    That report also covers the objects that are charged through bindings.
     """
     parameters = (
         ("groupBy", grouping.by),

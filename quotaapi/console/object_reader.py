@@ -67,11 +67,11 @@ clusters or databases.
 
 @dataclass(frozen=True, slots=True)
 class ChargedObjects:
-    """The objects that count against quotas, with notes on which kinds of objects may be missing.
+    """The objects that count against quotas. Some kinds of objects may be incomplete.
 
     `cut` and `unlisted` name kinds of objects, such as "pods". A kind is in `cut` if there were too many
-    objects to read them all. It is in `unlisted` if the objects weren't listed, for example for lack of
-    permission, and are therefore only known from usage reports.
+    objects to read them all. A kind is in `unlisted` if its objects are only known from usage reports. That
+    happens, for example, if the user may not list them.
     """
 
     objects: Sequence[ChargedObject]
@@ -139,8 +139,9 @@ async def findable(
     quotas: Sequence[ReadOnlyObject] | None = None,
     largest_by: str = "",
 ) -> ChargedObjects:
-    """Reads the charged objects for a search. All objects called `name` are included, even if the result is
-    truncated.
+    """Reads the objects that count against quotas, so that they can be searched.
+
+    All objects called `name` are included, even if the result is truncated.
     """
     found = await charged(asker, queries, namespace=namespace, quotas=quotas, largest_by=largest_by)
     name = name.strip()

@@ -14,7 +14,8 @@ from apis.meta.types.times import parse_rfc3339
 
 @dataclass(frozen=True, slots=True)
 class TeamLimit:
-    """A limit that applies to all of one team's usage and to nobody else's.
+    """A limit that covers exactly one team. All of the team's usage counts against it, and nobody else's
+    does.
 
     `state` is the state that the API reports, such as NearLimit.
     """

@@ -1,8 +1,8 @@
 """Reads quotas and their usage for the web UI and the plugin, in whichever way the user's permissions allow.
 
 Usage comes from only two sources: AppliedQuotas and UsageReports. Team members and cluster operators list the
-objects in a namespace directly. A quota owner who has no permissions in that namespace gets the same data
-from the usage reports of their quotas.
+objects in a namespace directly. A quota owner may have no permissions in that namespace. They then get the
+same data from the usage reports of their quotas.
 
 An empty `namespace` means all namespaces. All functions may raise KubeError.
 """
@@ -104,8 +104,8 @@ async def own_quotas(asker: Asker, namespace: str = "") -> list[RawQuota]:
 async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
     """Returns the quotas under which a department admin may create child quotas.
 
-    The result is empty for a user who may list quotas in all namespaces, because they can find these quotas
-    themselves.
+    The result is empty if the user may list quotas in all namespaces. Such a user can find these quotas in
+    that list.
     """
     if asker.everywhere or not asker.home:
         return []
@@ -137,7 +137,9 @@ def _applied_quotas(usage_reports: Iterable[Object]) -> list[RawAppliedQuota]:
 
 
 async def _paths_by_quota(asker: Asker, namespace: str) -> dict[QuotaKey, str] | None:
-    """Maps each quota that applies to a namespace to the path of its report for that namespace.
+    """Returns the paths of a namespace's usage reports, keyed by quota.
+
+    There is one report for each quota that applies to the namespace.
 
     Returns None if the user may not list the namespace's AppliedQuotas.
     """
@@ -150,8 +152,8 @@ async def _paths_by_quota(asker: Asker, namespace: str) -> dict[QuotaKey, str] |
 async def report_paths(asker: Asker, namespace: str = "") -> tuple[str, ...]:
     """Returns the path of one usage report for each quota that applies to a namespace.
 
-    If `namespace` is empty, the user's home namespace is used, and the reports of the quotas that the user
-    owns are added.
+    If `namespace` is empty, the user's home namespace is used. The result then also includes the reports of
+    the user's own quotas.
     """
     paths = await _paths_by_quota(asker, namespace or asker.home)
     if paths is None or not namespace:
@@ -168,8 +170,8 @@ async def currency(
 ) -> str:
     """Returns the installation's currency, or "" if it has none.
 
-    Every UsageReport contains the currency, so this reads one report, either for `quotas` or for a quota in
-    the namespace.
+    Every UsageReport contains the currency, so this reads just one report. It uses the first of the `quotas`
+    or, if there are none, one of the namespace's quotas.
     """
     paths = (
         (usage_path(*namespace_and_name(quotas[0])),)
@@ -308,8 +310,9 @@ async def bindings_for(asker: Asker, quota: RawQuota) -> list[Object] | None:
 async def _reported(
     asker: Asker, quotas: Sequence[RawQuota], part: str, namespace: str = ""
 ) -> list[Object] | None:
-    """Returns the `requests` or `bindings` from the quotas' usage reports, without duplicates, or None if no
-    report may be read.
+    """Returns the `requests` or `bindings` from the quotas' usage reports, without duplicates.
+
+    Returns None if the user may not read any of the reports.
     """
     found = await reports(asker, map(namespace_and_name, quotas), include=part, project=namespace)
     return _unique([item for report in found for item in report[part]]) if found else None

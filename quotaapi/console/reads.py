@@ -59,7 +59,8 @@ class ListRead:
 
     The web UI's live updates normally watch the list. If `watched` is false, they refresh it periodically
     instead. A resource that the server computes on demand can't be watched. For such a resource, set
-    `follows` to another resource that changes whenever this list does, and that one is watched instead.
+    `follows` to another resource, which is then watched instead. That other resource must change whenever
+    this list does.
     """
 
     visitor: Caller

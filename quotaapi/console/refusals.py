@@ -60,10 +60,10 @@ class Exceeded:
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """The API requests from one workload that were refused on one day.
+    """One workload's refused API requests on one day.
 
     * `action` is Warn if the requests weren't actually refused, but were admitted with a warning.
-    * `workload` is empty in the row that combines all workloads that have no row of their own.
+    * `workload` is empty in a combined row. That row covers all workloads that have no row of their own.
     * `exceeded` contains the limits and budgets that were exceeded, and is never empty.
     * `body` is the item as the server returned it.
     """
@@ -158,7 +158,7 @@ def _newest_first(answers: Iterable[Sequence[RawRefusal]]) -> list[Refusal]:
 def _joined(answers: Iterable[Sequence[RawRefusal]]) -> list[RawRefusal]:
     """Merges responses that may overlap, without counting any refusal twice.
 
-    For each namespace, it only keeps the refusals from the response with the highest count for that
+    Each namespace's refusals are taken from just one response: the one with the highest count for that
     namespace.
     """
     best: dict[str, list[RawRefusal]] = {}
@@ -180,8 +180,8 @@ async def _answers(
 ) -> list[list[RawRefusal]]:
     """Returns the server's responses to a query for refusals.
 
-    Normally there is one response. If the user may not make that query, there are partial responses instead,
-    for their own quotas and their own namespace. Raises Forbidden if they may not read those either.
+    Normally there is one response. If the user may not make that query, they get partial responses instead.
+    These cover their own quotas and their own namespace. Raises Forbidden if they may not read those either.
     """
     try:
         return [await _first_allowed(asker, query, extra)]
@@ -212,7 +212,8 @@ async def _first_allowed(
     """Tries each endpoint that can answer the query, and returns the first list of refusals that the user is
     allowed to read.
 
-    If all endpoints are forbidden, it raises the error that concerns the requested quota or namespace.
+    If all endpoints are forbidden, this raises Forbidden. It prefers the error about the requested quota or
+    namespace to the error about all namespaces.
     """
     errors = []
     days = query.period.parameters if query.period else {}

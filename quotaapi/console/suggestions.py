@@ -117,7 +117,11 @@ def suggest(
 
 
 def limit_for(metric: str, used_nanos: int, headroom_percent: int) -> str:
-    """Returns the usage plus the headroom, rounded up to a whole number with two significant digits. Sizes are in Gi."""
+    """Returns a suggested limit: the usage plus the headroom.
+
+    The limit is rounded up to a whole number with at most two significant digits. For example, 123 becomes
+    130. Sizes are in Gi.
+    """
     unit = NANOS * (_GIBIBYTE if is_size(metric) else 1)
     whole = _divide_up(used_nanos * (100 + headroom_percent), 100 * unit)
     step = 10 ** max(len(str(whole)) - 2, 0)
@@ -129,10 +133,10 @@ def _divide_up(dividend: int, divisor: int) -> int:
 
 
 def _default_metrics(usage: Iterable[InUse]) -> list[str]:
-    """Returns the metrics to limit by default: CPU and memory requests, and each built-in kind of GPU that
-    any pod uses.
+    """Returns the metrics to limit by default.
 
-    Other resource names are ignored. Otherwise, one tenant could invent names that would then appear in every
+    CPU and memory requests are always included. A built-in kind of GPU is included if any pod uses it. Other
+    resource names are ignored. Otherwise, one tenant could invent names that would then appear in every
     team's quota.
     """
     # Plain `gpu` counts machines, and has no slash.
@@ -144,8 +148,8 @@ def _default_metrics(usage: Iterable[InUse]) -> list[str]:
 def _groups(
     query: SuggestionQuery, usage: Iterable[InUse], labels: Mapping[str, Mapping[str, str]]
 ) -> dict[str, _Group]:
-    """Groups namespaces by the value of the query's label. Namespaces that lack the label but have usage are
-    grouped under "".
+    """Groups namespaces by the value of the query's label. If a namespace has usage but lacks the label, it
+    goes into the group "".
     """
 
     def value_of(namespace: str) -> str:

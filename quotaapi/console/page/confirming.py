@@ -13,7 +13,9 @@ DRY_RUN: Final = {"dryRun": "All"}
 
 
 def version(obj: ReadOnlyObject) -> dict[str, str]:
-    """Returns a hidden form field with a fingerprint of the object's spec, which is used to detect concurrent edits."""
+    """Returns a hidden form field that is used to detect concurrent edits. It contains a fingerprint of the
+    object's spec.
+    """
     return {"version": fingerprint(obj["spec"])}
 
 
@@ -30,7 +32,7 @@ def require_unchanged(visit: Visit, obj: ReadOnlyObject) -> None:
 def spec_writer(
     visit: Visit, plural: str, old: ReadOnlyObject, new: ReadOnlyObject, *more: Object
 ) -> Callable[..., Awaitable[KubeResponse]]:
-    """Returns a function that replaces the spec of the object named in the URL with `new`.
+    """Returns a function that sets an object's spec to `new`. The object is the one named in the URL.
 
     The update fails if the stored spec is no longer `old`. `more` are additional JSON patch operations.
     """
@@ -58,8 +60,7 @@ def goes_ahead(visit: Visit, effects: Sequence[str]) -> bool:
 
 
 def confirmation(visit: Visit) -> str:
-    """Returns the value that the confirm button submits, which is a fingerprint of the form's non-empty
-    fields.
+    """Returns the value of the confirm button. It is a fingerprint of the form's non-empty fields.
 
     If the user edits the form afterwards, the fingerprint no longer matches, and they have to confirm again.
     """

@@ -138,7 +138,7 @@ def approver_command(user: str) -> str:
 
 
 def usual_first(items: Iterable[T], attribute: str = "") -> list[T]:
-    """Sorts well-known metrics, which have a display name, before all others.
+    """Sorts the items so that well-known metrics come first. A metric is well-known if it has a display name.
 
     The items are either metric names, or objects that have a metric name in `attribute`.
     """

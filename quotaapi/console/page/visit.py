@@ -48,8 +48,8 @@ class Visit:
 
     * `form` contains the posted fields, or a form's initial values.
     * `error` says why the view or its form failed.
-    * `reads` is only set during live updates. `outdated` then contains a task for each list that was read,
-      which finishes when that list changes.
+    * `reads` is only set during live updates. `outdated` then contains a task for each list that was read.
+      Each task finishes when its list changes.
     * `everywhere` is true if the user may list quotas in all namespaces. Otherwise, `home` is the namespace
       in which they work, if that is known.
     * `has_profiles` is true if the installation has CloudProfiles. Without them, the web UI doesn't mention

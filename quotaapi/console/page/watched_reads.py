@@ -1,13 +1,13 @@
 """Caches the lists that open browser tabs have read, until those lists change.
 
-Each cached list has a task that finishes when the list is out of date. That happens at the first event of a
-watch from the list's resourceVersion, when that watch fails, or after a minute. The list is then dropped, and
-the views that were waiting for the task read it again. This way, watch events never have to be interpreted,
-and searching or paging doesn't read a long list again.
+Each cached list has a task that finishes when the list is out of date. The task watches the list, starting at
+its resourceVersion. It finishes when the first event arrives, when the watch fails, or after a minute. The
+list is then dropped, and the views that were waiting for the task read it again. This way, watch events never
+have to be interpreted, and searching or paging doesn't read a long list again.
 
-Lists that can't be watched are polled. These are AppliedQuotas, and lists that the user has no permission to
-watch. Bills, UsageReports and lists of pods are too expensive to poll, so they are only refreshed at longer
-intervals. Cached lists are never shared between users.
+Lists that can't be watched are polled. This applies to AppliedQuotas, and to any list that the user has no
+permission to watch. Bills, UsageReports and lists of pods are too expensive to poll, so they are only
+refreshed at longer intervals. Cached lists are never shared between users.
 """
 
 import asyncio
@@ -114,8 +114,8 @@ async def _poll(read: ListRead, items: list[Object]) -> None:
 
 
 def _content(items: list[Object]) -> list[Object]:
-    """Returns objects without the fields that change constantly, such as the resourceVersion and a budget's
-    spending.
+    """Returns the objects without their constantly changing fields. Examples are the resourceVersion and a
+    budget's spending.
     """
     return [item | {"metadata": None, "status": _steady(dict_at(item, "status"))} for item in items]
 

@@ -57,8 +57,8 @@ class Ending:
 async def read_endings(session: Session, only: Choice, before: datetime) -> list[Ending]:
     """Reads the clusters, claims and grants that expire before a given time.
 
-    By default, it covers the objects in the session's namespace, and the objects that count against the
-    quotas in that namespace. If `only` is set, it covers just the objects that count against the selected
+    By default, it covers the objects in the session's namespace, and the objects that count against any Quota
+    stored in that namespace. If `only` is set, it covers just the objects that count against the selected
     quotas.
     """
     quotas = await chosen_quotas(session, only)
@@ -199,5 +199,8 @@ def _refusal(bound: Bound, name: str) -> ConsoleError:
 
 
 def _unchanged(obj: Object) -> Object:
-    """Returns a precondition that keeps a patch from undoing somebody else's longer extension."""
+    """Returns a precondition for a patch: the object's resourceVersion must not have changed.
+
+    Without it, the patch could undo a longer extension that somebody else has just made.
+    """
     return {"resourceVersion": obj["metadata"]["resourceVersion"]}

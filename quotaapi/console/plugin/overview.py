@@ -91,7 +91,7 @@ def place(session: Session) -> str:
 
 
 def elsewhere(session: Session) -> str:
-    """Returns a sentence that tells a user who has found nothing where else to look."""
+    """Returns a hint about choosing another namespace. It is shown when a command finds nothing."""
     if session.namespace:
         return "Choose another namespace with -n NAMESPACE, or all with -A."
     return "Choose a namespace with -n NAMESPACE."

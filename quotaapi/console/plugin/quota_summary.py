@@ -182,6 +182,6 @@ def _attention(quotas: Sequence[QuotaSummary]) -> list[str]:
 
 
 def _namespace(limit: AppliedLimit | AppliedBudget) -> str:
-    """Returns the namespace whose usage is shown. It is empty for a shared quota, and if nothing is used."""
+    """Returns the namespace whose usage is shown. Returns "" if the quota is shared or nothing is used."""
     used = limit.used_nanos if isinstance(limit, AppliedLimit) else limit.use.spent
     return limit.namespace if used else ""

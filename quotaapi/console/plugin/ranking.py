@@ -172,10 +172,10 @@ def _title(metric: str, among: Sequence[str], currency: str) -> str:
 def amount_column(
     parts: Sequence[Consumer], total: Consumer | None, metric: str, unit: PlainUnit
 ) -> list[str]:
-    """Formats a metric's column, with one cell for each row in `parts` and a last cell for the `total`, if
-    any.
+    """Formats the cells of a metric's column.
 
-    The amounts are rounded in such a way that they add up to the total.
+    There is one cell for each row in `parts`. If `total` is given, it gets the last cell. The rounding
+    ensures that the amounts still add up to the total.
     """
     amounts = [measured(row.amounts, metric) for row in parts]
     if total:

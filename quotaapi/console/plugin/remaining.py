@@ -28,7 +28,11 @@ SHARED_BY: Final[dict[str, str]] = {
 
 
 def binding_warnings(applied: Sequence[RawAppliedQuota], bindings: Sequence[Object]) -> list[str]:
-    """Returns a sentence for each binding that refuses all new usage, however much quota remains."""
+    """Returns a warning for each binding that refuses all new usage.
+
+    Such a binding is being deleted, or refers to a missing quota. It refuses usage no matter how much quota
+    remains.
+    """
     terminating = {
         f"{own_namespace(quota)}/{name}"
         for quota in applied

@@ -183,8 +183,9 @@ def _table(bill: Bill, *, every_metric: bool) -> list[Row]:
 
 
 def _metrics(bill: Bill, every_metric: bool) -> list[str]:
-    """Returns the bill's metrics to show, most important first: cost, GPUs, CPUs, memory, and then metrics
-    with a limit or budget.
+    """Returns the metrics to show for a bill, most important first.
+
+    The order is cost, GPUs, CPUs and memory, followed by other metrics that have a limit or a budget.
     """
 
     def rank(metric: str) -> int:
@@ -200,8 +201,9 @@ def _metrics(bill: Bill, every_metric: bool) -> list[str]:
 
 
 def _rounded(bill: Bill, metric: str) -> list[int]:
-    """Returns a metric's amount for each row and for the total, rounded to two decimals in such a way that
-    they still add up.
+    """Returns a metric's amount for each row and for the total.
+
+    The amounts are rounded to two decimals. The rounding ensures that the rows still add up to the total.
     """
     unit = bill.units[metric]
     amounts = [row.shown(metric) for row in bill.rows]

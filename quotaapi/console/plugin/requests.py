@@ -147,7 +147,7 @@ def default_quota(terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> Qu
 
 
 def _tightest(terms: Terms, quotas: Sequence[RawAppliedQuota]) -> set[QuotaKey]:
-    """Finds the quota with the least headroom for each requested limit and budget, and returns all of these quotas."""
+    """Returns the quotas that have the least headroom for at least one of the requested limits and budgets."""
     headroom = defaultdict[tuple[str, str], dict[QuotaKey, int]](dict)
     for limit in applied_limits(quotas):
         if limit.metric in terms.metrics:
@@ -191,7 +191,7 @@ async def read_requests(
     """Reads the QuotaRequests that ask to raise any of `quotas`. Pending requests come first.
 
     If `here` is true, the QuotaRequests in the session's namespace are included too. Returns None if the user
-    has access to neither group.
+    has access to neither the quotas nor the namespace's QuotaRequests.
     """
     own = await reader.listed_requests(session, session.namespace) if here else None
     if own is None and quotas is None:

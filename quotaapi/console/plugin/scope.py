@@ -73,7 +73,7 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
     if the user may not read any bill.
 
     If both a parent and its child are selected, the child gets no bill of its own, because the parent's bill
-    includes it. A quota that is selected by name may have been deleted already.
+    includes it. A quota can be selected by name even if it has been deleted.
     """
     if isinstance(only, tuple):
         return [await read_bill(session, replace(query, quota=only))]
@@ -91,7 +91,7 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
 def warn_of_unread(quotas: Iterable[RawQuota], read: Container[QuotaKey]) -> None:
     """Prints a warning for each quota whose usage is hidden from the user.
 
-    `read` contains the quotas whose usage could be read, and all other `quotas` get a warning.
+    `read` contains the quotas whose usage could be read. Each of the other `quotas` gets a warning.
     """
     for quota in quotas:
         if namespace_and_name(quota) not in read:

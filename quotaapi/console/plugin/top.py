@@ -73,10 +73,10 @@ async def read_rankings(
 
 
 async def _present_bills(session: Session, only: Choice) -> list[Bill]:
-    """Returns bills that contain only the current usage, for the quotas that `only` selects.
+    """Returns the bills for the quotas that `only` selects. The bills contain just the current usage.
 
-    By default, there is a bill for the session's namespace, and bills for the Quota objects in that
-    namespace.
+    If `only` isn't given, there is a bill for the session's namespace, and bills for the Quota objects in
+    that namespace.
     """
     query = BillQuery(PRESENT)
     own = None

@@ -26,7 +26,10 @@ def nearest(word: str, names: Iterable[str]) -> str:
 
 
 def suggestion(word: str, names: Iterable[str]) -> str:
-    """Returns a sentence to append to an error, which suggests the nearest name or else lists all of them."""
+    """Returns a sentence to append to an error about an unknown name.
+
+    The sentence suggests the closest of the `names`. If none is close, it lists them all.
+    """
     known = sorted(set(names))
     if found := nearest(word, known):
         return f" Did you mean {found}?"

@@ -122,8 +122,8 @@ def shortages(
     """Yields items for limits that are nearly reached and for budgets that are running out.
 
     For each Quota or AppliedQuota, only the limit with the highest usage is reported. An item is normally
-    named after its namespace. If all quotas belong to the same namespace, set `of_one` to name the items
-    after their quotas instead.
+    named after its namespace. Set `of_one` if all quotas belong to the same namespace. The items are then
+    named after their quotas instead.
     """
     for quota in applied:
         if limits := [limit for limit in applied_limits([quota]) if limit.level != "ok"]:
@@ -169,8 +169,8 @@ def missing_totals(
 ) -> Iterator[Item]:
     """Yields an item for each binding that bypasses the overall limit of its cloud account.
 
-    The overall limit is a quota with `scope: secret`. A binding is reported if it refers to no such quota,
-    while other bindings for the same account do. Only the quotas in `quotas` are considered.
+    The overall limit is a quota with `scope: secret`. A binding is reported if it lacks such a quota,
+    although other bindings for the same account have one. Only the quotas in `quotas` are considered.
     """
     known = set(map(full_name, quotas))
     totals = {full_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SECRET}
@@ -216,7 +216,7 @@ def unenforced_items(quotas: Iterable[RawAnyQuota]) -> Iterator[Item]:
 
 
 def meter_items(meters: Iterable[RawMeter]) -> Iterator[Item]:
-    """Yields each Meter that is not ready in a cluster."""
+    """Yields an item for each Meter that is not ready. A Meter gets one item for each affected cluster."""
     for meter in meters:
         name = meter["metadata"]["name"]
         clusters = clusters_of(meter)

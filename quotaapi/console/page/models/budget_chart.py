@@ -2,11 +2,11 @@
 
 The chart combines two sources. The budget's status contains the exact amount spent so far and the current
 rate, while the bill contains the spending on each day. The two can differ, for example after a namespace has
-joined the quota. Because the status decides when API requests are refused, the line ends at the amount in the
-status, and earlier points are found by subtracting each day's spending from it.
+joined the quota. The line ends at the amount in the status, because that amount decides when API requests are
+refused. Earlier points are found by subtracting each day's spending from that amount.
 
 A team member may only read their own namespace's bill. If other namespaces share the budget, the line shows
-only the spending of the user's namespace, while today's point and the forecast show the whole budget.
+only the spending of the user's namespace. Today's point and the forecast still show the whole budget.
 """
 
 from collections.abc import Mapping, Sequence
@@ -50,8 +50,9 @@ class BudgetChart:
 
     @property
     def forecast(self) -> Sequence[Point]:
-        """The two end points of the forecast line, which continues at the current rate until it reaches the
-        edge of the chart.
+        """The two end points of the forecast line.
+
+        The line continues at the current rate until it reaches the edge of the chart.
         """
         now, spent = self.present
         top = self.ticks[-1]

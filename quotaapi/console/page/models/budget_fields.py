@@ -22,11 +22,11 @@ def budget_form(spec: ReadOnlyObject) -> dict[str, str]:
 
 
 def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
-    """Returns the quota's spec with the budget that was entered in the form. Raises ConsoleError for invalid
-    input.
+    """Applies the form's budget fields to a quota's spec, and returns the new spec. Raises ConsoleError for
+    invalid input.
 
-    An empty field removes its amount or setting. Amounts and settings that have no field in the form are
-    kept.
+    If a field is empty, its amount or setting is removed from the budget. If the form has no field for an
+    amount or a setting, that value is kept.
     """
     amounts = dict(budget_metrics(spec))
     amounts |= {key[len(_AMOUNTS) : -1]: form[key] for key in form if key.startswith(_AMOUNTS)}

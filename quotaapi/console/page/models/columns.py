@@ -118,10 +118,12 @@ def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
 
 
 def largest_by(query: Mapping[str, str], key: str) -> str:
-    """Returns the metric that decides which objects are read when there are too many to read them all.
+    """Returns the metric by which the server picks the largest objects, if there are too many to read them
+    all.
 
-    It is the metric by which the user has sorted the table called `key`. The default is `gpu`. Few objects
-    have GPUs, so another metric could miss them all, and the table would lose its GPU column.
+    `key` identifies the table. If the user has sorted that table by a metric, that metric is returned. The
+    default is `gpu`, because few objects have GPUs. Picking by another metric could miss all of those
+    objects, and the table would lose its GPU column.
     """
     column = query.get(f"{key}-sort", "").removeprefix("-")
     return canonical_metric(column.removeprefix(_PENDING)) or _GPUS.key
@@ -190,7 +192,7 @@ def main_metrics(metrics: Collection[str], restricted: Collection[str]) -> list[
     """Chooses the metrics that get a column in a table, in the same order as `amount_columns`.
 
     The standard resources, such as CPUs and memory, always get a column. If that leaves space, it is filled
-    with metrics from `restricted`, which are the ones that have a limit or a budget.
+    with metrics from `restricted`. These are the metrics that have a limit or a budget.
     """
     usual = [metric for measure in _MEASURES for metric in metrics if measure.covers(metric)]
     others = [metric for metric in metrics if metric in restricted and metric not in usual]

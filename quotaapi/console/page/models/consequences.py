@@ -40,7 +40,7 @@ def consequences(
 
 
 def when_spent_consequences(old: ReadOnlyObject, new: RawQuota) -> Iterator[str]:
-    """Yields a warning if, after an edit, a spent budget will stop running workloads.
+    """Yields a warning if an edit lets the quota stop workloads once its budget is spent.
 
     This can happen, for example, when the quota's action is switched to Deny.
     """

@@ -1,5 +1,6 @@
-"""Computes the answer for the "Would it fit?" form: how much is missing in which quota, and which machine
-types might fit.
+"""Computes the answer for the "Would it fit?" form.
+
+The answer says how much is missing in each quota, and which machine types might fit.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -47,7 +48,7 @@ class Need:
 
 
 def lacking(quota: RawAppliedQuota, now: datetime) -> Object:
-    """Suggests what to ask for in a quota request, based on where an AppliedQuota falls short.
+    """Suggests the amounts for a request to raise an AppliedQuota.
 
     For each limit that is exceeded, it suggests the excess. For each budget, it suggests the extra amount
     needed to keep spending at the current rate until the budget renews.
@@ -72,7 +73,7 @@ def lacking(quota: RawAppliedQuota, now: datetime) -> Object:
 
 
 def needs_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> list[Need]:
-    """Returns the amount that the reviewed object needs of each limit, according to a QuotaReview's status.
+    """Returns a Need for each limit in a QuotaReview's status.
 
     The AppliedQuotas are only used to add each quota's contact.
     """
@@ -106,7 +107,7 @@ def refusing_budgets(review: Object, headroom: Headroom) -> list[AppliedBudget]:
 
 
 def too_fast(review: Object) -> list[str]:
-    """Returns a message for each budget that the object in a QuotaReview would use up within a minute."""
+    """Returns a message for each budget that the reviewed object would use up within a minute."""
     shortages = shortages_of(review.get("causes", ()))
     return [
         refusal_message([shortage])
@@ -134,7 +135,7 @@ def deciding(needs: Iterable[Need]) -> list[Need]:
     """Returns one Need for each metric whose usage would change.
 
     If several quotas limit the metric, the one with the least headroom is used, because it decides whether
-    the object fits. The metrics that don't fit come first.
+    the object fits. The Needs that exceed their limit come first.
     """
     found: dict[str, Need] = {}
     for need in sorted(needs, key=lambda candidate: (-candidate.missing, candidate.of.left_nanos)):

@@ -229,10 +229,11 @@ def terms_form(given: Object) -> dict[str, str]:
 
 
 def metric_hints(named: Iterable[str], volume_classes: Iterable[str]) -> dict[str, str]:
-    """Returns the metrics that a quota's form offers, each with help text about its meaning and unit.
+    """Returns the metrics that a quota's form offers. Each metric maps to help text about its meaning and
+    unit.
 
-    The form offers all Shoot metrics, and the metrics in `named`, which the quota already uses. If the quota
-    uses an alias for a metric, so does the form.
+    `named` contains the metrics that the quota already uses. The form offers these, and all Shoot metrics. If
+    the quota uses an alias for a metric, so does the form.
     """
     names = {canonical_name(name): name for name in named}
     stems = tuple(metric.name.removesuffix("<class>") for metric in METRICS if metric.classed)

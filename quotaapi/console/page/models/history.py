@@ -80,8 +80,8 @@ class History:
     def combined(self, metric: str, namespaces: Iterable[str], *, shared: bool) -> list[float]:
         """Combines the daily spending of several namespaces into one series.
 
-        If they share a limit, each day's value is their sum. Otherwise it is the highest spending of any one
-        namespace.
+        If the namespaces share a limit, each day's value is the sum of their spending. Otherwise it is the
+        highest spending of any one namespace.
         """
         days = zip(
             [0.0] * len(self.hours),
@@ -195,10 +195,10 @@ class Chart:
 
 
 def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared: bool) -> Chart:
-    """Builds a chart with one series for each of the namespaces that spent the most.
+    """Builds the chart for one metric.
 
-    The remaining namespaces are merged into one series. If the namespaces share a limit, the series are
-    stacked.
+    The namespaces that spent the most get one series each. The remaining namespaces are merged into one
+    series. If the namespaces share a limit, the series are stacked.
     """
     totals = history.totals(metric)
     unit = history.unit(metric)

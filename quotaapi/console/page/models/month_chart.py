@@ -1,5 +1,7 @@
-"""Lays out the overview's chart, which shows this month's daily cost, a forecast for the remaining days, and
-the previous month.
+"""Lays out the cost chart in the overview.
+
+The chart shows the daily cost of this month and of the previous month. It also shows a forecast for the rest
+of this month.
 
 Positions are percentages of the plot, measured from its left and top edges. Amounts are in nanos of the
 currency.

@@ -39,7 +39,10 @@ def excerpt(
     text: Callable[[T], str],
     size: int = PAGE_SIZE,
 ) -> Excerpt[T]:
-    """Returns the requested page of the rows whose `text` contains all the words of the search."""
+    """Filters the rows by the search in `query`, and returns the requested page.
+
+    A row matches if its `text` contains all the words of the search.
+    """
     empty = not rows
     rows = matching(rows, query.get(key, ""), text)
     pages = max(1, -(-len(rows) // size))

@@ -51,8 +51,8 @@ def posted_rows(form: Mapping[str, str]) -> list[PriceRow]:
     """Returns the price rows in a submitted form, in the order in which they will be stored.
 
     Rows that the user removed are left out, and rows without a price come last. Among the rows for one
-    metric, those with node labels come first. The first matching price applies, so a row without labels would
-    otherwise hide them.
+    metric, those with node labels come first. This matters because the first matching price applies. A row
+    without labels matches every node, so it would hide the rows after it.
     """
     found: dict[int, dict[str, str]] = {}
     for name, text in form.items():

@@ -53,8 +53,9 @@ def preview(selector: Object, before: Object | None, namespaces: Namespaces | No
 
 
 def unknown_labels(selector: Object, namespaces: Namespaces) -> Iterator[str]:
-    """Yields a warning for each label key or value in the selector that no namespace has, and suggests the
-    closest match.
+    """Yields a warning for each unknown label key or value in the selector.
+
+    A key or value is unknown if no namespace has it. The warning suggests the closest match.
     """
     values: dict[str, set[str]] = {}
     for labels in namespaces.values():
@@ -75,8 +76,7 @@ def unknown_labels(selector: Object, namespaces: Namespaces) -> Iterator[str]:
 
 
 def common_labels(namespaces: Namespaces) -> dict[str, str]:
-    """Returns the existing namespace labels as `key=value`, each with a text that says how many namespaces
-    have it.
+    """Returns the labels that the namespaces have. Each `key=value` maps to a count, such as "3 namespaces".
 
     The `kubernetes.io/metadata.name` labels come last.
     """

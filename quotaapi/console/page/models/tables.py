@@ -69,7 +69,7 @@ class ColumnSum(Generic[T]):
     """The sum of a table column.
 
     `total` is the column's total, and `amount` returns the value that a row displays. Both are rounded
-    amounts in nanos, which `text` formats.
+    amounts in nanos. `text` formats such an amount.
     """
 
     total: int
@@ -225,11 +225,11 @@ def summed_column(
     *,
     over_time: bool = False,
 ) -> TableColumn[T]:
-    """Returns a column of amounts that are rounded in such a way that they add up to `total`.
+    """Returns a column of rounded amounts. The rounding ensures that they still add up to `total`.
 
-    All amounts are in nanos. The total may also cover rows that weren't read. If the rows overlap, so that a
-    total makes no sense, pass None. Set `over_time` if the amounts are spending rather than current usage.
-    They are then always shown with two decimals.
+    All amounts are in nanos. The total may also cover rows that weren't read. Pass None as the `total` if the
+    rows overlap, because their sum would make no sense. Set `over_time` if the amounts are spending rather
+    than current usage. They are then always shown with two decimals.
     """
     exact = [amount(row) for row in rows]
     if total is None:

@@ -47,7 +47,7 @@ class Attention:
 async def for_administrator(
     visit: Visit, quotas: Sequence[RawQuota], *, everything: bool
 ) -> Attention:
-    """Returns the issues that need an administrator's attention in the given Quotas.
+    """Returns the issues with the given Quotas that an administrator should look at.
 
     Set `everything` if `quotas` contains every Quota in the cluster. The expiring objects are then not
     filtered by quota.

@@ -67,7 +67,10 @@ async def read(visit: Visit, filters: Filters, query: BillQuery, *, past: bool) 
 
 
 async def related_pages(visit: Visit, found: Breakdown) -> dict[str, str]:
-    """Returns a link (title and URL) to the detail view of the filtered namespace or quota, if the user can open it."""
+    """Returns a link to the detail view of the namespace or quota in the current filters.
+
+    The result maps the link's title to its URL. It is empty if the user can't open that view.
+    """
     namespace = found.filters.namespace
     quota = found.filters.quota
     if namespace:

@@ -5,8 +5,8 @@ All data comes from daily bills. These query parameters control the chart:
 * `metric` is the metric to show.
 * `range` names a range of days that ends today. Alternatively, the period can be given in the same way as for
   the bill.
-* `under` chooses a quota, if the user can only see a namespace through its quotas and there are several of
-  them.
+* `under` chooses a quota. It is for users who can only see a namespace through its quotas, and who have
+  several to choose from.
 * `export=history` returns the chart's daily values as CSV.
 """
 
@@ -105,7 +105,7 @@ async def of_namespace(
     """Returns the usage history of a namespace.
 
     Returns None if the user may not read it, or if the namespace has neither quotas nor history. A quota
-    owner doesn't need permissions in the namespace. Without them, they see only the spending that counts
+    owner doesn't need permissions in the namespace. An owner who has none sees only the spending that counts
     against one of their quotas.
     """
     bills = await consumers.this_month(visit, namespace)
@@ -159,7 +159,10 @@ def _chosen_days(visit: Visit, today: date) -> DayRange:
 
 
 def _restricted(specs: Sequence[RawAnyQuotaSpec]) -> list[str]:
-    """Returns the metrics that have a budget in any of the quota specs, followed by the metrics that have a limit."""
+    """Returns the metrics that any of the quota specs restricts.
+
+    Metrics with a budget come first, followed by metrics with a limit.
+    """
     budgeted = sorted(canonical_name(name) for spec in specs for name in budget_metrics(spec))
     limited = sorted(canonical_name(name) for spec in specs for name in dict_at(spec, "metrics"))
     return list(dict.fromkeys((*budgeted, *limited)))
@@ -188,8 +191,8 @@ def _levels(
 ) -> list[ChartLine]:
     """Returns the horizontal lines for a metric's chart.
 
-    One line marks the current limit. Another marks the budget, as the constant usage that would spend exactly
-    the whole budget in a period of average length.
+    One line marks the current limit. Another marks the budget, spread evenly over a period of average length.
+    For example, a daily budget of 240 GPU hours is drawn at 10 GPUs.
     """
     lines = [(f"Limit{whose}", limits, 1)]
     period = budget_period(spec)
@@ -255,8 +258,9 @@ async def _in_range(
 
 
 def _days(pages: Sequence[Bill], metric: str) -> Iterator[Sequence[str]]:
-    """Yields the rows of the CSV export: a header, and the exact spending of each namespace on each day,
-    after corrections.
+    """Yields the rows of the CSV export, starting with a header.
+
+    Each row contains the exact spending of one namespace on one day, after corrections.
     """
     default = PlainUnit.of(metric, currency=pages[0].currency)
     unit = next((page.units[metric] for page in pages if metric in page.units), default)

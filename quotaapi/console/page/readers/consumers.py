@@ -39,7 +39,10 @@ class Summary:
 
 
 async def this_month(visit: Visit, namespace: str = "") -> list[Bill]:
-    """Returns this month's bills for everything that the user may see, or for one namespace."""
+    """Returns this month's bills, as far as the user may see them.
+
+    If `namespace` is set, the bills cover only that namespace.
+    """
     query = BillQuery(namespace=namespace, outlook=True)
     return await if_allowed(read_bills(visit, query, past=True)) or []
 
@@ -47,9 +50,9 @@ async def this_month(visit: Visit, namespace: str = "") -> list[Bill]:
 async def with_present_usage(visit: Visit, bill: Bill) -> Bill:
     """Returns a copy of the bill with fresh figures for the current usage.
 
-    During live updates, a month's bill can be out of date. It is expensive to compute, so it is cached for as
-    long as possible. The fresh figures come from a bill for the `PRESENT` period, which contains no history
-    and is cheap enough to read more often.
+    A month's bill is expensive to compute, so live updates cache it for as long as possible. Its figures can
+    therefore be out of date. The fresh figures come from a bill for the `PRESENT` period. That bill contains
+    no history, and is cheap enough to read more often.
     """
     if visit.reads is None:
         return bill

@@ -15,9 +15,10 @@ async def users_of_bindings(
 ) -> tuple[int, int] | None:
     """Counts the clusters and the claims that use the named bindings.
 
-    Returns None if the user may not list them, or if there are too many to read. The number that is read is
-    capped so that a team can't block the form that ends its access, by creating so many objects that the form
-    times out.
+    Returns None if the user may not list them, or if there are too many to read.
+
+    The cap on the number of objects protects the form that ends a team's access. Without the cap, the team
+    could create so many objects that the form would time out.
     """
     bound = ObjectQuery("claims", "quotaclaims", ("secretBindingRef.name!=",))
     shoots, claims = [await listing(visit, query, namespace) for query in (CLUSTERS, bound)]

@@ -24,7 +24,10 @@ async def of_quota(visit: Visit, quota: QuotaKey) -> Bill | None:
 
 
 async def of_trees(visit: Visit, trees: Iterable[Tree]) -> dict[str, InUse]:
-    """Returns the current usage of each quota in the trees that the user may read, keyed by `namespace/name`."""
+    """Returns the current usage of each quota in the trees, keyed by `namespace/name`.
+
+    A tree is left out if the user may not read its usage.
+    """
     found: dict[str, InUse] = {}
     for tree in trees:
         query = BillQuery(PRESENT, group_by=BY_QUOTA, quota=tree.root.key)

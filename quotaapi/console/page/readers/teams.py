@@ -54,8 +54,9 @@ async def read_teams(visit: Visit, quotas: Sequence[RawQuota]) -> TeamsOverview 
 
 
 def _link(bill: Bill, quotas: Container[str], row: TeamRow) -> str:
-    """Returns the URL of a team's quota or namespace. If the user can't open that, it links to the team's
-    usage or bill instead.
+    """Returns the URL of the detail view for a team's quota or namespace.
+
+    If the user can't open that view, this returns the URL of the team's usage or bill instead.
     """
     if row.is_quota and row.name in quotas:
         return f"/quotas/{row.name}"

@@ -44,10 +44,10 @@ class OwnedAccounts:
 
     @property
     def spare_total(self) -> RawQuota | None:
-        """The quota with `scope: secret` that is presumably meant for the next account.
+        """The only quota with `scope: secret` that no binding refers to yet.
 
-        That is the one that no binding refers to yet. The result is None unless there is exactly one such
-        quota.
+        It is presumably meant for the next account. The result is None if there is no such quota, or if there
+        are several.
         """
         unused = set(self.totals).difference(*map(self.totals_in, self.bindings))
         return self.totals[unused.pop()] if len(unused) == 1 else None

@@ -78,8 +78,9 @@ async def create(visit: Visit) -> Screen:
 
 
 async def _bill_of_day(visit: Visit) -> Bill | None:
-    """Returns the bill for the namespace and day in the form, or None if they are invalid or the user may not
-    read it.
+    """Returns the bill for the namespace and the day that were entered in the form.
+
+    Returns None if either value is invalid, or if the user may not read the bill.
     """
     namespace = visit.form.get("spec.namespace", "")
     day = _day(visit.form)

@@ -176,7 +176,10 @@ async def _other_types(
     headroom: Headroom,
     offered: Sequence[Object],
 ) -> dict[str, list[Object]]:
-    """Finds alternative machine types with which the cluster would be admitted, for each worker group."""
+    """Finds alternative machine types for each worker group.
+
+    A type is only returned if the cluster would be admitted with it.
+    """
     types = {machine_type["name"]: machine_type for machine_type in offered}
     usable = fitting.allowed_types(offered, headroom)
     found = {}

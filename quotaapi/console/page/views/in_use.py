@@ -110,7 +110,8 @@ def _first_grouping(found: Breakdown) -> str:
     """Returns the grouping to use if the URL doesn't specify one.
 
     It is one level more detailed than the active filters. For example, a single namespace is grouped by
-    workload. Clusters have no workload, so a namespace that has any is listed by object instead.
+    workload. If the namespace contains clusters, its objects are listed one by one instead, because clusters
+    don't belong to a workload.
     """
     filters = found.filters
     total = found.bill.in_use_total

@@ -108,8 +108,8 @@ async def _save(
 async def _confirming_operation(visit: Visit, meter: RawMeter, steep: Sequence[Object]) -> Object:
     """Returns a JSON patch operation that annotates the Meter to confirm steep price increases.
 
-    The server only accepts a confirmation that the Meter doesn't have yet. So if an old confirmation for one
-    of these prices is still there, this function first sends a patch that removes it.
+    The server only accepts a confirmation if it is new. The Meter may still have an old confirmation for one
+    of these prices. In that case, this function first sends a patch that removes it.
     """
     annotations = dict_at(meter, "metadata", "annotations")
     entries = sorted({confirmation_of(price) for price in steep})

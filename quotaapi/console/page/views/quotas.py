@@ -1,4 +1,7 @@
-"""The quota list view, and helpers for quota trees and Meters that are shared with the detail view."""
+"""The view that lists quotas.
+
+This module also contains helpers for quota trees and Meters. The detail view uses those helpers too.
+"""
 
 from collections.abc import Sequence
 from typing import Final, cast
@@ -51,10 +54,11 @@ async def quota_table(visit: Visit, quotas: Sequence[RawQuota]) -> Table[Fullnes
 
 
 async def read_departments(visit: Visit, quotas: Sequence[RawQuota]) -> dict[str, Tree | None]:
-    """Returns the quotas under which the user may create child quotas, but which they can't list.
+    """Returns the trees of the user's department quotas.
 
-    This is typically the case for a department admin and their department's quota. The result maps each
-    quota's `namespace/name` to its tree. The value is None if the user may not read the tree.
+    A quota counts as a department quota if the user may create children under it, but can't list it. Such a
+    user is typically a department admin. The result maps each quota's `namespace/name` to its tree. The value
+    is None if the user may not read the tree.
     """
     listed = set(map(namespace_and_name, quotas))
     keys = [key for key in await reader.divisible_quotas(visit) if key not in listed]
@@ -62,7 +66,7 @@ async def read_departments(visit: Visit, quotas: Sequence[RawQuota]) -> dict[str
 
 
 async def shown(visit: Visit, tree: Tree) -> tuple[Tree, bool]:
-    """Returns a quota tree for display, paired with whether the user may create child quotas under its root."""
+    """Returns a pair for display: the quota tree, and whether the user may create child quotas under its root."""
     return tree, await visit.may("divide", "quotas", *tree.root.key)
 
 

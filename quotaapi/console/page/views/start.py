@@ -102,8 +102,8 @@ async def _own_namespaces(visit: Visit) -> list[str]:
     """Searches for namespaces in which the user has permissions.
 
     Kubernetes can't answer this directly, so a limited number of candidates are checked one by one. The first
-    candidates are the namespaces of the quotas that QuotaRequests refer to. After those come all namespaces,
-    if the user may list them.
+    candidates come from the `spec.quotaRef.namespace` of QuotaRequests. All other namespaces follow, if the
+    user may list them.
     """
     requests = await if_allowed(visit.items("quotarequests")) or ()
     names = [

@@ -186,7 +186,10 @@ def _table(
 
 
 async def _endable_accounts(visit: Visit, bindings: Sequence[Object]) -> list[str]:
-    """Returns the cloud accounts whose access the user may revoke, by deleting the namespace's bindings to them."""
+    """Returns the cloud accounts for which the user may end the namespace's access.
+
+    To end the access, the user must be allowed to delete the namespace's bindings to that account.
+    """
     allowed: dict[str, bool] = {}
     for binding in bindings:
         if "deletionTimestamp" not in binding["metadata"]:

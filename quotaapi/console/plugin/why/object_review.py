@@ -156,10 +156,10 @@ class _Review:
             await self._review_sum(increase)
 
     async def _new_usage(self, new: Template, old: Template | None) -> tuple[Counter[str], bool]:
-        """Returns how much the usage would grow if the objects from the template `old` were replaced by those
-        from `new`.
+        """Computes how much the usage would grow if the template `new` replaced the template `old`.
 
-        The second value is false if some metrics, such as `cost`, couldn't be checked for all replicas.
+        Returns the increase and a flag. The flag is false if some metrics, such as `cost`, couldn't be
+        checked for all replicas.
         """
         old_count = old.count if old else 0
         is_changed = old is not None and old.obj != new.obj
@@ -183,8 +183,8 @@ class _Review:
         refused.
 
         Set `only_replaces` if the new objects take the place of existing ones, without adding replicas. The
-        dry run counts the new object on top of the old one, so it could exceed a limit needlessly. In that
-        case, only a refusal by a budget is raised.
+        dry run counts the new object on top of the old one, so it could exceed a limit needlessly. For that
+        reason, if `only_replaces` is set, this raises only if a budget refuses the object.
         """
         try:
             return await self._price(template)
@@ -221,7 +221,7 @@ class _Review:
         return f"/api/v1/{self._namespace}/{template.plural}"
 
     async def _old_price(self, template: Template) -> _Price:
-        """Returns the quota usage of one object from the template that is being replaced.
+        """Returns the quota usage of one object from the old template.
 
         If a dry run of that object is refused, the usage is computed from the template instead.
         """
@@ -239,7 +239,7 @@ class _Review:
         return _Price(template.cost(admitted), charge)
 
     async def _review_sum(self, increase: Usage) -> None:
-        """Asks the server whether the increase over all replicas fits."""
+        """Asks the server whether the total increase for all replicas fits the quotas."""
         question = new_object("QuotaReview", spec={"metrics": encode(increase)})
         path = path_of("quotareviews", self._session.namespace)
         response = await if_readable(self._session.call("POST", path, question))

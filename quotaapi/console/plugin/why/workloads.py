@@ -34,7 +34,8 @@ class Template:
 
 
 def templates_of(workload: Object) -> dict[str, Template]:
-    """Returns the pod and volume claim templates of a valid workload, or an empty dict for other objects.
+    """Returns a workload's templates for pods and volume claims. Returns an empty dict if the object isn't a
+    valid workload.
 
     The keys stay the same when the workload is updated, so they can be used to match old and new templates.
 
