@@ -54,7 +54,7 @@ _TOO_MANY: Final = "Too many large requests, please try again later."
 
 
 class ThreadOffload:
-    """A thread pool for large requests, which also tracks how many bytes those requests keep in memory."""
+    """A thread pool for large requests. It also tracks how many bytes those requests keep in memory."""
 
     def __init__(self, *, max_waiting_bytes: int = MAX_WAITING_BYTES) -> None:
         self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="offload")
@@ -85,8 +85,8 @@ class ThreadOffload:
     ) -> T:
         """Runs a function in a thread and returns its result.
 
-        Until it returns, `size` bytes are added to `waiting_bytes`, which `begin` uses to limit the pool's
-        backlog. Raises ConnectionError if the pool has been closed.
+        Until the function returns, `waiting_bytes` is increased by `size`. `begin` uses that counter to limit
+        the pool's backlog. Raises ConnectionError if the pool has been closed.
         """
         with self.count_waiting(size):
             async with self._free_threads:
@@ -117,7 +117,10 @@ class ThreadOffload:
 
     @contextmanager
     def count_waiting(self, size: int) -> Iterator[None]:
-        """Counts the bytes that a large request keeps in memory while it waits for a thread, a lock or etcd."""
+        """Adds `size` to `waiting_bytes` for the duration of the `with` block.
+
+        This accounts for the memory that a large request holds while it waits for a thread, a lock or etcd.
+        """
         self.waiting_bytes += size
         try:
             yield

@@ -1,11 +1,12 @@
 """Keeps the ledgers small, by moving old spending data out of them and out of memory.
 
 It has two tasks. It moves each completed day of spending from the ledgers to the history. It also cleans up
-*idle spending records*, which keep a namespace's spending against a quota while there is no QuotaUsage.
+*idle spending records*. Such a record remembers what a namespace has spent against a quota. It is used while
+the namespace has no QuotaUsage for that quota.
 
-Neither task is urgent. The bill also reads days from the ledgers, and no admission decision depends on where
-they are stored. But the ledger of a deleted namespace can only be removed once its last day is in the
-history. Without this controller, deleted namespaces would therefore keep using the server's memory.
+Neither task is urgent. The bill reads from both the ledgers and the history, and no admission decision
+depends on where a day is stored. But the ledger of a deleted namespace can only be removed once its last day
+is in the history. Without this controller, deleted namespaces would therefore keep using the server's memory.
 
 The controller runs just after midnight (UTC), and then once a minute.
 """
@@ -76,10 +77,10 @@ async def _record_ledger(context: ControllerContext, now_millis: int, key: str) 
 
 
 async def dispose_of_idle_records(context: ControllerContext) -> None:
-    """Cleans up the spending records that removed QuotaUsages have left behind, once admission no longer
-    needs them.
+    """Cleans up idle spending records that admission no longer needs.
 
-    Each record is either deleted or moved out of the watch cache.
+    These records are left behind when a QuotaUsage is removed. Cleaning one up either deletes it or moves it
+    out of the watch cache.
     """
     # Read the records before the quotas, so that if a record's quota is missing here, it has really been
     # deleted.

@@ -1,12 +1,14 @@
-"""Implements `whenSpent: Expire`, which schedules shoots for deletion while a budget is spent.
+"""Implements `whenSpent: Expire`: if a budget with this setting is spent, its shoots are scheduled for
+deletion.
 
 The controller gives each affected shoot a deadline, and withdraws it when the budget is no longer spent. It
-finds the spent budgets and the shoots with deadlines through watch cache indexes, and compares the two. While
-there is any such budget or shoot, it repeats the comparison every few seconds. This is necessary because
-shoots are created and changed, and because a budget can renew without any write.
+uses watch cache indexes to find all spent budgets, and all shoots that have a deadline. It then compares the
+two lists. Unless both are empty, it repeats the comparison every few seconds. This is necessary because
+shoots are created and changed, and because a new budget period can begin without any write.
 
-The grace period starts when the shoot gets its deadline, so its users get the full period even after
-downtime. The expiration controller deletes the shoot, after checking that the deadline still applies.
+A shoot's grace period starts when the shoot gets its deadline. So its users get the full period, even if the
+server was down when the budget ran out. The expiration controller deletes the shoot, after checking that the
+deadline still applies.
 """
 
 from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
@@ -81,11 +83,11 @@ async def update_deadlines(
     quotas: Collection[tuple[str, str]] = (),
     grace: timedelta = timedelta(),
 ) -> bool:
-    """Updates the deadlines that spent budgets have set on the shoot stored under `key`.
+    """Updates the budget deadlines of one shoot. `key` is the shoot's storage key.
 
-    Deadlines that no longer apply are removed. For each quota in `quotas` whose budget is spent, a deadline
-    is added that is `grace` from now. Quotas are given as (namespace, name). Returns whether the shoot was
-    changed.
+    Deadlines that no longer apply are removed. `quotas` lists the quotas to check, as (namespace, name). If
+    one of them has a spent budget, the shoot gets a deadline of now plus `grace`. Returns whether the shoot
+    was changed.
     """
 
     async def propose(record: Record, shoot: Object) -> Proposal:
@@ -117,7 +119,7 @@ async def _reconcile(context: ControllerContext, grace: timedelta, _key: str) ->
 async def _shoots_to_expire(
     context: ControllerContext, ledgers: Sequence[Record]
 ) -> AsyncIterator[tuple[QuotaView, Record]]:
-    """Yields (quota, shoot) for each shoot that has to expire because the budget in one of `ledgers` is spent."""
+    """Finds the spent budgets in `ledgers`, and yields (quota, shoot) for each shoot that has to expire as a result."""
     now_millis = millis_of(context.clock())
     users: dict[str, Mapping[str, Sequence[Record]]] = {}
     async for some in in_parts(ledgers):

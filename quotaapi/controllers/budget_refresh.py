@@ -1,9 +1,9 @@
 """Keeps the budget status of Quotas and QuotaUsages up to date as time passes.
 
 A budget can change its state without any API request: a metric reaches `warnAtPercent` or runs out, or the
-period ends. The controller computes these times from the stored ledger, so a new leader also catches up on
-any that passed while there was no leader. At each of these times it writes the object once, which updates the
-NearLimit condition and triggers an event. Nothing is written in between.
+period ends. The controller computes these times from the stored ledger, so a new leader can catch up on
+changes that happened while there was no leader. It writes the object once at each of these times. The write
+updates the NearLimit condition and triggers an event. Nothing is written in between.
 """
 
 from functools import partial

@@ -1,18 +1,20 @@
-"""Releases claims whose Meter or Shoot no longer exists, and removes deleted Shoots from the status of
-Meters.
+"""Releases claims whose Meter or Shoot no longer exists. It also removes deleted Shoots from each Meter's
+status.
 
-A meter's claims have a finalizer, so that a terminating namespace doesn't release quota for objects that
-still exist. The meter cannot be relied on to remove that finalizer, because it may have disappeared along
-with its cluster. An ownerReference would not work either, because the garbage collector doesn't remove
-finalizers. And a finalizer on the Meter or Shoot would make every write of a claim conditional on an object
-whose status changes often.
+The meter puts a finalizer on its claims. Otherwise, deleting a namespace would release their quota while the
+metered objects still exist. The meter cannot be relied on to remove that finalizer, because it may have
+disappeared along with its cluster. An ownerReference would not work either, because the garbage collector
+doesn't remove finalizers. A finalizer on the Meter or Shoot would have another drawback. Every write of a
+claim would become conditional on that object, and its status changes often.
 
-Each key of this controller is an `Owner`. It is reconciled when the owner is deleted, and also when a claim
-refers to it, because a meter may not have seen the deletion yet. Admission refuses new claims for a missing
-owner, so the meter and the server do not undo each other's work.
+Each key of this controller is an `Owner`, meaning a Meter or a Shoot. A key is reconciled when the owner is
+deleted. It is also reconciled when a claim that refers to the owner is written, because the meter may not
+have seen the deletion yet. Admission refuses new claims for a missing owner, so the meter and the server do
+not undo each other's work.
 
 A claim refers to its Meter only by name, so if the Meter is recreated, its claims are in use again. For that
-reason, a claim is only released if it hasn't changed since before etcd confirmed that its owner was missing.
+reason, the controller first reads the claims, and then asks etcd to confirm that the owner is missing. It
+only releases a claim if the claim hasn't changed since it was read.
 """
 
 from collections.abc import Iterable, Iterator

@@ -1,10 +1,10 @@
 """Creates events in the cluster when a quota's NearLimit condition or a QuotaRequest's Granted condition
 changes.
 
-A condition changes in the same transaction as its cause. Every version that the watch delivers is checked
-immediately, so even a brief change gets an event. A new leader checks all objects. So a change is only missed
-if there was no leader, and the condition changed again before the next one took over. A namespace with no
-usage may have no QuotaUsage, so the removal of its last charge is not reported.
+A condition changes in the same transaction as its cause. The controller immediately checks every version of
+an object that the watch delivers, so even a brief change gets an event. A new leader checks all objects. So a
+change is only missed if the condition changes twice while there is no leader. When a namespace's last charge
+is removed, its QuotaUsage may disappear too, so that change is not reported.
 """
 
 from collections.abc import Callable, Sequence
@@ -25,8 +25,8 @@ def condition_events(
     due: Callable[[Object, datetime], ClusterEvent | None],
     recorder: EventRecorder,
 ) -> Controller:
-    """Returns a controller that creates Kubernetes events when the conditions of one resource's objects
-    change.
+    """Returns a controller that reports condition changes as Kubernetes events. It watches the objects of the
+    resource `plural`.
 
     `due` is called with an object and the current time, and returns the event to create, or None.
     """

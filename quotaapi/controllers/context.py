@@ -43,9 +43,10 @@ def controller_user(name: str) -> UserInfo:
 class ControllerContext:
     """Gives controllers access to storage. Every write fails if this replica is no longer the leader.
 
-    To ensure this, each write carries a proof of leadership, which the function `fencing_token` returns. That
-    function raises StatusError if this replica isn't the leader. `stores` contains the REST storage of each
-    stored kind, by plural resource name. These stores add the token automatically.
+    To ensure this, each write carries a *fencing token*, which is a proof of leadership. The function
+    `fencing_token` returns the token, or raises StatusError if this replica isn't the leader.
+
+    `stores` maps each plural resource name to its REST storage. These stores add the token automatically.
     """
 
     backend: Backend
@@ -82,8 +83,8 @@ class ControllerContext:
         `due_at` is called with the latest version of the object, and returns the time at which to delete it.
         If that is None or in the future, this method raises a StatusError with the reason Conflict.
 
-        It doesn't use a precondition on the resourceVersion, because an object that is updated all the time
-        would then never be deleted.
+        This method doesn't use a precondition on the resourceVersion, because an object that is updated all
+        the time would then never be deleted.
         """
 
         def is_due(newest: Object) -> bool:

@@ -1,10 +1,10 @@
 """Connects the server's controllers to the watch cache and to the reconcile loop
 (`quotaapi.kube.controller_loop`).
 
-A controller lists the keys to reconcile when this replica becomes the leader, and maps each watch event to
-the keys that it affects. The watches are opened before the keys are listed, so no change is missed. If a
-watch ends, for example because the cache is rebuilt, all of this starts again. A controller stores no state,
-so nothing is lost when the leader changes.
+When this replica becomes the leader, a controller lists all the keys to reconcile. After that, each watch
+event queues the keys that the event affects. The watches are opened before the keys are listed, so no change
+is missed. If a watch ends, for example because the cache is rebuilt, all of this starts again. A controller
+stores no state, so nothing is lost when the leader changes.
 
 Keys are reconciled concurrently. So a webhook that hangs for one namespace doesn't delay the others, unless
 all `WORKERS` of a controller are waiting for it.
@@ -50,7 +50,7 @@ class Watch:
 
     `keys` is a function that returns the keys to reconcile after an event. By default, this is the storage
     key of the changed object. If `index` names a watch cache index, only the objects in that index are
-    watched, including an object that is just leaving it.
+    watched. The change that removes an object from the index is still reported.
     """
 
     plural: str
@@ -85,8 +85,8 @@ class Controller:
     is set. After a watch event, the controller waits for `settle_seconds`, so that a burst of events causes
     only one call.
 
-    `subscribe` is for event sources other than the watch cache. It is called at the start, with a function
-    that the source can use to queue a key.
+    `subscribe` is for event sources other than the watch cache. It is called at the start, and receives a
+    callback. The source can use that callback to queue a key.
     """
 
     name: str
@@ -170,7 +170,7 @@ class Controller:
 
 
 async def watched_keys(context: ControllerContext, *watches: Watch) -> list[str]:
-    """Returns the keys of the cached objects that the watches select."""
+    """Returns the storage keys of all watched objects. They are read from the watch cache."""
     keys: list[str] = []
     for watch in watches:
         options = ListOptions(resource_version=0, predicate=watch.selects)

@@ -1,11 +1,12 @@
 """Computes which Kubernetes events should be created for a stored object at a given time. It has no side
 effects.
 
-An event is *due* for the duration `RECENT` after the change that it reports. A new leader therefore repeats
-any events that its predecessor may not have created, and the cluster recognises duplicates by their names
-(`quotaapi.kube.events`). So no leader has to store which events it has created. But the time of every change
-must be stored. That is why the `NearLimit` condition has a `lastUpdateTime`, which also advances while its
-status stays True.
+An event becomes *due* when the change that it reports happens, and stays due for the duration `RECENT`. A new
+leader creates all events that are due, in case its predecessor missed some. The cluster recognises duplicates
+by their names (`quotaapi.kube.events`). So no leader has to store which events it has created.
+
+The time of every change must be stored, however. That is why the `NearLimit` condition has a
+`lastUpdateTime`. This time advances with each change, even if the condition's status stays True.
 """
 
 from dataclasses import replace
@@ -38,7 +39,7 @@ def limit_event(obj: Object, now: datetime) -> ClusterEvent | None:
     """Returns the event for a recent change to the NearLimit condition of a Quota or QuotaUsage.
 
     Returns None if there was no recent change. It also returns None for a Quota with `scope: project`. The
-    server never sets the condition on such a Quota, so it can only have come from a client.
+    server never sets the condition on such a Quota, so any condition there must have come from a client.
     """
     if obj["kind"] == QUOTA.kind and at(obj, "spec", "scope") == Scope.PROJECT:
         return None
@@ -66,7 +67,7 @@ def request_event(request: Object, now: datetime) -> ClusterEvent | None:
 def _change_event(
     obj: Object, condition: Object, now: datetime, *, warning: bool, occurrence: str = ""
 ) -> ClusterEvent | None:
-    """Returns the event that reports the last change of a condition, or None if that change is older than `RECENT`."""
+    """Returns an event that reports a condition's last change. Returns None if that change is older than `RECENT`."""
     changed = parse_rfc3339(condition.get("lastUpdateTime") or condition["lastTransitionTime"])
     if changed + RECENT <= now:
         return None
@@ -82,8 +83,9 @@ def _change_event(
 
 
 def next_notice(expires: datetime, now: datetime) -> datetime | None:
-    """Returns the time of the next warning about a shoot that expires at `expires`, or None if no more
-    warnings are left.
+    """Returns when to send the next warning that a shoot will expire. Returns None if no warnings are left.
+
+    `expires` is the shoot's expiration time.
     """
     times = (expires - timedelta(hours=hours) for hours in NOTICE_HOURS)
     return min((time for time in times if time > now), default=None)
@@ -92,8 +94,9 @@ def next_notice(expires: datetime, now: datetime) -> datetime | None:
 def _due_notice(expires: datetime, now: datetime) -> int:
     """Determines which warning about an upcoming expiration should be sent now.
 
-    Returns the number of hours that the warning announces, which is one of `NOTICE_HOURS`. Each warning is
-    due for the duration `RECENT`. Returns 0 if no warning is due.
+    Warnings are sent a fixed number of hours before the expiration (`NOTICE_HOURS`). This returns that number
+    for the warning that is due. Each warning is due for the duration `RECENT`. Returns 0 if no warning is
+    due.
     """
     for hours in NOTICE_HOURS:
         if timedelta() <= now - (expires - timedelta(hours=hours)) < RECENT:

@@ -1,8 +1,9 @@
 """Deletes shoots at the end of their lifetime, or at the deadline set by a spent budget.
 
-When the server runs behind a kube-apiserver, it announces the expiration with events. Another event reports
-the deletion, but only after the deletion has succeeded, because a webhook may refuse it. If the leader
-crashes between these two steps, the deletion is not reported.
+If the server runs behind a kube-apiserver, this controller creates events that warn of the expiration.
+Another event reports the deletion, but only after the deletion has succeeded, because a webhook may refuse
+it. If the leader crashes after deleting the shoot but before creating that event, the deletion is not
+reported.
 """
 
 import logging

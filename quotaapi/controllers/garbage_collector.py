@@ -2,12 +2,13 @@
 
 It does the same for this API group as kube-controller-manager does in a cluster:
 
-* It deletes objects whose owners are all gone. If only some are gone, it removes the references to those.
+* It deletes objects whose owners are all gone. If only some owners are gone, it removes the references to
+  those owners.
 * For foreground deletion, it deletes the dependents, and then deletes the owner once no dependent blocks it.
-* For orphaning, it removes the references to the owner from its dependents, and then deletes the owner.
+* For orphaning, it removes each dependent's reference to the owner, and then deletes the owner.
 
-Before deleting an object, it reads the owners from etcd. Owners of kinds that this server does not serve are
-assumed to exist.
+Before deleting an object, it reads the owners from etcd. If this server doesn't serve an owner's kind, the
+owner is assumed to exist.
 
 Without this controller, a stand-alone server would leave dependents behind, or leave them with dangling
 references.
@@ -46,7 +47,7 @@ _COLLECTED = metrics.counter(
 
 
 class _OwnerState(Enum):
-    """The state of an owner, with the names that kube-controller-manager uses."""
+    """The state of an owner. The states have the same names as in kube-controller-manager."""
 
     SOLID = auto()
     WAITING_FOR_DEPENDENTS = auto()

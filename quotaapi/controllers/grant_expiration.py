@@ -1,7 +1,7 @@
 """Expires QuotaRequests at their `until` time. The same write lowers the quota's limits again.
 
-It also marks a granted QuotaRequest as expired if the request has been deleted but a finalizer still keeps
-it. The deletion has already ended the grant, and the status should show that.
+A granted QuotaRequest may also be deleted early, but remain because it has a finalizer. This controller marks
+such a request as expired too. The deletion has already ended the grant, and the status should show that.
 """
 
 import logging

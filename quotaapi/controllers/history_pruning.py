@@ -1,9 +1,9 @@
-"""Removes spending history that is older than `KEPT_DAYS` (`admission.quota.history`), together with its
-Corrections.
+"""Removes old spending history, together with its Corrections. History is kept for `KEPT_DAYS`
+(`admission.quota.history`).
 
-Finance bills from the history, and removed days are gone for good. So a leader whose clock is far ahead must
-not be able to remove all of it. The leader removes only the oldest few dates each day, and none when it
-starts, because a wrong clock is usually corrected soon after startup. Whichever replica is the leader at
+Bills are based on the history, and removed days are gone for good. So a leader whose clock is far ahead must
+not be able to remove all of it. Each day, the leader removes only the few oldest dates. It removes nothing at
+startup, because a wrong clock is usually corrected soon afterwards. Whichever replica is the leader at
 midnight (UTC) does the pruning, however briefly it leads.
 
 Retired spending records (`admission.quota.spending_ledgers`) are only removed after the history of their last
@@ -68,10 +68,11 @@ class _HistoryPruning:
         return (midnight - self._context.clock()).total_seconds() + 1
 
     async def _prune(self, first_kept: date) -> None:
-        """Removes history from before `first_kept`, oldest date first, until today's maximum is reached.
+        """Removes the history of the dates before `first_kept`, oldest first. It stops early if it has
+        removed as many dates as it may in one day.
 
-        It then removes the index entries for those dates, and any retired spending records (see the top of
-        this module) that were last updated by then.
+        It then removes the index entries for the removed dates. It also removes the retired spending records
+        that haven't been updated after those dates (see the top of this module).
         """
         while (oldest := await self._oldest_date()) is not None and oldest < first_kept:
             if not self._dates_left:
@@ -89,8 +90,8 @@ class _HistoryPruning:
     async def _remove_date(self, day: date) -> None:
         """Removes the spending history and the Corrections for one date.
 
-        The spending records are removed last. If this method fails partway, they let the retry find the date
-        again.
+        The spending records are removed last. If this method fails partway, the next attempt uses them to
+        find the date again.
         """
         reader = self._context.reader
         await reader.current_version()

@@ -1,13 +1,14 @@
-"""Leader election, in which the replica that holds a key under an etcd lease runs the controllers.
+"""Elects the replica that runs the controllers. The leader is the replica that holds the leader key in etcd.
+That key is attached to a lease.
 
     a candidate   polls until the key is free, then obtains a lease and tries to take the key
     the leader    runs the controllers, renews the lease every third of its TTL, and checks that it still
                   holds the key
 
 *A paused leader* may resume after its lease has expired, without noticing. It cannot do any damage, because
-every transaction by a controller is conditional on the leader's *fencing token*, which is the key at the
-revision at which it was taken. In addition, the leader compares its clock with the lease's expiry time, so
-that it steps down if it cannot reach etcd. Safety does not depend on that clock.
+every transaction by a controller is conditional on a *fencing token*. The token consists of the leader key
+and the revision at which this leader took it. In addition, the leader compares its clock with the lease's
+expiry time, so that it steps down if it cannot reach etcd. Safety does not depend on that clock.
 
 *On shutdown,* the leader cancels the controllers and revokes the lease, and another replica takes over within
 `POLL_SECONDS`. Writes that are in flight at that moment are either committed or refused.
@@ -69,7 +70,7 @@ class LeaderElector:
     """Competes with the other replicas to become the leader. Call `run` to start.
 
     `confirm` asks etcd whether keys are at the given revisions, and updates this process's cached view of
-    them. The elector calls it for the leader key. Without that, the new leader's transactions would fail
+    them. The elector calls `confirm` for the leader key. Otherwise, the new leader's transactions would fail
     until the key had reached the watch cache.
 
     `unfit` returns the reason why this replica must not be the leader, or an empty string if it may be. For

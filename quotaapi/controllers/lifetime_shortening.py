@@ -1,20 +1,23 @@
 """Applies a quota's lifetime to existing clusters when the lifetime is added or shortened.
 
 A quota can have more shoots than fit into a transaction. So the transaction that shortens a lifetime stores a
-*work item* (`admission.quota.write_rules.quota_change`). So does a transaction that adds a quota with a
-lifetime to a binding that has shoots. For each work item, this controller gives every shoot that would live
-too long an earlier expiration, and then removes the item. Without work items, it could not distinguish a
-shoot that a sponsor has extended from one that has yet to be shortened.
+*work item* (`admission.quota.write_rules.quota_change`). A work item is also stored when a binding gains a
+quota with a lifetime, if the binding already has shoots.
 
-* Shoots that are created or updated later get their expiration from admission, which checks that the quotas
-  are unchanged.
-* If a user has set a later expiration since the lifetime was shortened, it is kept, because a sponsor has
-  asked for it. etcd's history shows the expiration at the revision of the work item. If that revision
-  has been compacted, which takes at least five minutes, the shoot is treated like the others. Setting an
-  earlier expiration doesn't protect a shoot, because any project member may do that.
+For each work item, this controller finds the shoots that would live too long, and makes them expire earlier.
+It then removes the item. Without work items, the controller couldn't tell whether a sponsor has extended a
+shoot, or whether the shoot has yet to be shortened.
+
+* Shoots that are created or updated later get their expiration from admission. Admission checks that the
+  quotas are unchanged.
+* A shoot keeps its expiration if a user has extended it since the lifetime was shortened, because a sponsor
+  has asked for that. To detect an extension, the controller reads the shoot from etcd's history, at the
+  revision of the work item. etcd keeps that revision for at least five minutes. Once the revision has been
+  compacted, the shoot is treated like the others. Setting an earlier expiration doesn't protect a shoot,
+  because any project member may do that.
 * If admission refuses to shorten some shoots, the item remains, and this leader retries only those shoots.
-* The item is only removed if it is still at the revision at which it was read. If the lifetime has been
-  shortened again, everything starts over.
+* The item is only removed if it hasn't changed since it was read. If the lifetime has been shortened again,
+  everything starts over.
 """
 
 import logging
@@ -121,8 +124,7 @@ class _Shortening:
     async def _outliving(
         self, bindings: set[str], lifetime: QuotaLifetime, work: Record
     ) -> Sequence[Record]:
-        """Returns the shoots that use one of these bindings and currently expire later than `lifetime`
-        allows.
+        """Returns the shoots of these bindings that would outlive `lifetime`.
 
         Grants that extend the lifetime are ignored here. They are taken into account when each shoot is
         updated.
@@ -137,7 +139,8 @@ class _Shortening:
     async def _select(
         self, plural: str, index: str, values: set[str], work: Record
     ) -> Sequence[Record]:
-        """Returns the objects of the resource `plural` that have one of `values` in a watch cache index.
+        """Looks up objects of the resource `plural` in a watch cache index. Returns those that are indexed
+        under one of `values`.
 
         The result is at least as recent as the record `work`.
         """

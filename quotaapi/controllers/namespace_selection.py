@@ -4,14 +4,14 @@ The list of these quotas is called the namespace's *selection*, and is stored in
 `admission.quota.selection`.
 
 Each round compares every namespace's ledger with the cached labels, updates the ledgers that differ, and then
-sets the quotas' `Ready` and `Enforced` conditions. The controller only remembers which namespaces it has
-found to be correct, so that it needn't compare them again.
+sets the quotas' `Ready` and `Enforced` conditions. Between rounds, the controller remembers which namespaces
+were correct. It does so only to avoid comparing them again.
 
 A change to a quota, a namespace, a Meter or a CloudProfile triggers a round. The ledgers cannot be watched,
 so there is also a round every few seconds. It runs even if there are no quotas, because the billing labels
 must be kept up to date. The periodic round finds:
 
-* labels that changed just after a namespace's first request had stored them,
+* labels that changed just after the first request in a namespace had stored them in the ledger,
 * ledgers of deleted namespaces that are no longer needed, and
 * Meters that have been unready for too long.
 """
@@ -63,8 +63,9 @@ class _Seen(NamedTuple):
     """The state of a namespace as one round of the controller saw it.
 
     If neither this state nor the selectors have changed, the namespace doesn't need to be compared again.
-    `selection` is the undecoded body of its ledger, which lists the quotas that select it. `is_used` is true
-    while the namespace has charged objects, bindings, or spending that hasn't been moved to the history yet.
+    `selection` is the undecoded body of the namespace's ledger. The ledger lists the quotas that select the
+    namespace. `is_used` is true while the namespace has charged objects, bindings, or spending that hasn't
+    been moved to the history yet.
     """
 
     namespace: Object | None
@@ -169,8 +170,8 @@ class _Selections:
     def _forget_affected(self, selectors: Selectors) -> None:
         """Starts using a new set of selectors.
 
-        Namespaces that the changed selectors may affect will be compared again. The results for the others
-        are kept.
+        If the change may affect a namespace, that namespace will be compared again. The results for all other
+        namespaces are kept.
         """
         changes = selectors.changed_since(self._selectors)
         self._selectors = selectors
@@ -203,8 +204,8 @@ class _Selections:
     async def _follow(self, name: str, seen: _Seen, selectors: Selectors, behind: set[str]) -> None:
         """Updates the list of quotas in one namespace's ledger to match the namespace's labels.
 
-        If the update doesn't succeed, it adds the keys of the affected quotas to `behind`, so that they don't
-        become `Ready`.
+        If the update doesn't succeed, this method adds the keys of the affected quotas to `behind`. That
+        keeps those quotas from becoming `Ready`.
         """
         namespace = seen.namespace
         waiting = {quota.key for quota in selectors.quotas} if namespace is None else set()
@@ -267,8 +268,8 @@ class _Selections:
         return has_reported
 
     def _members(self, seen: Mapping[str, _Seen]) -> Mapping[str, Mapping[str, Object]]:
-        """Maps the key of each quota to the Namespaces that it selects. Namespaces that aren't in the cache
-        are left out.
+        """Returns the Namespaces that each quota selects. The result is keyed by the quota's storage key.
+        Namespaces that aren't in the cache are left out.
         """
         members: dict[str, dict[str, Object]] = {}
         for name, selection in self._selected.items():

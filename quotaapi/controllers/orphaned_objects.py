@@ -1,8 +1,8 @@
-"""Reports objects whose namespace no longer exists, which can happen after an etcd restore.
+"""Reports objects whose namespace no longer exists. This can happen after an etcd restore.
 
 Kubernetes only empties a namespace while it is deleting it, so such objects remain and continue to be
-charged. This controller doesn't delete them, because a Shoot's machines may still be running, and it may be
-the cluster that has lost data.
+charged. This controller doesn't delete them, for two reasons. A Shoot's machines may still be running. And
+the namespace may only be missing because the cluster has lost data.
 """
 
 import logging

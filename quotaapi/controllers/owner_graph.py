@@ -1,7 +1,7 @@
-"""The graph of owners and dependents that the garbage collector works on. It does no I/O.
+"""The garbage collector's graph of owners and dependents. This module does no I/O.
 
-It contains only objects that have owner references or are waiting for their dependents. Most objects are in
-neither group.
+The graph contains only objects that have owner references or are waiting for their dependents. Most objects
+are in neither group.
 """
 
 from collections.abc import Iterator
@@ -28,7 +28,7 @@ class OwnerReference:
 
 @dataclass(frozen=True, slots=True)
 class GraphNode:
-    """The metadata of an object that matters for garbage collection. `key` is its storage key."""
+    """The parts of an object's metadata that the garbage collector needs. `key` is the object's storage key."""
 
     key: str
     namespace: str
@@ -84,7 +84,9 @@ class OwnerGraph:
         ]
 
     def _remove(self, uid: str) -> list[str]:
-        """Removes a node if it exists, and returns the uids of the owners that may have waited for it."""
+        """Removes a node if it exists. Returns the uids of any of its owners that are being deleted in the
+        foreground, because they may have been waiting for it.
+        """
         owners = [owner.uid for owner in self.nodes.pop(uid).owners] if uid in self.nodes else []
         for owner in owners:
             siblings = self._dependents.get(owner, {})

@@ -47,8 +47,10 @@ def protection(context: ControllerContext) -> Controller:
 def _watch_users(plural: str, index: str, prefix: str) -> Watch:
     """Returns a watch for objects that use a quota or binding, such as the shoots of a binding.
 
-    When such an object is deleted or changes its references, the watch queues the quota or binding that it
-    used before, because it may now be unused. `index` contains the references, and `prefix` turns one into a
+    When such an object is deleted or changes its references, the quota or binding that it used may become
+    unused. So the watch queues that quota or binding.
+
+    `index` is the watch cache index that contains the references. Adding `prefix` to a reference gives its
     storage key.
     """
 

@@ -5,14 +5,15 @@ is only written if its charge or its price list has changed. Limits do not apply
 operator's decision. A shoot whose machine type or profile no longer exists keeps its charge.
 
 The writes go through quota admission, like client requests. Shoots that share a ledger are written in one
-transaction, which changes the ledgers by the difference. So at every revision, each shoot is charged at
-either the old or the new prices, and the ledgers match.
+transaction. That transaction also adjusts the ledgers by the difference between the old and new charges. So
+at every revision, each shoot is charged at either the old or the new prices, and the ledgers match.
 
-Validating admission sees an update that changes no field. As long as it refuses that update, the shoot keeps
-its charge.
+To validating admission, repricing looks like an update that changes no field. As long as admission refuses
+that update, the shoot keeps its old charge.
 
 Shoots that are created in the meantime are not missed. Their transactions are conditional on the profile's
-revision, so they either use the new prices or are stored before the check.
+revision, so such a shoot either gets the new prices, or is stored before this controller checks the profile's
+shoots.
 """
 
 from collections.abc import Iterable

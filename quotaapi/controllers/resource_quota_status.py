@@ -1,9 +1,12 @@
 """Keeps the object counts in `status.used` of the cluster's ResourceQuotas up to date.
 
-kube-controller-manager recounts after a deletion and every five minutes, but leaves creates to admission. No
-admission decision depends on these numbers, which are only for `kubectl describe quota`. Each key of this
-controller is a namespace. It is reconciled when an object is created or removed, and also every few seconds,
-because kube-controller-manager may write a count from an outdated cache.
+kube-controller-manager recounts after a deletion and every five minutes. It doesn't recount when an object is
+created, because it expects admission to count new objects. No admission decision depends on these numbers.
+They are only shown by `kubectl describe quota`.
+
+Each key of this controller is a namespace. A namespace is reconciled when an object in it is created or
+removed. It is also reconciled every few seconds, because kube-controller-manager may write a count from an
+outdated cache.
 """
 
 from collections.abc import Iterable
@@ -72,12 +75,16 @@ async def _reconcile(
 
 
 def _counted_by(quota: Object) -> set[str]:
-    """Returns the `count/...` names in a ResourceQuota's limits that refer to this API group's resources."""
+    """Returns the `count/...` names that a ResourceQuota limits. Only names for this API group's resources
+    are included.
+    """
     return _COUNTED.keys() & dict_at(quota, "status", "hard").keys()
 
 
 def _corrections(context: ControllerContext, quota: Object) -> dict[str, str]:
-    """Returns the correct values for any object counts that are wrong in a ResourceQuota's `status.used`."""
+    """Checks the object counts in a ResourceQuota's `status.used`. Returns the correct value for each count
+    that is wrong.
+    """
     used = {}
     for name in _counted_by(quota):
         resource = _COUNTED[name]

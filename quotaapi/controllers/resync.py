@@ -1,16 +1,16 @@
 """Recomputes every ledger from the charged objects and bindings, and repairs the ledgers that are wrong.
 
-Every write updates its ledgers in the same transaction, so there should be no difference. Any difference is
-called *drift*, and means that the server has a bug or that something else has written to etcd. It is counted
-in a metric and logged as an error.
+Every write updates its ledgers in the same transaction, so the stored ledgers should always match the
+recomputed ones. Any difference is called *drift*. Drift means that the server has a bug or that something
+else has written to etcd. It is counted in a metric and logged as an error.
 
-Each round reads everything at one revision, page by page, and keeps only the ledgers and one sum per binding
-in memory. `admission.quota.recount` explains what is compared, and in which order.
+Each round reads everything at one revision, page by page, and keeps little in memory: only the ledgers, and
+one sum per binding. `admission.quota.recount` explains what is compared, and in which order.
 
-Requests continue to be charged between the recount and a repair, so a repair is conditional on the revision
-of its ledger. Every change to a sum writes the ledger, so the recount is still valid for a ledger whose
-revision is unchanged. A ledger that has changed is compared again. If it changes every time, it stays wrong
-until there is a quiet moment, and the metric keeps reporting it.
+Requests continue to be charged between the recount and a repair. So a repair is only committed if its ledger
+still has the same revision. That check is enough, because any change to a sum also writes the ledger. A
+ledger that has changed is compared again. If it changes every time, it stays wrong until there is a quiet
+moment, and the metric keeps reporting it.
 """
 
 import asyncio
@@ -68,8 +68,8 @@ def resync(context: ControllerContext, interval_seconds: float) -> Controller:
 async def recount_and_repair(context: ControllerContext) -> bool:
     """Recounts all ledgers and repairs the wrong ones. Returns whether all ledgers are correct at the end.
 
-    Raises InconsistentRecord, and repairs nothing, if a newer release has stored charges that this one cannot
-    count.
+    A newer release may have stored charges that this release cannot count. In that case, this function raises
+    InconsistentRecord and repairs nothing.
     """
     reported: set[str] = set()
     for _ in range(PASSES):

@@ -1,6 +1,7 @@
-"""Updates a shoot with a change that quota admission computes, such as a new charge or expiration.
+"""Lets controllers update a shoot, for example to give it a new charge or expiration. Quota admission
+computes the change.
 
-These are not ordinary updates, but they still go through validating admission, which happens before any lock
+These are not ordinary updates, but they still go through validating admission. That step runs before any lock
 is taken.
 """
 
@@ -54,7 +55,9 @@ async def update_shoot(
 
 
 async def propose_expiration(context: ControllerContext, change: ExpirationChange) -> Proposal:
-    """Reads the records that an expiration change depends on, and returns the proposed update of the shoot."""
+    """Returns the proposed update for a change to a shoot's expiration. It first reads the records that the
+    change depends on.
+    """
     known: dict[str, Snapshot] = {}
     while missing := change.required_keys(known).missing:
         known |= await context.transactor.newest(missing)

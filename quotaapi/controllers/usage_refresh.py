@@ -37,7 +37,8 @@ async def _refresh(context: ControllerContext, key: str) -> None:
 
 
 def usages_of_changed_quota(context: ControllerContext, event: Event) -> Iterable[str]:
-    """Returns the keys of the QuotaUsages that may need a refresh after a watch event for their Quota.
+    """Returns the keys of a changed Quota's QuotaUsages, because they may need a refresh. `event` is the
+    watch event for the Quota.
 
     The result is empty if the event only changed the quota's usage, and not its spec.
     """
@@ -48,10 +49,10 @@ def usages_of_changed_quota(context: ControllerContext, event: Event) -> Iterabl
 
 
 async def ledger_and_quota(context: ControllerContext, key: str) -> tuple[Record, QuotaView] | None:
-    """Reads the Quota or QuotaUsage under `key` from the cache, and returns its record and the decoded quota.
+    """Reads a Quota or QuotaUsage from the cache, and returns (its record, the decoded quota).
 
-    For a QuotaUsage, this is the quota that it refers to. Returns None if the record or the quota doesn't
-    exist.
+    If `key` names a QuotaUsage, the decoded quota is the one that the QuotaUsage refers to. Returns None if
+    the record or the quota doesn't exist.
     """
     ledger = quota = await context.get(key)
     if ledger is not None and not key.startswith(_QUOTAS):

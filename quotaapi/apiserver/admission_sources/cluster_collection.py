@@ -1,4 +1,4 @@
-"""A cached copy of one of the cluster's collections, which admission can query by namespace."""
+"""A cached copy of one of the cluster's collections. Admission can query the copy by namespace."""
 
 from collections.abc import Callable, Iterator, Sequence
 

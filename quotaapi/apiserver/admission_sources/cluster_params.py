@@ -109,7 +109,8 @@ class ClusterParams:
     async def _discover(self, kind: ParamKind) -> Object | None:
         """Returns the APIResource for a kind, or None if the cluster doesn't serve it.
 
-        Subresources can have the same kind, and are told apart by the fact that they can't be watched.
+        A subresource can have the same kind as its resource. This method skips subresources by considering
+        only the entries that support `watch`.
         """
         resources = list_at(await self._api.find(_root(kind)), "resources")
         same = (resource for resource in resources if resource["kind"] == kind.kind)

@@ -1,4 +1,4 @@
-"""Reads admission configuration from the cluster when the server runs behind kube-apiserver.
+"""Reads admission configuration from the cluster. A server uses this source if it runs behind kube-apiserver.
 
 A resource is only watched if a plugin asks for it, so a disabled plugin needs no permissions. While
 kube-apiserver is unreachable, the last known configuration stays in effect.

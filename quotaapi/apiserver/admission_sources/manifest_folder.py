@@ -1,9 +1,11 @@
 """Reads the admission configuration of a stand-alone server from `--admission-manifests-dir`.
 
 The folder is polled, because polling works on every file system and no matter how a file is replaced. A
-change is loaded only when two consecutive reads agree, which avoids loading files that are still being
-written. The folder is loaded completely or not at all, because skipping an invalid file would turn off its
-policies and admit requests that they should refuse.
+change is loaded only when two consecutive reads agree. This avoids loading files that are still being
+written.
+
+The folder is loaded completely or not at all. Skipping an invalid file would turn off the policies in it, and
+the server would admit requests that it should refuse.
 """
 
 import asyncio

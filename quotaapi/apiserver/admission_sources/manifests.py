@@ -1,8 +1,8 @@
 """Parses and validates the files in `--admission-manifests-dir`. This module does no I/O.
 
-These objects haven't been checked by kube-apiserver, and a mistake must not silently turn off a policy. So
-unknown fields, unused objects, and bindings whose policy is missing are all errors. Configuration that is
-valid but has no effect produces a warning.
+These objects haven't been checked by kube-apiserver, and a mistake must not silently turn off a policy. So an
+unknown field is an error. An unused object is an error too, and so is a binding whose policy is missing.
+Configuration that is valid but has no effect produces a warning.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

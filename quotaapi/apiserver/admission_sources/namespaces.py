@@ -1,8 +1,8 @@
 """Caches the cluster's namespaces for the admission plugins that need them.
 
 The cache can lag behind the cluster. Like kube-apiserver's NamespaceLifecycle plugin, we therefore ask the
-cluster directly in two cases: when a namespace isn't in the cache, and when the cache shows a recently
-terminated namespace as active again.
+cluster directly in two cases: when a namespace isn't in the cache, and when a namespace was recently
+terminated but the cache shows it as active again.
 """
 
 from collections.abc import Callable, Mapping
@@ -44,7 +44,7 @@ class NamespaceSource(Namespaces, Protocol):
         """Like `namespace`, but bypasses any cache, so the result is at least as recent as this call."""
 
     def known_namespaces(self) -> Mapping[str, Object] | None:
-        """Returns all Namespaces by name, or None if the cache may currently be missing changes."""
+        """Returns all Namespaces, keyed by name. Returns None if the cache may be out of date."""
 
 
 @valueclass
@@ -56,8 +56,9 @@ class Namespace:
 
 
 class ClusterNamespaces:
-    """Looks up the cluster's namespaces for admission plugins and namespace selectors. The caller must run
-    `informer`.
+    """Looks up the cluster's namespaces. Admission plugins and namespace selectors use this class.
+
+    The caller must run `informer`.
     """
 
     def __init__(

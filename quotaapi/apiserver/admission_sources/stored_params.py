@@ -1,8 +1,7 @@
-"""Serves the parameter objects (params) of admission policies when they are of one of this server's own
-kinds.
+"""Provides admission policies with parameter objects (params) that this server stores itself.
 
-They are read from the local watch cache, because reading them through kube-apiserver would make the server
-watch itself.
+These params are read from the local watch cache, because reading them through kube-apiserver would make the
+server watch itself.
 """
 
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,10 @@
-"""Tracks the CAs that the cluster trusts, from the ConfigMap kube-system/extension-apiserver-authentication.
+"""Tracks which CAs the cluster trusts.
+
+The CAs are listed in the ConfigMap kube-system/extension-apiserver-authentication.
 
 The ConfigMap is read at startup, whenever a watch reports a change, and once a minute regardless. If it can't
-be read, the last version stays in effect. No client certificate is trusted until it has been read once.
+be read, the last version stays in effect. Until the ConfigMap has been read once, no client certificate is
+trusted.
 """
 
 import logging
@@ -34,8 +37,10 @@ unreachable.
 
 @dataclass(frozen=True, slots=True)
 class ClusterAuthenticationInfo:
-    """The CAs for users (`client`) and for kube-apiserver's front proxy (`proxy`), and the headers that the
-    proxy sets.
+    """The cluster's authentication settings.
+
+    `client` contains the CAs for users, and `proxy` contains the CAs for kube-apiserver's front proxy. The
+    settings also name the headers that the proxy sets.
     """
 
     client: Authorities

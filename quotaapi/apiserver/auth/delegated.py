@@ -129,7 +129,7 @@ class DelegatedAuth:
     def _trust(self) -> None:
         """Passes the current client CAs and front proxy CAs to the TLS layer and to the `PeerVerifier`.
 
-        TLS accepts certificates from all of them alike. The verifier later determines which CA signed a
+        TLS makes no distinction between the two kinds of CA. The verifier later determines which CA signed a
         certificate.
         """
         client = Authorities(b"\n".join((self._client_ca.pem, self._cluster.client.pem)))

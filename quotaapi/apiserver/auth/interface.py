@@ -22,11 +22,12 @@ Subject = tuple[str, tuple[str, ...]]
 
 @valueclass
 class PeerIdentity:
-    """The subject of a connection's client certificate, classified by the CA that signed it.
+    """The subject of a connection's client certificate. The CA that signed the certificate determines which
+    field is set.
 
-    If a client CA signed the certificate, it belongs to a user, and `client` is set. If the requestheader CA
-    signed it, it belongs to a front proxy, and `proxy` is set. Both are set only if one CA serves both
-    purposes. If neither CA signed the certificate, `untrusted` is true.
+    A certificate from a client CA belongs to a user, so `client` is set. A certificate from the requestheader
+    CA belongs to a front proxy, so `proxy` is set. Both are set only if one CA serves both purposes. If
+    neither CA signed the certificate, `untrusted` is true.
     """
 
     client: Subject | None = None
@@ -114,8 +115,8 @@ def authenticated(
 def is_text(header: str) -> bool:
     """Returns whether a header value is valid UTF-8.
 
-    Invalid bytes reach us as lone surrogate characters, which would make it impossible to encode the value as
-    JSON later.
+    Invalid bytes reach us as lone surrogate characters. A value with such characters can't be encoded as JSON
+    later.
     """
     try:
         header.encode()

@@ -3,8 +3,8 @@
 The TLS layer accepts certificates from all configured CAs. The signing CA determines what a certificate can
 be used for: a client CA identifies users, and the requestheader CA identifies front proxies.
 
-A certificate therefore has to pass two checks. OpenSSL verifies it during the handshake, and this module
-verifies it again, against the CAs that are currently trusted.
+So the TLS check alone is not enough. After OpenSSL has verified a certificate during the handshake, this
+module verifies it again. The second check uses the CAs that are currently trusted.
 """
 
 import logging
@@ -75,7 +75,9 @@ class PeerVerifier:
         self._generation += 1
 
     def of_request(self, request: web.BaseRequest) -> PeerIdentity:
-        """Returns the identity established by the client certificate of the request's connection."""
+        """Returns the client's identity, according to the certificate that it presented on this request's
+        connection.
+        """
         transport = request.transport
         connection = transport.get_extra_info("ssl_object") if transport is not None else None
         if connection is None:

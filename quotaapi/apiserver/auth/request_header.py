@@ -1,5 +1,5 @@
-"""Authenticates users from the request headers that kube-apiserver's aggregation layer (the front proxy)
-sets.
+"""Authenticates users from request headers. The headers are set by the front proxy, which is kube-apiserver's
+aggregation layer.
 
 The headers are trusted only if the connection's client certificate was signed by the requestheader CA and has
 an allowed name. On all other connections, they are ignored.
@@ -27,7 +27,7 @@ _MAX_LOGGED: Final = 100
 
 @dataclass(frozen=True, slots=True)
 class RequestHeaders:
-    """The names of the headers that the front proxy uses to identify a user.
+    """The names of the headers in which the front proxy passes on a user's identity.
 
     `allowed_names` lists the common names (CNs) that the proxy's certificate may have. If it is empty, any
     name is allowed.

@@ -43,7 +43,7 @@ class AllowAuthenticated:
 
 
 class UncheckedReferences:
-    """The `ReferenceChecker` of a stand-alone server, which lets any authenticated user refer to any object.
+    """The `ReferenceChecker` of a stand-alone server. It lets any authenticated user refer to any object.
 
     Without a cluster, it can't tell whether a secret exists, so `secret_exists` returns None.
     """

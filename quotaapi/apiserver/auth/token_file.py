@@ -21,7 +21,11 @@ class TokenFileAuthenticator:
     """
 
     def __init__(self, users: Mapping[bytes, UserInfo], *, known_only: bool = False) -> None:
-        """If `known_only` is set, unknown tokens are passed on to the next authenticator instead of being rejected."""
+        """Creates an authenticator for the given users.
+
+        An unknown token is normally rejected. If `known_only` is set, it is passed on to the next
+        authenticator instead.
+        """
         self._users = users
         self._known_only = known_only
 

@@ -61,8 +61,9 @@ class Authorities:
     ) -> datetime:
         """Verifies a certificate chain and returns its earliest expiry time.
 
-        `chain` contains the leaf followed by the certificates that were sent with it, in DER format.
-        `purpose` is the required extended key usage. Raises UntrustedCertificate if verification fails.
+        `chain` starts with the leaf certificate, followed by the certificates that were sent with it. All of
+        them are in DER format. `purpose` is the required extended key usage. Raises UntrustedCertificate if
+        verification fails.
         """
         if self._store is None or not chain:
             raise UntrustedCertificate("no CA is configured")

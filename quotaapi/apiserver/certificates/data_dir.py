@@ -1,13 +1,13 @@
-"""Manages the certificates in the data directory, which are created at the first startup and reused
+"""Manages the certificates in the data directory. They are created at the first startup and reused
 afterwards.
 
     ca.crt ca.key            the CA that signs the two certificates below
     server.crt server.key    the serving certificate for localhost, the loopback addresses and the bind address
     admin.crt admin.key      the administrator's client certificate (CN admin, O system:masters)
 
-The CA is valid for ten years, and the other certificates for one year. Certificates that have expired, are
-about to expire, or don't cover the bind address are renewed, both at startup and while the server runs. The
-directory has mode 0700, and the files have mode 0600.
+The CA is valid for ten years, and the other certificates for one year. A certificate is renewed if it has
+expired, is about to expire, or doesn't cover the bind address. This is checked at startup and while the
+server runs. The directory has mode 0700, and the files have mode 0600.
 """
 
 import ipaddress

@@ -1,7 +1,7 @@
 """Certificates, keys and CAs that are reloaded when their files change.
 
-The files are polled, because Kubernetes updates a mounted volume by swapping symbolic links, which a watch on the file
-does not see.
+The files are polled rather than watched. Kubernetes updates a mounted volume by swapping symbolic links, and
+a watch on the file would miss that.
 """
 
 import asyncio

@@ -4,8 +4,8 @@ rejects.
 There are two such cases: a CA with an Ed25519 key, and X.509 version 1 certificates. `openssl x509 -req`
 issues version 1 certificates when it is given no extensions.
 
-This module follows the rules of Go, which kube-apiserver uses, except that it rejects name constraints and
-unknown critical extensions. Decision 11 lists the other differences.
+kube-apiserver verifies certificates with Go, so this module follows the same rules. As an exception, it
+rejects name constraints and unknown critical extensions. Decision 11 lists the other differences.
 """
 
 from collections.abc import Sequence

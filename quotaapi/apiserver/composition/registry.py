@@ -1,4 +1,4 @@
-"""Builds the dependencies that all registry stores share. There is one store for each kind of object."""
+"""Builds the dependencies that are shared by all registry stores. There is one store for each kind of object."""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
@@ -26,7 +26,7 @@ deletecollection request makes 32 calls at a time.
 
 @dataclass(frozen=True, slots=True)
 class Registry:
-    """The dependencies of stores and admission plugins that aren't specific to an API group."""
+    """The dependencies that stores and admission plugins need in any API group."""
 
     resources: Sequence[Resource]
     stack: Stack

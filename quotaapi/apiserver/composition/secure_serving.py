@@ -33,8 +33,8 @@ RENEWAL_CHECK_SECONDS: Final = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class SecureServing:
-    """The server's TLS certificates and access control. `trust` is called with the client CAs when their
-    files change.
+    """The server's TLS certificates and access control. When the client CA files change, `trust` is called
+    with the new CAs.
     """
 
     access: AccessControl

@@ -1,14 +1,14 @@
 """Constructs the components of a generic API server and connects them. `lifecycle` then runs them.
 
 A server is built for one `ApiGroup`. The code that defines the group takes the finished `Server` and builds
-an `Implementation` from it, much as a Go program builds the storages that it passes to InstallAPIGroup.
+an `Implementation` from it. In Go, the equivalent step is building the storages for InstallAPIGroup.
 
 A create request takes the following path to etcd:
 
 1. `quotaapi.https.listener` reads the request and calls the filters (`filters.handler_chain`).
 2. `endpoints.routes` finds the request's handler, which calls the registry store for the kind.
 3. The store runs the admission plugins. The last step, called the final admission, combines the object and
-   everything that depends on it into one transaction, which `storage` writes to etcd.
+   everything that depends on it into one transaction. `storage` writes that transaction to etcd.
 
 The resulting event comes back through a single etcd watch. That watch feeds the watch cache, which in turn
 feeds `endpoints.watch`.

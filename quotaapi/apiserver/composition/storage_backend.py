@@ -1,7 +1,7 @@
 """Builds the storage layers and connects them to each other, without starting them.
 
-The lowest layer is the etcd client, followed by the store. Above those is the group commit, which combines
-several changes into one etcd transaction. At the top are the watch cache and the transactor.
+The lowest layer is the etcd client, and the store is built on it. Above the store is the group commit, which
+combines several changes into one etcd transaction. At the top are the watch cache and the transactor.
 """
 
 import random

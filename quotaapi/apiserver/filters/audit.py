@@ -119,7 +119,9 @@ def _begin(exchange: Exchange, user: UserInfo, audit: Audit) -> AuditContext | N
 
 
 def _reference(info: RequestInfo) -> Object:
-    """Returns the audit event's object reference, with the fields that can be derived from the request path."""
+    """Returns the `objectRef` for an audit event. It contains only the fields that can be derived from the
+    request path.
+    """
     reference = {"resource": info.resource, "apiGroup": info.group, "apiVersion": info.version}
     if info.namespace:
         reference["namespace"] = info.namespace
@@ -131,10 +133,11 @@ def _reference(info: RequestInfo) -> Object:
 
 
 def _when_written(complete: Callable[[Exception | None], None]) -> None:
-    """Calls `complete`, which logs the final audit event, once the request has really finished.
+    """Calls `complete` once the request has really finished. `complete` logs the final audit event.
 
-    A mutating request keeps running after a timeout or a client disconnect. In that case the call is
-    postponed until it ends, so that the event includes any annotations that admission adds in the meantime.
+    A mutating request keeps running after a timeout or a client disconnect. In that case, `complete` is only
+    called when the request ends. This way, the event includes any annotations that admission adds in the
+    meantime.
     """
     noted = trace.current()
     if noted is not None and noted.writes:

@@ -78,7 +78,7 @@ def _annotate(annotations: dict[str, str], decision: Decision) -> None:
 
 
 class _AnyField(Collection[str]):
-    """A set of allowed selector fields that contains every field.
+    """A set that contains every field name, so that a field selector may use any field.
 
     Authorization only cares about `metadata.name`, and the endpoint validates the other fields later.
     """
@@ -99,8 +99,8 @@ _ANY_FIELD = _AnyField()
 def _narrowed(info: RequestInfo) -> RequestInfo:
     """Treats a list or watch with the field selector `metadata.name=NAME` as a request for that one object.
 
-    Returns `info` with its `name` set in that case, and unchanged otherwise. As in kube-apiserver, this lets
-    users list or watch an object even if they only have permission for that one object.
+    Returns `info` with its `name` set in that case, and unchanged otherwise. As in kube-apiserver, a user
+    then only needs permission for that one object, and not for the whole collection.
     """
     if info.verb not in _COLLECTION_VERBS or info.name or "fieldSelector" not in info.query:
         return info

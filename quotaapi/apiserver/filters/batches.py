@@ -1,4 +1,4 @@
-"""Serves batches of API requests, which saves each request its own round trip through kube-apiserver.
+"""Serves batches of API requests. The requests in a batch share one round trip through kube-apiserver.
 
 A batch is a POST to `COLLECTION/-/batch`. No object can be named `-`, and RBAC sees the request as a `create`
 on the `batch` subresource. That permission allows nothing by itself. Each item is treated as a separate
@@ -7,8 +7,8 @@ audited, limited, authorized, timed and admitted on its own. Its audit ID is the
 item's index.
 
 There is one difference from an ordinary request. An item is authorized without its object name, so that one
-cached decision covers a verb for a whole namespace. Like deletecollection, it therefore requires permission
-for all objects in that namespace.
+cached decision covers a verb for a whole namespace. The user therefore needs permission for all objects in
+that namespace, as with deletecollection.
 
 The items run concurrently, in no particular order, and don't form a transaction. As soon as an item finishes,
 its result is sent as one line of the response. Here are a request body and a response line:

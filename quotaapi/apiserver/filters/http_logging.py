@@ -1,4 +1,6 @@
-"""Logs requests using the same keys as kube-apiserver's `httplog`. Slow requests include the duration of each step."""
+"""Logs requests using the same keys as kube-apiserver's `httplog`. The log entry for a slow request includes
+the duration of each step.
+"""
 
 import logging
 import math
@@ -29,8 +31,8 @@ def with_http_logging(
 ) -> Handler:
     """Wraps a handler to log slow requests.
 
-    With `writes`, mutating requests are also logged, and with `every`, all requests are. A watch is logged
-    when it ends, and never counts as slow. `monotonic` returns the time in seconds.
+    If `writes` is set, it also logs mutating requests. If `every` is set, it logs all requests. A watch is
+    logged when it ends, and never counts as slow. `monotonic` returns the time in seconds.
     """
     next_slow_line = -math.inf
 

@@ -1,8 +1,9 @@
-"""Sends large responses from inside the filter chain, so that slow clients are subject to its limits.
+"""Sends large responses from inside the filter chain, so that the chain's limits also apply to slow clients.
 
 A request then counts towards the in-flight limit and the timeout until its response has been sent. This
-filter is for responses that were encoded in full for one client: the result of a mutating request, or a
-single object as YAML or as a Table. Lists and stored objects are streamed by their own handlers.
+filter handles responses that were encoded in full for one client. Those are the results of mutating requests,
+and single objects that are sent as YAML or as a Table. Lists and stored objects are streamed by their own
+handlers.
 """
 
 from typing import Final

@@ -1,4 +1,4 @@
-"""Turns every exception into a response with a Status, as Kubernetes clients expect."""
+"""Turns every exception into an error response. The response contains a Status object, as Kubernetes clients expect."""
 
 import logging
 

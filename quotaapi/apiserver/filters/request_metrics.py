@@ -90,7 +90,7 @@ _ABORTS = metrics.counter(
 
 
 class _Series:
-    """The metric series for all requests that have the same labels.
+    """The metric series for one combination of label values.
 
     The series are looked up once and reused, because the lookup costs more than recording a value.
     """

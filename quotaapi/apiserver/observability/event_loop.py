@@ -69,8 +69,9 @@ class EventLoopMonitor:
 
 
 def dump_at_signal() -> None:
-    """Installs SIGUSR1 handlers that print the stacks of all threads to standard error and log the stacks of
-    all tasks.
+    """Makes the process dump its stacks when it receives SIGUSR1.
+
+    The stacks of all threads go to standard error, and the stacks of all tasks go to the log.
     """
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGUSR1, lambda: _log.warning("%s", describe_tasks()))

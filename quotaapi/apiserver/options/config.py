@@ -14,10 +14,10 @@ class ConfigError(ValueError):
 class Config:
     """The server options that apply to any API group. `quotaapi serve --help` explains each one.
 
-    Without a `kubeconfig`, the server uses the pod's service account if `in_cluster` is set, and otherwise
-    runs stand-alone. `stand_alone` records that the operator explicitly asked for stand-alone mode. Without
-    `etcd_servers`, the server runs an embedded etcd. `audit_log_maxsize` is in MiB, and `audit_log_maxage` is
-    in days.
+    If there is no `kubeconfig` but `in_cluster` is set, the server uses the pod's service account. With
+    neither option, it runs stand-alone. `stand_alone` records that the operator explicitly asked for
+    stand-alone mode. Without `etcd_servers`, the server runs an embedded etcd. `audit_log_maxsize` is in MiB,
+    and `audit_log_maxage` is in days.
     """
 
     bind_address: str = "127.0.0.1"
@@ -135,8 +135,8 @@ def _is_exposed_on_purpose(config: Config) -> bool:
     """Returns whether the operator has explicitly configured a stand-alone server for remote access.
 
     This requires `--stand-alone`, a serving certificate, and a token file or client CA. Without them, a
-    stand-alone server listens only on loopback addresses, because it doesn't check RBAC, namespaces or access
-    to secrets.
+    stand-alone server listens only on loopback addresses. This is a precaution, because such a server doesn't
+    check RBAC, namespaces or access to secrets.
     """
     users = config.token_auth_file or config.client_ca_file
     return config.stand_alone and config.tls_cert_file is not None and users is not None

@@ -115,7 +115,7 @@ def new_attributes(
 ) -> CreateAttributes:
     """Sets the server-controlled metadata on a new object, and returns its admission attributes.
 
-    `warnings` contains the warnings from decoding, which are included in the attributes.
+    `warnings` contains the warnings from decoding the body. They are passed on in the attributes.
     """
     resource = store.resource
     sent = metadata.shallow_copy(obj)
@@ -160,8 +160,8 @@ async def create_object(store: StoreOptions, new: NewObject) -> Written:
 async def _check_name(store: StoreOptions, key: str) -> None:
     """Raises NameTakenError if an object with this key already exists.
 
-    etcd is only asked to confirm an object that this process already knows about. An object that it doesn't
-    know about yet is detected later, when the transaction conflicts.
+    If this process knows of such an object, it asks etcd to confirm that the object still exists. Otherwise,
+    it doesn't ask etcd. If an object does exist in that case, the transaction fails later with a conflict.
     """
     existing = await store.newest(key)
     if existing is not None and not await store.is_current(key, existing):

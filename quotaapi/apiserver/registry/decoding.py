@@ -27,7 +27,9 @@ _SHOWN = 30
 
 
 def body_object(resource: Resource, body: Decoded) -> Object:
-    """Returns the object in a request body, after checking that it has a kind and the resource's apiVersion.
+    """Returns the object in a request body.
+
+    The object must have a kind, and its apiVersion must be that of `resource`.
 
     An incorrect kind is left to validation, which reports it like any other invalid field.
     """
@@ -85,7 +87,9 @@ def patched_object(patched: object, refusal: Refusal) -> Object:
 
 
 def given_entries(obj: Object) -> Any:
-    """Returns `managedFields` as the client sent them. Call this before `shape`, which drops them."""
+    """Returns the object's `managedFields` as the client sent them. Call this before `shape`, because `shape`
+    drops that field.
+    """
     given = obj.get("metadata")
     return given.get("managedFields", ABSENT) if isinstance(given, dict) else ABSENT
 
@@ -105,8 +109,8 @@ def shape(
     metadata is always an error. Errors are built by `refusal` and then raised.
 
     Likely misspellings of quota-relevant fields (see `near_misses`) are reported like unknown fields, but
-    stay in the object. For a patch, `base` is the stored object, and misspellings that it already had aren't
-    reported.
+    stay in the object. For a patch, `base` is the stored object. Misspellings that are already in `base`
+    aren't reported.
     """
     try:
         unknown = metadata.canonicalise(obj)

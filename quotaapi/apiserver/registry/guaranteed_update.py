@@ -1,9 +1,9 @@
-"""The retry loop for every update and delete, named after its counterpart in kube-apiserver.
+"""The retry loop for all update and delete requests. It is named after its counterpart in kube-apiserver.
 
 Admission runs before the object is locked. An admission plugin may wait ten seconds for a webhook, and
 locking a quota for that long would block every request that needs the quota. The steps are:
 
-1. Read the newest record (stored version of the object) that this process knows about.
+1. Read the newest version of the object that this process knows about. A stored version is called a *record*.
 2. Run admission for the change.
 3. Lock the object. If it has changed, start over, because admission looked at a different version. This check
    is done in memory, so changes made by this process never cause a conflict in etcd.
@@ -12,13 +12,14 @@ locking a quota for that long would block every request that needs the quota. Th
 When several requests for the same object have to start over, they do so one at a time. Otherwise each commit
 would send all the others back to step 1, and N concurrent patches would go through admission N²/2 times.
 
-A busy quota's usage changes all the time, so an update to it would never get past steps 3 and 4. Changes to
-usage are therefore ignored, and only the rest of the object, its stable part (`Resource.stable_part`), is
-compared.
+A busy quota's usage changes all the time. If that counted as a change, an update to the quota would never get
+past steps 3 and 4. So these steps ignore usage, and compare only the rest of the object
+(`Resource.stable_part`).
 
-A user could stop a controller from deleting an expired object, by updating the object during every webhook
-call so that the deletion keeps starting over. To prevent that, a controller's request skips the admission
-plugins once they have allowed it a few times. Its own preconditions and the final admission step still apply.
+A user could stop a controller from deleting an expired object. If the user updated the object during every
+webhook call, the deletion would keep starting over. To prevent that, a controller's request skips the
+admission plugins once they have allowed the request a few times. The request's preconditions and the final
+admission step still apply.
 
 The record from step 1 may be stale. A commit would detect that, but a refused request never commits. So
 before a request is refused, the record is checked against etcd.
@@ -72,8 +73,9 @@ It returns a `Commit` function that stores the change, or raises StatusError if 
 async def guaranteed_update(
     store: StoreOptions, namespace: str, name: str, admit: Admit[T]
 ) -> T | None:
-    """Runs admission for a change to an existing object and commits it, retrying on conflicts. Returns None
-    if the object doesn't exist.
+    """Changes an existing object: it runs admission, commits the change, and retries on conflicts.
+
+    Returns None if the object doesn't exist.
     """
     key = store.key(namespace, name)
     deadline = time.monotonic() + RETRY_SECONDS

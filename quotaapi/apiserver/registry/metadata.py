@@ -55,7 +55,8 @@ def canonicalise(obj: Object) -> list[str]:
     """Replaces the object's metadata with a new dict that contains only its known, non-empty fields.
 
     Returns the paths of any unknown fields, and raises MalformedError if a field has the wrong type. An empty
-    map, list or string is treated as absent, as it would be by a client that decodes into ObjectMeta.
+    map, list or string is treated as absent. A client that decodes metadata into ObjectMeta would treat it
+    the same way.
     """
     given = obj.get("metadata")
     if given is None:
@@ -80,8 +81,9 @@ def canonicalise(obj: Object) -> list[str]:
 
 
 def shallow_copy(obj: Object) -> Object:
-    """Returns a copy of an object whose top-level and metadata fields can be replaced without affecting the
-    original.
+    """Returns a shallow copy of an object and its metadata.
+
+    The caller can replace the copy's top-level fields and metadata fields without affecting the original.
     """
     return {**obj, "metadata": dict(obj["metadata"])}
 
@@ -132,8 +134,8 @@ def carry_over(new: Metadata, old: Metadata) -> None:
 def update_errors(new: Metadata, old: Metadata) -> list[FieldError]:
     """Returns an error for each forbidden change to an object's metadata.
 
-    This includes a changed name. A client's change to the name never gets this far, but a mutating webhook's
-    can.
+    One such change is a new name. Only a mutating webhook can cause that error, because a client's attempt to
+    rename the object is refused earlier.
     """
     found = []
     if "deletionTimestamp" in old:

@@ -68,11 +68,10 @@ def _identity_errors(resource: Resource, new: Object, old: Object | None) -> lis
 
 
 def _case_variant_errors(resource: Resource, new: Object, old: Object | None) -> list[FieldError]:
-    """Returns an error for each field whose name differs only in case from a field that counts towards
-    quotas.
+    """Returns an error for each quota-relevant field that is spelled with the wrong case.
 
-    Such a field is dangerous, because a client might use its value while the quota is charged for the other
-    one. Fields that are already in the stored object are tolerated.
+    Such a variant is dangerous. A client might use its value, while the quota is charged for the correctly
+    spelled field. Variants that are already in the stored object are tolerated.
     """
     variants = resource.schema.case_variants(new)
     if variants and old is not None:

@@ -1,5 +1,4 @@
-"""Prepares an object for storage during a create or update, with steps both before and after mutating
-admission.
+"""Prepares a new or updated object for storage. Some steps run before mutating admission, and some after it.
 
     before_admission:  schema defaults -> type check
     mutating admission
@@ -26,7 +25,7 @@ class SchemaFindings:
     """The result of checking an object against its schema before mutating admission.
 
     `schema_errors` are the errors that admission may still fix. `content` is the encoded object without its
-    metadata, which is used to detect whether admission has changed it.
+    metadata. It is kept in order to detect whether admission has changed the object.
     """
 
     schema_errors: list[FieldError]
@@ -93,7 +92,7 @@ def _content(obj: Object) -> bytes:
 
 
 def with_status(old: Object, wanted: Object) -> Object:
-    """Returns a copy of the stored object `old`, with its status replaced by the one in `wanted`.
+    """Returns a copy of the stored object `old` that has the status of `wanted`.
 
     This is how a status update ignores changes to any other field.
     """

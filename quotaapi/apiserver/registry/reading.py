@@ -35,7 +35,7 @@ async def list_page(store: StoreOptions, namespace: str, query: ListQuery) -> Pa
 
 
 async def _list_one(store: StoreOptions, key: str, predicate: Predicate | None) -> Page:
-    """Serves a list request that can match only one object, by reading that object directly.
+    """Lists a single object by reading it directly. This is used when a query can match only that object.
 
     This first determines the current resourceVersion, and then reads the object at that version or later. If
     the object is newer, the list gets the object's version. This way, a watch that starts from the list's

@@ -1,7 +1,7 @@
-"""Implements server-side apply, which is an update if the object exists and a create otherwise.
+"""Implements server-side apply, which updates an object if it exists and creates it otherwise.
 
-If another request creates or deletes the object in the meantime, the apply starts over, so a create can turn
-into an update and vice versa.
+If another request creates or deletes the object in the meantime, the operation starts over. It may then
+update the object instead of creating it, or the other way around.
 """
 
 from admission.attributes import FieldOwners

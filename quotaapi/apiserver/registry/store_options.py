@@ -1,7 +1,7 @@
-"""The dependencies of one resource's `Store`, which the `composition` package assembles.
+"""The dependencies of one resource's `Store`. The `composition` package assembles them.
 
-The registry doesn't import the admission implementation. It receives the plugin chain as callables, and the
-final admission step as the Protocol defined in `admission.interface`.
+The registry doesn't import the admission implementation. It receives the plugin chain as callables. It calls
+the final admission step through a Protocol from `admission.interface`.
 """
 
 import asyncio
@@ -73,10 +73,10 @@ class StoreOptions:
         return known.record
 
     async def is_current(self, key: str, record: Record | None) -> bool:
-        """Asks etcd whether `record` is still the latest version of the object. None means that it doesn't
-        exist.
+        """Asks etcd whether `record` is still the latest version of the object. Pass None to ask whether the
+        object is still absent.
 
-        Call this before refusing a request or treating it as a no-op. Neither involves a commit, which would
-        otherwise detect a stale record.
+        Call this before refusing a request or treating it as a no-op. A stale record is normally detected by
+        the commit, but these requests commit nothing.
         """
         return await self.transactor.confirm({key: record.mod_revision if record else 0})

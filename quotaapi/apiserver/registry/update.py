@@ -172,16 +172,17 @@ async def revise(store: StoreOptions, target: Target, build: Build) -> Written |
 class OutdatedError(Exception):
     """Raised when the client's resourceVersion is older than the newest one that this server knows.
 
-    Unlike other refusals, this one needn't be checked against etcd. Versions never decrease, so the client's
-    is stale even if the server's own copy is, too.
+    Unlike other refusals, this one needn't be checked against etcd. The server's own copy may be stale, but
+    the version in etcd can only be newer. So the client's version is outdated either way.
     """
 
 
 async def revised(
     store: StoreOptions, target: Target, build: Build, record: Record, mutate: Mutate
 ) -> tuple[UpdateAttributes, bool]:
-    """Builds, mutates and validates an update. Returns its attributes, and whether it changes the stored
-    object.
+    """Builds the updated object, runs mutating admission on it, and validates it.
+
+    Returns the admission attributes, and whether the new object differs from the stored one.
 
     Raises StatusError if the update is invalid, and OutdatedError if the client's resourceVersion is
     definitely stale.

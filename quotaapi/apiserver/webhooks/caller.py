@@ -56,8 +56,8 @@ _FAIL_OPEN = metrics.counter(
 class Invocation:
     """One call to a webhook.
 
-    `round` is 0 for the first call, and 1 if the webhook is being reinvoked. Together with `index`, the
-    webhook's position, it forms the keys of the call's audit annotations.
+    `round` is 0 for the first call, and 1 if the webhook is being reinvoked. `index` is the webhook's
+    position. Both numbers appear in the keys of the call's audit annotations.
     """
 
     webhook: ConfiguredWebhook
@@ -87,11 +87,11 @@ class WebhookCaller:
         self._unanswered: Counter[tuple[str, str]] = Counter()
 
     def waiting(self) -> int:
-        """Returns the number of API requests that are waiting for a webhook, which are exempt from the
+        """Returns how many API requests are waiting for a webhook. These requests are exempt from the
         in-flight limit.
 
-        One request can wait for several webhooks at once. To avoid counting it twice, this returns the number
-        of calls to the busiest webhook rather than the sum.
+        One request can wait for several webhooks at once. Adding up the calls to all webhooks would count
+        such a request twice. So this returns only the number of calls to the busiest webhook.
         """
         return max(self._unanswered.values()) if self._unanswered else 0
 

@@ -26,7 +26,8 @@ class ConfiguredWebhook:
 
     `index` is its position among all webhooks of the same type (mutating or validating). `ca_bundle` is
     base64-encoded PEM, or empty to use the system's CAs. `selector_error` describes an invalid selector, if
-    there is one. That can happen because old releases of kube-apiserver accepted them.
+    there is one. Old releases of kube-apiserver accepted invalid selectors, so a cluster may still contain
+    some.
     """
 
     name: str
@@ -64,8 +65,10 @@ class ConfiguredWebhooks:
         source.follow(kind, self._replace)
 
     def all(self) -> Sequence[ConfiguredWebhook]:
-        """Returns the webhooks that have a rule for this API group, in order. Raises a 503 error until they
-        are loaded.
+        """Returns the webhooks that have a rule for this API group. They are in the order in which they are
+        called.
+
+        Raises a 503 error if the webhook configurations haven't been loaded yet.
         """
         if self._webhooks is None:
             raise errors.service_unavailable(

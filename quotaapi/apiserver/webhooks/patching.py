@@ -1,15 +1,15 @@
-"""Manages the draft copy of an object that mutating webhooks see and patch.
+"""Manages *drafts*. A draft is the copy of an object that is shown to mutating webhooks and patched by them.
 
-kube-apiserver computes managedFields before mutating admission, and only afterwards sets the fields that it
-controls, such as the uid, a generated name and the status. This server uses the opposite order, because its
-own plugins need that. Webhooks are written for kube-apiserver, so they are given a draft that looks the way
-they expect:
+kube-apiserver computes managedFields before mutating admission. Only after admission does it set the
+server-controlled fields, such as the uid, a generated name and the status. This server uses the opposite
+order, because its own plugins depend on that order. Webhooks are written for kube-apiserver, so they are
+given a draft that looks the way they expect:
 
     draft_of    builds the object as kube-apiserver would show it
     patched     applies one webhook's patch to the draft
     adopt       turns the draft back into the real object
 
-`adopt` decodes the draft like an object from a client, so a webhook can't change anything that a client
+`adopt` decodes the draft as if a client had sent it, so a webhook can't change anything that a client
 couldn't.
 """
 
@@ -36,7 +36,7 @@ _INVALID_ENTRIES: Final = (
 
 
 def draft_of(attributes: WriteAttributes) -> WriteAttributes:
-    """Returns a draft of the request for mutating webhooks, in which the object looks as it would in
+    """Returns a draft of the request for mutating webhooks. In the draft, the object looks as it would in
     kube-apiserver.
 
     For example, a new object has no uid or generated name yet. The draft contains a shallow copy of the

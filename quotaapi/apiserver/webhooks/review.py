@@ -91,7 +91,7 @@ def parse_response(body: bytes, sent: Object, webhook: str, *, mutating: bool) -
 
 
 def _verify_v1(review: Object, uid: str, *, mutating: bool) -> None:
-    """Checks the rules for responses that apply to AdmissionReview v1 but not to v1beta1."""
+    """Checks a webhook's response against the extra rules of AdmissionReview v1. These rules don't apply to v1beta1."""
     response = review["response"]
     if (found := _field(response, "uid", str)) != uid:
         raise _invalid(f"expected response.uid={go_quote(uid)}, got {go_quote(found[:100])}")

@@ -1,7 +1,8 @@
-"""Serves the built-in APIs that clients call in addition to our API group, when there is no kube-apiserver.
+"""Serves a few built-in Kubernetes APIs on a stand-alone server, because clients call them as well as our API
+group.
 
-kubectl creates access reviews, and it fetches the namespace when an object isn't found. These APIs aren't
-listed in discovery.
+For example, kubectl creates access reviews. It also fetches an object's namespace if the object isn't found.
+These APIs aren't listed in discovery.
 """
 
 from collections.abc import Callable
@@ -26,7 +27,8 @@ Find = Callable[[RequestInfo], Handler | None]
 def nothing(info: RequestInfo) -> Handler | None:
     """Always returns None, meaning that there is no handler for the request.
 
-    It replaces `finder` when the server runs behind kube-apiserver, which serves the built-in APIs itself.
+    A server behind kube-apiserver uses this function instead of `finder`, because kube-apiserver serves the
+    built-in APIs.
     """
     del info
     return None

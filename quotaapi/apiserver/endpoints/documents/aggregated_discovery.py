@@ -1,7 +1,8 @@
 """Serves aggregated discovery, which lists every group, version and resource in one document.
 
-Clients ask for this format in their Accept header. kube-apiserver is one of them: it fetches the document
-from each extension API server, and sends the ETag of its cached copy to find out whether it has changed.
+Clients ask for this format in their Accept header. kube-apiserver is one such client: it fetches the document
+from each extension API server. It sends the ETag of its cached copy to find out whether the document has
+changed.
 """
 
 from collections.abc import Mapping, Sequence

@@ -26,8 +26,8 @@ class Mutations:
     ) -> None:
         """Creates an instance that runs its tasks in the `tasks` group.
 
-        `exempt` returns the number of requests that are waiting for a webhook. These don't count towards the
-        limit.
+        `exempt` is a function that returns how many requests are waiting for a webhook. Those requests don't
+        count towards `limit`.
         """
         self._exempt = exempt
         self._tasks = tasks
@@ -126,8 +126,8 @@ class Mutations:
     def cut_off(self) -> None:
         """Cancels all running mutations and refuses new ones.
 
-        Call this at shutdown, once etcd is no longer reachable. New mutations have to be refused because a
-        request can still arrive then, on a connection whose TLS handshake finished late.
+        Call this at shutdown, once etcd is no longer reachable. A new request can still arrive at that point,
+        if its TLS handshake finished late. That is why new mutations have to be refused.
         """
         self._ended = True
         for write in self._writes:

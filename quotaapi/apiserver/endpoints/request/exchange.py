@@ -26,7 +26,7 @@ This is shorter than the request timeout, so that there is still time to send th
 
 @dataclass(frozen=True, slots=True)
 class BatchItem:
-    """The headers and body of a request that arrived as an item of a batch (see `filters.batches`)."""
+    """The headers and body of one request within a batch (see `filters.batches`)."""
 
     headers: Mapping[str, str]
     body: bytes

@@ -1,4 +1,7 @@
-"""Parses ListOptions, the parameters of a list, watch or deletecollection, and validates them like kube-apiserver."""
+"""Parses and validates ListOptions, as kube-apiserver does.
+
+ListOptions are the parameters of a list, watch or deletecollection request.
+"""
 
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -21,7 +21,9 @@ _MAX_CLAUSES = 100
 
 
 class Shape(StrEnum):
-    """The form of a response: either the object itself, or a type that it is converted to, such as a Table."""
+    """The form in which an object is returned. The object is either sent as it is, or converted to another
+    type, such as a Table.
+    """
 
     OBJECT = ""
     TABLE = "Table"
@@ -31,8 +33,10 @@ class Shape(StrEnum):
 
 @valueclass
 class Representation:
-    """The media type and shape of a response. `version` is the meta.k8s.io version to use for shapes other
-    than OBJECT.
+    """The media type and shape of a response.
+
+    If the shape isn't OBJECT, the response is a meta.k8s.io type such as Table, and `version` is that type's
+    API version.
     """
 
     media_type: str = JSON
@@ -109,7 +113,9 @@ def _clause(text: str) -> Clause:
 
 
 def _media_type(media_range: str) -> str:
-    """Returns the preferred supported media type within the range, or "" if there is none."""
+    """Returns the media type to use for a range such as `application/*`. Returns "" if the server supports no
+    type in that range.
+    """
     if media_range in ("*/*", "application/*", "*"):
         return JSON
     return media_range if media_range in MEDIA_TYPES else ""

@@ -1,10 +1,11 @@
-"""Decodes and validates query parameters and the options of mutating requests, as kube-apiserver does.
+"""Decodes and validates query parameters as kube-apiserver does. This includes the options of mutating
+requests.
 
 Clients rely on kube-apiserver's errors, so we use the same ones. An invalid number is a 400 with Go's
 message, and a value that isn't allowed is a 422 that names the field.
 
-There is one difference: a parameter that can't be parsed is a 400. Go silently drops it, which means that a
-DELETE with `?labelSelector=a%3Db;x` would delete the whole collection.
+There is one difference: a parameter that can't be parsed is a 400. Go silently drops such a parameter. If we
+did the same, a DELETE with `?labelSelector=a%3Db;x` would delete the whole collection.
 """
 
 import re
@@ -85,8 +86,8 @@ def parse_int(text: str) -> int:
 
 
 def resource_version(text: str) -> int | None:
-    """Parses a resourceVersion. Returns None for "", which means the latest. Raises a 400 error if it isn't a
-    number.
+    """Parses a resourceVersion. Returns None for an empty string, which stands for the latest version. Raises
+    a 400 error if it isn't a number.
     """
     if not text:
         return None

@@ -58,7 +58,7 @@ _MUTATING: Final = frozenset({"create", "update", "patch", "delete", "deletecoll
 
 
 def parse(method: str, target: str, served: GroupVersion) -> RequestInfo:
-    """Parses a request line. `target` is its path and query, still escaped."""
+    """Parses a request line. `target` contains the path and the query string, and hasn't been unescaped yet."""
     path, _, query = target.partition("?")
     parts = path.strip("/").split("/")
     if "%" in path:

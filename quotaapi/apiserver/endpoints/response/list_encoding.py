@@ -22,8 +22,8 @@ _YAML_PART_BYTES: Final = 8 * 1024
 class LongObject:
     """A response object that has one long list field, such as the `items` of a list or the `rows` of a Table.
 
-    `long` is the name of that field, and `around` is the object as it would look with no entries in it. The
-    entries are built on demand, by passing some of the `records` to `make`.
+    `long` is the name of that field. `around` is the whole object, but with that list left empty. The list's
+    entries are built on demand: `make` takes some of the `records` and returns their entries.
     """
 
     around: Object

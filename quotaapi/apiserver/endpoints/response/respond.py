@@ -94,7 +94,9 @@ def value(
 def stored(
     exchange: Exchange, body: bytes, representation: Representation, *, status: int = 200
 ) -> web.Response:
-    """Returns a response with an object that is already encoded as JSON. The shape must be OBJECT."""
+    """Returns a response for a stored object. `body` is the object, already encoded as JSON. The shape must
+    be OBJECT.
+    """
     if representation.yaml or wants_pretty(exchange):
         return value(exchange, codec.decode_json(body).value, representation, status=status)
     return raw(exchange, body, status=status)
@@ -133,8 +135,9 @@ def wants_pretty_safely(exchange: Exchange) -> bool:
 
 
 def add_warnings(response: web.StreamResponse, warnings: Sequence[str]) -> None:
-    """Adds Warning headers with code 299 (RFC 7234), which kubectl prints. Warnings beyond the size limit are
-    dropped.
+    """Adds the warnings to the response, so that kubectl prints them.
+
+    Each one becomes a Warning header with code 299 (RFC 7234). Warnings beyond the size limit are dropped.
     """
     if not warnings:
         return

@@ -2,8 +2,8 @@
 
 A list of 20,000 objects can be 33 MB, and a client may read it in a second, in a minute, or never. So a long
 body is produced in chunks, and each chunk is produced only after the previous one has been written.
-`StreamResponse.write` waits while the connection's buffers are full. A client that doesn't read therefore
-uses only those buffers and one chunk, plus 256 KiB if the response is compressed.
+`StreamResponse.write` waits while the connection's buffers are full. So if a client stops reading, the server
+holds only those buffers and one chunk for it. Compression adds another 256 KiB.
 
 A long response is written inside the filter chain, so the request still counts as in flight and the request
 timeout applies. Once a response has started, it can't be turned into an error, so a failure aborts the

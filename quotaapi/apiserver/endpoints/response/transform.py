@@ -34,7 +34,7 @@ _LARGE_JSON_BYTES: Final = 256 * 1024
 
 
 class Stored(Protocol):
-    """A stored object, which is either a `Record` or the result of a mutating request."""
+    """A stored object. It comes either from a `Record` or from the result of a mutating request."""
 
     @property
     def body(self) -> bytes: ...
@@ -97,7 +97,9 @@ def partial(obj: Object, version: str) -> Object:
 
 
 def _versioned(shaped: Object, version: str) -> Object:
-    """Sets the version of meta.k8s.io that the client requested."""
+    """Sets the `apiVersion` of `shaped` to `meta.k8s.io/VERSION`, where VERSION is the one that the client
+    requested.
+    """
     shaped["apiVersion"] = f"meta.k8s.io/{version}"
     return shaped
 
@@ -187,7 +189,7 @@ async def record_response(
 async def write_response(
     exchange: Exchange, resource: Resource, written: Written, representation: Representation
 ) -> web.Response:
-    """Returns the response to a create, update or patch, which contains the resulting object and any warnings."""
+    """Returns the response to a create, update or patch request. It contains the resulting object and any warnings."""
     status = 201 if written.created else 200
     response = await object_response(exchange, resource, written, representation, status=status)
     respond.add_warnings(response, written.warnings)

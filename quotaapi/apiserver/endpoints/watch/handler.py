@@ -1,9 +1,9 @@
 """Serves a watch, which is a GET of a collection with `?watch=`.
 
-*The stream.* Anything that can be refused with an HTTP status is checked first, such as bad parameters or a
-resourceVersion from the future. Then the headers are sent, so that the client knows that its watch has
-started. If the client asked for the current state or gave no resourceVersion, that state is sent as ADDED
-events. All later events follow, with bookmarks in between if the client allows them.
+*The stream.* The handler first checks for errors that it can report with an HTTP status, such as bad
+parameters or a resourceVersion from the future. Then the headers are sent, so that the client knows that its
+watch has started. Next, the current state is sent as ADDED events, if the client asked for it or gave no
+resourceVersion. All later events follow, with bookmarks in between if the client allows them.
 
 *Delivery.* Each watch is a single task with a single loop: it takes the next events from its subscription,
 encodes them, and writes them. No other code writes to its connection. An object is encoded only once, no
@@ -15,10 +15,10 @@ only after it has written all the events that it received. Bookmarks are only wr
 never get ahead of the events.
 
 *Slow clients.* Writing blocks while the connection's buffers are full. The subscription falls behind in the
-meantime, and later catches up from the watch cache or from etcd's history. So a slow client only uses its
-connection's buffers and one batch of events. A batch is 64 KiB plus at most one large object, which is shared
-with the cache and with other watches. A connection whose buffers stay full for a minute is closed (see
-`quotaapi.https.connection`).
+meantime, and later catches up from the watch cache or from etcd's history. So the server holds only the
+connection's buffers and one batch of events for a slow client. A batch is 64 KiB plus at most one large
+object. That object is shared with the cache and with other watches. A connection whose buffers stay full for
+a minute is closed (see `quotaapi.https.connection`).
 
 *The end of the stream.* Once the response has started, an error is sent as an ERROR event, and the client
 lists again. The stream ends without an error when it times out, when the server stops, or when events are

@@ -61,7 +61,9 @@ class OpenWatches:
         min_request_timeout_seconds: float = 1800.0,
         bookmark_seconds: float = 60.0,
     ) -> None:
-        """`random` is used to spread out the timeouts and bookmarks of different watches."""
+        """Creates a tracker with no open watches. `random` is used to spread out the timeouts and bookmarks
+        of different watches.
+        """
         self._random = random
         self._min_request_timeout_seconds = min_request_timeout_seconds
         self._bookmark_seconds = bookmark_seconds

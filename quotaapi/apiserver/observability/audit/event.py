@@ -93,9 +93,9 @@ Event = bytes | EventWithBodies
 class AuditContext:
     """Collects the audit information for one request, and emits its events.
 
-    `request` contains the event fields that are known when the request arrives, except `user`. `reference` is
-    the `objectRef`, or None for a non-resource request. Authorization and admission record the reasons for
-    their decisions in `annotations`.
+    `request` contains the event fields that are known when the request arrives. It doesn't include `user`.
+    `reference` is the `objectRef`, or None for a non-resource request. Authorization and admission record the
+    reasons for their decisions in `annotations`.
     """
 
     __slots__ = (
@@ -150,8 +150,10 @@ class AuditContext:
         return self._recording.level >= Level.RESPONSE and self.reference is not None
 
     def set_request(self, body: Body, value: Any = None) -> None:
-        """Records the request body, and fills in missing `objectRef` fields from the metadata of the decoded
-        `value`.
+        """Records the request body.
+
+        `value` is the decoded body. Its metadata is used to fill in any fields that are missing from
+        `objectRef`.
         """
         if self.keeps_request:
             self._bodies["requestObject"] = body
@@ -186,7 +188,7 @@ class AuditContext:
         self._write(REQUEST_RECEIVED, self._received, None)
 
     def response_started(self, code: int, now: datetime) -> None:
-        """Emits the event for a watch whose headers have been sent."""
+        """Emits a ResponseStarted event. Call this once the headers of a watch have been sent."""
         self._started = True
         self._write(RESPONSE_STARTED, _micro_time(now), code)
 
@@ -253,7 +255,8 @@ def _replace_invalid(value: Any) -> Any:
 def _micro_time(moment: datetime) -> datetime | str:
     """Prepares a UTC time for encoding as a metav1.MicroTime, which always has six decimal places.
 
-    The JSON encoder would omit the decimals if they are zero, so that case is formatted here.
+    If the microseconds are zero, this returns a formatted string, because the JSON encoder would omit the
+    decimals. Any other time is returned unchanged.
     """
     return moment if moment.microsecond else f"{moment:%Y-%m-%dT%H:%M:%S}.000000Z"
 

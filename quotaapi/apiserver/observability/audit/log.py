@@ -1,7 +1,7 @@
 """Writes audit events in a background thread, so that requests never wait for the log.
 
-The thread wakes up every GATHER_SECONDS and writes all events that have accumulated. It does as little as
-possible, because Python runs only one thread at a time, so the event loop may have to wait for it. If the
+The thread wakes up every GATHER_SECONDS and writes all events that have accumulated. The thread does as
+little as possible. Python runs only one thread at a time, so any work here can delay the event loop. If the
 process is killed, any events that haven't been written yet are lost.
 
 If the log can't be written, or can't keep up, requests aren't affected. Their events are dropped and counted.

@@ -25,7 +25,11 @@ _MILLISECONDS: Final = -3
 
 @dataclass(frozen=True, slots=True)
 class Rotation:
-    """The size at which the log file is rotated, and the maximum number and age of backups (0 means no limit)."""
+    """The settings for log rotation.
+
+    They give the size at which the file is rotated, and the maximum number and age of backups. A maximum of 0
+    means no limit.
+    """
 
     max_bytes: int
     max_backups: int = 0

@@ -63,7 +63,7 @@ class GroupResources:
 
 @valueclass
 class Rule:
-    """An audit policy rule, which matches a request if all of its non-empty fields match.
+    """A rule of an audit policy. A request must match every field of the rule that isn't empty.
 
     In `namespaces`, the empty string matches cluster-scoped resources.
     """
