@@ -1,4 +1,4 @@
-"""Determines the workload and the labels of an object, which reports use to group charges.
+"""Determines an object's workload and labels. Reports use both to group charges.
 
 Tenants control owner references and labels, so these never affect whether an object is admitted. If a value
 is too long or contains invalid characters, it is sanitized rather than refused.
@@ -38,7 +38,10 @@ class Attribution(NamedTuple):
 
 
 def attribution_of(obj: Object, keys: Iterable[str]) -> Attribution:
-    """Returns an object's workload and the labels listed in `keys`. Labels with an empty value are left out."""
+    """Returns an object's workload and labels.
+
+    A label is only included if its key is in `keys` and its value isn't empty.
+    """
     labels = dict_at(obj, "metadata", "labels")
     _, kind, name = workload_of(obj) or ("", "", "")
     # A Deployment names its ReplicaSets by appending this label's value to its own name.

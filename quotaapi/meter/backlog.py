@@ -1,17 +1,17 @@
 """Tracks the backlog: objects that already exist in the cluster, but haven't been charged yet.
 
 Quotas are checked against the sum of the claims. As long as existing objects have no claims, a full quota
-looks empty, and would admit the same amount a second time. A backlog can arise in three situations, and the
-inventory looks for unclaimed objects in each of them:
+looks empty, and would admit the same amount a second time. A backlog can arise in three situations. In each
+of them, the inventory (the cache of a Meter's objects and claims) looks for objects without a claim:
 
 * The meter starts working on a Meter. The objects existed before, or were created while the webhook wasn't
   being called.
 * The meter lists the claims again. The server's etcd may have been restored from a backup.
 * A namespace's labels change. The Meter may select the namespace now.
 
-If an object lacks its claim at any other time, that is ordinary lag and doesn't count as a backlog. Objects
-that can't be priced, or whose claims the server refuses, don't count either. Waiting wouldn't help them, and
-the Meter's status reports both cases.
+If an object lacks its claim at any other time, that is ordinary lag and doesn't count as a backlog. An object
+doesn't count either if it can't be priced, or if the server refuses its claim. Waiting wouldn't help such an
+object, and the Meter's status reports both cases.
 
 While there is a backlog:
 
@@ -23,9 +23,9 @@ While there is a backlog:
   large backlog delays neither a small one nor the release of quota.
 
 Claims for the backlog are created from the cache, which is safe because creating a claim can't lower a
-charge. As a result, an object that has just ended is charged, and keeps spending, until the watch reports its
-end. If the Meter has expressions, each object is read from the cluster instead, because its price may depend
-on other caches.
+charge. The cache may still contain an object that has just ended. That object is charged, and keeps spending,
+until the watch reports its end. If the Meter has expressions, each object is read from the cluster instead,
+because its price may depend on other caches.
 
 Each replica finds the backlog independently, and nothing about it is stored.
 """
@@ -37,7 +37,10 @@ from quotaapi.kube.keys import Key
 
 
 class Backlog:
-    """The keys of the uncharged objects, grouped by namespace, and the metrics that these objects use."""
+    """The objects that haven't been charged yet.
+
+    For each namespace, it stores the keys of these objects and the metrics that they use.
+    """
 
     def __init__(self) -> None:
         self._keys: dict[str, set[Key]] = {}
@@ -68,7 +71,7 @@ class Backlog:
         return list(islice(self._keys.get(namespace, ()), count))
 
     def namespaces(self, metrics: Iterable[str]) -> Iterator[str]:
-        """Yields the namespaces that have uncharged objects using any of these metrics.
+        """Yields each namespace in which an uncharged object uses at least one of the `metrics`.
 
         The recorded usage of these namespaces may be too low.
         """

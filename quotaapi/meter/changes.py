@@ -47,7 +47,7 @@ class Changes:
         self._event_uids[key] = uid
 
     def take_event(self, key: Key) -> str:
-        """Returns the object uid from the latest watch event for a key, and then forgets that event.
+        """Returns the uid of the object in this key's latest watch event, and then forgets the event.
 
         Returns an empty string if no event is recorded.
         """
@@ -56,8 +56,8 @@ class Changes:
     def record_deletion(self, uid: str) -> None:
         """Remembers for a while that the object with this uid was deleted.
 
-        The watch of claims may lag, and deliver the reservation for the object's create only after the object
-        is gone. The uid then shows that this create has already completed.
+        The watch of claims may lag. It can then deliver the reservation for a create request after the object
+        is already gone. The remembered uid shows that this request has completed.
         """
         instant = time.monotonic()
         while self._deleted and next(iter(self._deleted.values())) < instant:

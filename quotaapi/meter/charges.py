@@ -1,8 +1,9 @@
 """Calculates what a claim should contain, given the price of its object.
 
-A price depends only on the object and on the objects that it refers to. The claim adds two things. It records the labels
-of the pod's node, which may change the price. And it remembers the last known amounts, which apply if the object can no
-longer be priced, for example because a tenant has deleted a ConfigMap that one of the Meter's expressions reads.
+A price depends only on the object and on the objects that it refers to. The claim adds two things. It records
+the labels of the pod's node, which may change the price. It also remembers the last known amounts, which
+apply if the object can no longer be priced. For example, a Meter's expression may read a ConfigMap, and a
+tenant may delete that ConfigMap.
 """
 
 from collections.abc import Collection, Container
@@ -33,7 +34,8 @@ class Charges:
         """Returns the amounts that an object counts against limits.
 
         If the object can't be priced, it still counts as one object, and is charged its built-in amounts,
-        such as a pod's resource requests. Its charge then never drops below the claim's current charge.
+        such as a pod's resource requests. In that case, the result is never lower than the claim's current
+        charge.
         """
         found = self._node_prices.priced(found, claim)
         amounts = found.amounts(limited)
@@ -93,7 +95,7 @@ class Charges:
     def start(
         self, claim: Claim, found: PricedObject, uid: str, limited: Container[str]
     ) -> rule.ClaimState | None:
-        """Returns a claim's new state after its object, which has this `uid`, was seen running.
+        """Returns a claim's new state after its object was seen running. `uid` is the uid of that object.
 
         Returns None if the object has to be read from the cluster first. See `rule.start` for details.
         """

@@ -1,7 +1,7 @@
 """Stores the `ClaimState` of an object as a QuotaClaim.
 
-Every write is conditional on the claim's resourceVersion, except for creates, `raise_status` and
-`show_eviction`.
+A write normally only succeeds if the claim's resourceVersion hasn't changed. The exceptions are
+`raise_status`, `show_eviction` and the creation of a claim.
 """
 
 from collections.abc import Mapping, Sequence
@@ -108,8 +108,8 @@ class ClaimStore:
         """Updates `claim` with `state` and `attribution`, or creates a claim if `claim` is None.
 
         Returns the server's warnings. The spec and the status are written in two separate requests, so the
-        claim briefly has an intermediate charge. That charge is at least the old or the new one, whichever is
-        smaller.
+        claim briefly has an intermediate charge. The intermediate charge is at least `min(old charge, new
+        charge)`.
         """
         before = claim.state if claim else NOTHING
         if claim and claim.is_released and any(new not in before.writes for new in state.writes):
@@ -130,8 +130,8 @@ class ClaimStore:
         return warnings
 
     async def raise_status(self, key: Key, before: ClaimState, after: ClaimState) -> None:
-        """Stores increases of a claim's `status.running` and `status.observed`, even if other fields have
-        changed.
+        """Increases a claim's `status.running` and `status.observed`, even if its other fields have changed
+        since it was read.
 
         Each of the two fields is set to its value in `after`, but only if it still has its value from
         `before`. Raises only KubeError.
@@ -161,8 +161,8 @@ class ClaimStore:
     async def _swap(self, key: Key, stored: Object, **status: object) -> None:
         """Sets fields of the claim's status with a compare-and-swap against `stored`.
 
-        Raises Refused if these fields, the claim's uid or its finalizers have changed since `stored` was
-        read.
+        Raises Refused if one of these fields has changed since `stored` was read. It does the same if the
+        claim's uid or finalizers have changed.
         """
         compared = [("metadata", "uid"), ("metadata", "finalizers")]
         compared += (("status", field) for field in status)
@@ -178,7 +178,10 @@ class ClaimStore:
         await self._server.request("PATCH", path, patch, content_type=JSON_PATCH)
 
     async def release(self, key: Key, claim: Claim) -> None:
-        """Deletes a claim and removes the meter's finalizer, unless the claim has changed since it was read."""
+        """Deletes a claim and removes the meter's finalizer.
+
+        This only succeeds if the claim hasn't changed since it was read.
+        """
         version = claim.resource_version
         if set(claim.finalizers) - {
             METER_FINALIZER
@@ -317,7 +320,7 @@ def _meaning(error: Refused) -> Outdated | ClaimRefused:
 
 
 def _in_spec(state: ClaimState) -> object:
-    """Returns the fields that are stored in a claim's spec and metadata, which are written in a single request."""
+    """Returns the fields that are stored in a claim's spec and metadata. One request writes all of them."""
     return state.asked, state.writes, state.uid
 
 

@@ -1,8 +1,9 @@
 """Compares cached claims with cached objects, to find out which claims need the controller.
 
-Both caches may lag behind. So a comparison usually only says that a claim *seems* to be wrong, and the controller then
-reads the object from the cluster. There are two exceptions, `without_read` and `unclaimed`, where the caches are enough
-to write a claim. `quotaapi.meter.rule` and `quotaapi.meter.backlog` explain why those are safe.
+Both caches may lag behind. So a comparison usually only says that a claim *seems* to be wrong, and the
+controller then reads the object from the cluster. The methods `without_read` and `unclaimed` cover the two
+exceptions, in which the caches are enough to write a claim. `quotaapi.meter.rule` and
+`quotaapi.meter.backlog` explain why those are safe.
 """
 
 from admission.quota.usage import Usage
@@ -24,7 +25,7 @@ class Comparison:
         self._charges = inventory.charges
 
     def cost(self, key: Key) -> Usage:
-        """Returns the charge of the cached object, which is empty if the object is missing or isn't metered."""
+        """Returns the charge of the cached object. The result is empty if the object is missing or isn't metered."""
         found = self._objects.values.get(key)
         if found is None or not self._inventory.is_selected(key):
             return {}
@@ -36,9 +37,10 @@ class Comparison:
         return rule.excess(claim.state.charged, self.cost(key)) if claim else {}
 
     def stored_creates(self, key: Key, claim: Claim | None) -> set[str]:
-        """Returns the ids of the create requests in a claim that are known to have succeeded.
+        """Returns the ids of a claim's successful create requests.
 
-        A create has succeeded if this replica has seen its object, even if the object has been deleted since.
+        A request is known to have succeeded if this replica has seen the new object, even if the object has
+        been deleted since.
         """
         found = self._objects.values.get(key)
         present = (found.version.uid,) if found else ()
@@ -101,10 +103,9 @@ class Comparison:
         return self._charges.start(claim, found, uid, self._context.limited)
 
     def unclaimed(self, key: Key) -> PricedObject | None:
-        """Returns the cached object if it is in the backlog, and its claim can be created without a live
-        read.
+        """Returns the cached object if its claim can be created from the cache, without reading the cluster.
 
-        Returns None otherwise.
+        That is only possible for an object in the backlog. Returns None if it isn't possible.
         """
         has_expressions = bool(self._inventory.meter["spec"].get("charges"))
         if key not in self._inventory.backlog or key in self._claims.values or has_expressions:

@@ -40,13 +40,13 @@ def _labels(namespace: Object) -> Labels:
 
 
 def identity_and_spec(obj: Object) -> Object:
-    """Returns the name, uid, generation and spec of a Meter or Shoot, without its status and other metadata."""
+    """Returns the name, uid, generation and spec of a Meter or Shoot. All other fields are left out."""
     metadata = {name: obj["metadata"].get(name) for name in ("name", "uid", "generation")}
     return {"metadata": metadata, "spec": obj["spec"]}
 
 
 def reduced_meter(obj: Object) -> RawMeter:
-    """Like `identity_and_spec`, but takes a Meter and returns a typed result."""
+    """Returns a Meter's name, uid, generation and spec. This is a typed version of `identity_and_spec`."""
     return cast("RawMeter", identity_and_spec(obj))
 
 
@@ -132,7 +132,7 @@ class MeterContext:
     def shares_quota(self, quota: Key, namespace: str) -> bool:
         """Guesses whether a namespace's usage counts against the given shared quota.
 
-        This is only a guess because it uses the namespace's labels in this cluster, whereas the server uses
+        The guess is based on the namespace's labels in this cluster. It can be wrong, because the server uses
         the labels of its own copy of the namespace.
         """
         if (labels := self.labels(namespace)) is None:

@@ -50,7 +50,7 @@ _SYNCS: Final = metrics.counter(
 class ClaimController:
     """Updates claims that don't match their objects, charges the backlog, and ends expired reservations.
 
-    If the server refuses to store an object's claim, `refused` contains the reason under the object's key.
+    If the server refuses to store an object's claim, `refused` maps the object's key to the reason.
     """
 
     def __init__(self, inventory: Inventory) -> None:
@@ -141,7 +141,7 @@ class ClaimController:
         return result
 
     def _forget(self, key: Key) -> Again:
-        """Discards the controller's bookkeeping for a key, once its claim matches its object.
+        """Discards the controller's bookkeeping for a key. Call this once the claim matches the object.
 
         If the object's price will change at a known time, returns the number of seconds until then, so that
         the key is checked again. Otherwise returns None.
@@ -167,8 +167,8 @@ class ClaimController:
         """Brings one claim up to date, and returns `written`, `released` or `unchanged`.
 
         It first reads the claim, then reads the object, and finally writes the claim with compare-and-swap.
-        This order is essential (see `rule`). The live read can usually be skipped if the object has just
-        started or ended, or is in the backlog.
+        This order is essential (see `rule`). The object usually doesn't have to be read from the cluster if
+        it has just started or ended, or is in the backlog.
         """
         inventory = self._inventory
         claim = inventory.claims.values.get(key)
@@ -244,8 +244,8 @@ class ClaimController:
     ) -> rule.ClaimState:
         """Recalculates a claim's new state from live reads rather than from the caches.
 
-        As long as its object hasn't ended, a claim is only ever lowered after this check. That way, a stale
-        cache can't release quota.
+        The controller does this before it lowers a claim, so that a stale cache can't release quota. It may
+        only skip this step if the object has ended.
         """
         inventory = self._inventory
         context = self._context

@@ -41,8 +41,9 @@ class PricedObject:
     """Everything that the meter caches about an object: its version, workload, attribution and price.
 
     If the object can't be priced, `problem` says why, and `price` contains only its count and its built-in
-    amounts. `references` lists the other objects that the price depends on, each with its resourceVersion,
-    which is empty if the object was missing. `is_final` is true if no update can change the price any more.
+    amounts. `references` lists the other objects that the price depends on, and their resourceVersions. A
+    missing object has an empty resourceVersion. `is_final` is true if no update can change the price any
+    more.
 
     For a pod that is being deleted, `terminating_on` is the name of its node. `node_is_lost` says whether
     that node was considered lost (see `nodes`) when the pod was priced. For a ResourceClaim, `reserved_for`
@@ -91,8 +92,8 @@ class _Referenced(NamedTuple):
 def _reduced(obj: Object) -> _Referenced:
     """Converts a referenced object to the form in which it is cached.
 
-    Tenants may be able to write namespaced objects, so these are kept as JSON of a limited size. A decoded
-    object can take 25 times as much memory as its JSON.
+    A namespaced object is kept as JSON, and its size is limited, because tenants may be able to write it.
+    Once decoded, an object can take 25 times as much memory as its JSON.
     """
     obj = without_managed_fields(obj)
     if not key_of(obj).namespace:
@@ -125,7 +126,7 @@ class Evaluator:
         self.informers = {resource: self._informer(resource) for resource in pricer.resources}
 
     def cached(self, obj: Object, now_seconds: float) -> PricedObject:
-        """Prices an object, and looks up the objects that it refers to in the cache.
+        """Prices an object. If it refers to other objects, those are taken from the cache.
 
         `now_seconds` is the current Unix time. A referenced object that is too large for the cache is treated
         as missing. The price may then be wrong, and `is_current` returns false for it.
@@ -133,10 +134,10 @@ class Evaluator:
         return self._evaluate(obj, now_seconds, self._lookup, self._is_on_lost_node(obj))
 
     async def current(self, obj: Object, now_seconds: float) -> PricedObject:
-        """Prices an object like `cached`, but also handles referenced objects that are too large for the
-        cache.
+        """Prices an object. If it refers to other objects, those are taken from the cache where possible.
 
-        These objects are read from the cluster. Raises KubeError.
+        Unlike `cached`, this method reads a referenced object from the cluster if it is too large for the
+        cache. Raises KubeError.
         """
         priced = self.cached(obj, now_seconds)
         if self.is_current(priced):
@@ -157,7 +158,7 @@ class Evaluator:
     async def confirmed(
         self, obj: Object, now_seconds: float, *, trust_cache: bool
     ) -> PricedObject:
-        """Prices an object, and reads the objects that it refers to from the cluster. Raises KubeError.
+        """Prices an object. If it refers to other objects, those are read from the cluster. Raises KubeError.
 
         If `trust_cache` is set, cached objects are used as they are. Objects that are missing from the cache
         are still read, because they may have just been created.

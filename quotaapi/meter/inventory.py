@@ -44,8 +44,8 @@ _GRANT: Final = (
 class Inventory:
     """Caches the objects and claims for one generation of a Meter.
 
-    Each key whose claim may need an update is added to `changes`. Objects that exist without a claim are added to
-    `backlog`, and `enqueue_backlog` is then called with their namespace.
+    If a claim may need an update, its key is added to `changes`. If an object exists without a claim, it is
+    added to `backlog`, and `enqueue_backlog` is called with its namespace.
     """
 
     def __init__(self, meter: RawMeter, context: MeterContext) -> None:
@@ -139,9 +139,9 @@ class Inventory:
     def knows_backlog(self, key: Key) -> bool:
         """Reports whether `backlog` can be trusted for the object's namespace.
 
-        It can't until the inventory has looked for uncharged objects there. Reviews can arrive before that,
-        because kube-apiserver sends them as soon as a namespace's labels match the Meter, and this replica
-        may not have seen the labels yet.
+        The result is false until the inventory has looked for uncharged objects in that namespace. Admission
+        reviews can arrive earlier. kube-apiserver sends them as soon as the namespace's labels match the
+        Meter, but this replica may not have seen those labels yet.
         """
         has_tried = self._is_listed or self.objects.missing or self.objects.forbidden
         return has_tried and self.claims.is_watching and self.is_selected(key)

@@ -18,7 +18,7 @@ from quotaapi.meter.keys import ApiResource
 class Reading(NamedTuple):
     """The result of reading an object. `obj` is None if the object doesn't exist.
 
-    `time` is the Unix time on the API server's clock. If the server doesn't report its time, it is 0, so that
+    `time` is the Unix time on the API server's clock. It is 0 if the server doesn't report its time, so that
     no time-limited charge ends too early.
     """
 
@@ -29,8 +29,8 @@ class Reading(NamedTuple):
 async def read(client: KubeClient, resource: ApiResource, key: Key) -> Reading:
     """Reads the latest stored version of an object. Raises KubeError.
 
-    It uses a list rather than a GET, because a list distinguishes a missing object from a missing resource. A
-    missing resource raises NotFound.
+    It sends a LIST request rather than a GET, because that distinguishes a missing object from a missing
+    resource type. Raises NotFound if the resource type is missing.
     """
     query = {"fieldSelector": f"metadata.name={escape_field_value(key.name)}"}
     response = await client.request("GET", resource.path(key.namespace), query=query)

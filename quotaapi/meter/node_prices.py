@@ -1,9 +1,9 @@
 """Prices a running pod according to the labels of its node.
 
-The price depends on the labels that the node had when the pod started spending. The write that starts the
-spending also records these labels in the claim, together with the pod's uid, and only that record is used
-from then on. So the price doesn't change if the node is relabelled, the meter restarts, or another replica
-takes over.
+The price depends on the labels that the node had when the pod started spending. At that moment, the meter
+records these labels and the pod's uid in the claim, in the same write that starts the spending. From then on,
+it only uses the recorded labels. So the price doesn't change if the node is relabelled, the meter restarts,
+or another replica takes over.
 
 The claim records labels rather than rates, so that changes to the Meter's prices still apply. If the prices
 later refer to another label, that label is read from the node at that time.
@@ -41,7 +41,10 @@ class NodePrices:
         return NodeRecord(pod.version.uid, labels)
 
     def priced(self, pod: PricedObject, claim: Claim | None) -> PricedObject:
-        """Returns the pod with its node's prices applied, or unchanged if the node's labels are unknown."""
+        """Applies the node's prices to a pod, and returns the result.
+
+        The pod is returned unchanged if the node's labels are unknown.
+        """
         record = self.record(pod, claim)
         if record is None or not record.labels.keys() >= {*self._keys}:
             return pod

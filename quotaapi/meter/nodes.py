@@ -1,14 +1,17 @@
-"""Watches the nodes of a cluster, so that the Meter `pods` knows which nodes are lost and which labels they have.
+"""Watches the nodes of a cluster, so that the Meter `pods` knows which nodes are lost and which labels they
+have.
 
-A pod's deletionTimestamp says nothing about its containers. A kubelet keeps the first grace period that it sees, so a
-user can delete a pod with 30 days of grace and then again with one second, and the containers keep running. The same
-happens while a `postStart` hook hangs. A pod is therefore charged until it is gone or has finished.
+A pod's containers can keep running after its deletionTimestamp. For example, a user can delete a pod with 30
+days of grace, and then again with one second. The containers keep running, because the kubelet keeps the
+first grace period that it sees. They also keep running while a `postStart` hook hangs. A pod is therefore
+charged until it is gone or has finished.
 
-The exception is a pod on a *lost* node, which has no kubelet to finish it. Such a pod stops counting after its grace
-period, as it does under a ResourceQuota. A node is lost if it doesn't exist, or if its condition Ready is `Unknown`,
-which Kubernetes sets when the kubelet has stopped reporting. Tenants can't bring about either state through the API.
+The exception is a pod on a *lost* node, which has no kubelet to finish it. Such a pod stops counting after
+its grace period, as it does under a ResourceQuota. A node is lost if it doesn't exist, or if its condition
+Ready is `Unknown`, which Kubernetes sets when the kubelet has stopped reporting. Tenants can't bring about
+either state through the API.
 
-A meter that may not read nodes can't tell, and treats every node as lost.
+If the meter has no permission to read nodes, it treats every node as lost.
 """
 
 from collections.abc import Callable, Sequence
@@ -36,10 +39,10 @@ class Node(NamedTuple):
 
 
 class Nodes:
-    """A cache of the cluster's nodes, which is filled while `informer` runs.
+    """Caches the cluster's nodes. The cache is filled while `informer` runs.
 
-    It keeps only the labels listed in `label_keys`. When nodes change, `changed` is called with a predicate
-    that takes a node's name and returns whether that node has changed.
+    It keeps only the labels listed in `label_keys`. When nodes change, `changed` is called with a function as
+    its argument. That function takes a node's name, and returns whether the node has changed.
     """
 
     def __init__(

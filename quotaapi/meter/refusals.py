@@ -80,7 +80,7 @@ def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
 
 
 def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: str) -> StatusError:
-    """Returns the error for a create that slow start refuses.
+    """Returns the error for a request whose owner has too many pending create requests (see `slow_start`).
 
     `earlier` is the name of another object of the same owner. The meter admitted that object, but it was
     never stored, so something else must have refused it.
@@ -116,7 +116,8 @@ def explained(
 ) -> StatusError:
     """Converts the server's refusal of a claim into the error for the object's author.
 
-    If the object only fails to fit because other pending requests have reserved quota, the error says so.
+    Other pending requests may have reserved the quota that the object needs. If that is the only obstacle,
+    the error says so.
     """
     why = str(refusal)
     others = tuple(inventories)

@@ -93,8 +93,8 @@ class Reporter:
     """Writes this cluster's status entry for one generation of a Meter.
 
     `refused` contains the objects whose claims the server refuses. `stored` returns the entry that is
-    currently stored on the server. If the resource can't be metered at all, the runner sets `skipped`, and
-    that value is reported as the `Ready` condition.
+    currently stored on the server. If the resource can't be metered at all, the runner sets `skipped` to the
+    `Ready` condition that should be reported.
     """
 
     def __init__(
@@ -125,7 +125,7 @@ class Reporter:
         self.skipped: Readiness | None = None
 
     def set_in_force(self, generation: int | None, fault: str) -> None:
-        """Records the generation of the Meter whose webhook is active.
+        """Records which generation of the Meter has an active webhook.
 
         If the webhook isn't active, `generation` is None and `fault` gives the reason.
         """

@@ -9,21 +9,21 @@ webhook is called before a write, perhaps several times, and is never told wheth
 meter never adds or subtracts differences, and never releases quota during admission.
 
 **The webhook only raises claims** (`admit`). It records the write in the claim, even if no amount changes,
-and admits the write only after the server has stored that record. The exception is an update that costs no
-more than the version that it replaces. It can only succeed against that version, which the claim already
-covers, so it needs no record.
+and admits the write only after the server has stored that record. The exception is an update that doesn't
+make the object cost more. Such an update can only succeed against the version that it replaces. The claim
+already covers that version, so the update needs no record.
 
 **Only the controller lowers claims** (`settle`). It reads the claim, *then* reads the object from the
-cluster, and writes the claim with compare-and-swap. If a write was admitted before the first read, it is
-recorded in the claim. If it is admitted later, the compare-and-swap fails. So a replica whose watch is
+cluster, and writes the claim with compare-and-swap. If a write was admitted before the controller read the
+claim, the claim records it. If it is admitted later, the compare-and-swap fails. So a replica whose watch is
 lagging can't lower a claim by mistake, and replicas need no leader.
 
-**The end of an object needs no live read** (`end`). Once an object is deleted or a pod has finished, that
-stays true however late the watch reports it. However, claims are keyed by object name, so by now the claim
-may belong to the next pod named `web-0`. For that reason, a claim records the uid of every object that it may
-cover: when the controller removes the record of a write, it also stores the uid of the object that it found.
-If the only uid in the claim belongs to the object that has ended, the claim covers nothing else, and any
-later admission makes the compare-and-swap fail.
+**The end of an object needs no live read** (`end`). A deleted object stays deleted, and a finished pod stays
+finished, no matter how late the watch reports it. However, claims are keyed by object name, so by now the
+claim may belong to the next pod named `web-0`. For that reason, a claim records the uid of every object that
+it may cover. When the controller removes the record of a write, it also stores the uid of the object that it
+found. If the only uid in the claim belongs to the object that has ended, the claim covers nothing else, and
+any later admission makes the compare-and-swap fail.
 
 **A write stops being pending** when it has either succeeded or can no longer succeed:
 
@@ -40,16 +40,16 @@ the spending also stores the uid, so a lagging watch can't restart it. Claims fo
 from the cache, and spend according to the cache.
 
 **Admission reviews can't delay an increase.** Every review changes the claim, even if kube-apiserver refuses
-the write afterwards. A tenant who keeps repeating the create of an existing pod could therefore make every
-compare-and-swap of the controller fail, and the pod would never start spending. So after a conflict, the
-controller still stores any amounts that have to rise (`increases`). For this, it only compares the field that
-it changes, `running` or `observed`, with the value that it read before reading the object. This never lowers
-a charge. If the object has ended in the meantime, the watch event for this update makes the controller
-correct the claim.
+the write afterwards. Suppose that a tenant keeps trying to create a pod that already exists. Each attempt
+changes the claim, so the controller's compare-and-swap could fail every time, and the pod would never start
+spending. So after a conflict, the controller still stores any amounts that have to rise (`increases`). This
+step only checks the field that it changes, which is `running` or `observed`. That field must still have the
+value that it had before the controller read the object. This never lowers a charge. If the object has ended
+in the meantime, the watch event for this update makes the controller correct the claim.
 
-**Records of finished writes may stay in the claim.** Removing the record of a successful create would double
-the work for every object without changing any amount. The write is recognized as finished whenever that
-matters.
+**Records of finished writes may stay in the claim.** Removing the record of a successful create request would
+double the work for every object without changing any amount. The write is recognized as finished whenever
+that matters.
 """
 
 from collections.abc import Collection, Container, Iterable, Mapping
@@ -86,11 +86,13 @@ class Version:
 
 @valueclass
 class AdmittedWrite:
-    """A create or update that the webhook has admitted, and the amounts that the object costs if it succeeds.
+    """A create or update request that the webhook has admitted.
 
-    `id` is unique to each admission. For an update, `base` is the version that it replaces. For a create,
-    `base` contains only the new uid. It is None if several writes were merged into this record (see
-    `MAX_WRITES`).
+    It includes the amounts that the object will cost if the request succeeds.
+
+    `id` is unique to each admission. For an update, `base` is the version that it replaces. For a create
+    request, `base` contains only the new uid. `base` is None if several writes were merged into this record
+    (see `MAX_WRITES`).
 
     `increased` contains the metrics whose usage this write increases. It only matters during admission, and
     is empty in a write that was read from a claim.
@@ -132,9 +134,9 @@ class ClaimState:
     `running` is its `status.running`. `node` is its `status.node`, which the functions in this module don't
     interpret.
 
-    `uid` is its `spec.objectRef.uid`, which identifies the object that the controller found when it last
-    changed the charge or stopped the spending. It is empty if there was no object, or if only the webhook has
-    set the charge.
+    `uid` is its `spec.objectRef.uid`. Whenever the controller changes the charge or stops the spending, it
+    sets `uid` to the uid of the object that it found. `uid` is empty if there was no object, or if only the
+    webhook has set the charge.
     """
 
     asked: Usage
@@ -201,8 +203,9 @@ def pending(
 ) -> tuple[AdmittedWrite, ...]:
     """Returns the claim's recorded writes that may still succeed.
 
-    `found` is the object's version, or None if the object doesn't exist. It must have been read after the
-    claim. `over` contains the ids of the writes that were known to have ended before that read.
+    `found` is the object's version, or None if the object doesn't exist. The caller must have read the claim
+    first, and the object second. `over` contains the ids of the writes that were already known to have ended
+    before the object was read.
     """
     return tuple(w for w in state.writes if w.id not in over and not w.is_ended_by(found))
 
@@ -238,9 +241,10 @@ def settle(
 
 
 def increases(before: ClaimState, after: ClaimState) -> ClaimState:
-    """Returns `before`, with only those changes from `after` that raise the charge or the spending.
+    """Applies the increases in `after` to the state `before`, and returns the result.
 
-    The result differs from `before` only in fields of the claim's status.
+    A change is only applied if it raises the charge or the spending. The result differs from `before` only in
+    fields of the claim's status.
     """
     raised = {metric: after.charged[metric] for metric in excess(after.charged, before.charged)}
     result = replace(before, observed=before.observed | raised)
@@ -252,9 +256,9 @@ def increases(before: ClaimState, after: ClaimState) -> ClaimState:
 def end(state: ClaimState, uid: str, price: Usage) -> ClaimState | None:
     """Returns a claim's new state after the object with this `uid` has finished or been deleted.
 
-    `price` is what the object still costs, which can never rise again. It doesn't matter how long ago the end
-    was observed. Returns None if the claim may also cover another object of the same name. The caller then
-    has to read the object from the cluster.
+    `price` is what the object still costs. That price can never rise again. It doesn't matter how long ago
+    the end was observed. Returns None if the claim may also cover another object of the same name. The caller
+    then has to read the object from the cluster.
     """
     if state.uids != {uid}:
         return None
@@ -262,10 +266,11 @@ def end(state: ClaimState, uid: str, price: Usage) -> ClaimState | None:
 
 
 def start(state: ClaimState, uid: str, price: Usage, running: Usage) -> ClaimState | None:
-    """Returns a claim's new state after the object with this `uid` was seen running, no matter how long ago.
+    """Returns a claim's new state after the object with this `uid` was seen running.
 
-    This only works if the claim is still as the webhook left it, for the same object and at the same price.
-    Otherwise it returns None, and the caller has to read the object from the cluster.
+    It doesn't matter how long ago the object was seen. But the claim must still be as the webhook left it,
+    and it must be for the same object and the same price. Otherwise the result is None, and the caller has to
+    read the object from the cluster.
     """
     is_untouched = not (state.uid or state.running) and state.uids == {uid}
     return replace(state, running=running) if is_untouched and price == state.charged else None
@@ -285,9 +290,9 @@ class Reservations:
     clock, so clocks don't need to agree.
 
     Time alone never ends a reservation, because an etcd that was stalled can still commit a request that it
-    received earlier. The cluster must also answer two reads. The first is sent after the request's deadline.
-    The second is sent when the rest of the reservation's duration has passed, counting from the first
-    response.
+    received earlier. The cluster must also answer two reads of the object. The first is sent after the
+    request's deadline. After the first response, the meter waits for the rest of the reservation's duration,
+    and then sends the second.
     """
 
     def __init__(self, seconds: float) -> None:
@@ -295,8 +300,9 @@ class Reservations:
         self._reservations: dict[str, _Reservation] = {}
 
     def follow(self, ids: Iterable[str], instant: float) -> None:
-        """Starts a reservation for each new write in `ids`, and forgets the reservations of writes that
-        aren't listed.
+        """Starts a reservation for each new write in `ids`.
+
+        If a write is no longer in `ids`, its reservation is forgotten.
         """
         due = instant + self._seconds * _DEADLINE_SHARE
         self._reservations = {

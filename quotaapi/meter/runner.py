@@ -67,10 +67,10 @@ class MeterRunner:
                 return served
 
     async def _absence(self) -> Readiness | None:
-        """Returns the `Ready` condition to report if the cluster doesn't serve the Meter's resource, or else
-        None.
+        """Checks whether the Meter's resource is missing from the cluster.
 
-        It only asks the cluster if listing the objects has failed.
+        If it is missing, returns the `Ready` condition to report. Otherwise returns None. The check is
+        skipped unless listing the objects has failed.
         """
         objects = self._inventory.objects
         resource = self._inventory.resource

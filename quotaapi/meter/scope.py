@@ -18,9 +18,10 @@ class Scope:
         self._selector = LabelSelector.of_object(meter["spec"]["namespaceSelector"])
 
     def selects(self, namespace: str, labels: Labels | None, *, has_claim: bool) -> bool:
-        """Reports whether an object in a namespace with these labels is charged.
+        """Reports whether an object in this namespace is charged.
 
-        `labels` is None if the namespace is unknown. In that case, only an object that already has a claim is charged.
+        `labels` contains the namespace's labels, or is None if the namespace is unknown. In that case, only
+        an object that already has a claim is charged.
         """
         settings = self._context.settings
         if settings.shoot:

@@ -70,7 +70,7 @@ class MeterService:
         settings: MeterSettings,
         changed: Callable[[], None] = lambda: None,
     ) -> None:
-        """`changed` is called whenever `resources` or `synced` may have changed."""
+        """Creates the service. It will call `changed` whenever `resources` or `synced` may have changed."""
         self._settings = settings
         self._changed = changed
         self._outdated = asyncio.Event()
@@ -114,7 +114,10 @@ class MeterService:
 
     @property
     def is_current(self) -> bool:
-        """Whether `resources` is known, and reflects the current state of the emergency switch."""
+        """Whether the property `resources` is up to date.
+
+        It must be known, and it must reflect the current state of the emergency switch.
+        """
         is_emergency = self._context.is_emergency
         inventories = self._inventories.values()
         return self.synced and all(found.is_emergency == is_emergency for found in inventories)
@@ -185,7 +188,7 @@ class MeterService:
         return {**_REVIEW, "response": {"uid": request["uid"], **response}}
 
     def _reduced(self, meter: Object) -> tuple[RawMeter, RawClusterStatus | None]:
-        """Returns a Meter without its status, and this cluster's entry in the status."""
+        """Returns a pair: the Meter without its status, and this cluster's entry from that status."""
         clusters = cast("RawMeter", meter).get("status", {}).get("clusters", [])
         own = (entry for entry in clusters if entry["name"] == self._settings.cluster)
         return reduced_meter(meter), next(own, None)
@@ -195,7 +198,9 @@ class MeterService:
         return found[1] if found else None
 
     def _follow_meters(self, tasks: asyncio.TaskGroup) -> bool:
-        """Stops and starts the tasks of the Meters that have changed, and returns whether there were any."""
+        """Stops and starts tasks so that they match the current Meters. Returns whether any task was stopped
+        or started.
+        """
         meters = {key.name: meter for key, (meter, _) in self._meters.values.items()}
         outdated = [
             name

@@ -29,8 +29,9 @@ class MeterSettings:
     `Observe`.
 
     Requests in `excluded_namespaces` are always admitted. The objects there aren't counted either, unless the
-    cluster is a Shoot. `max_pending` is the maximum number of objects per namespace that have been admitted,
-    but don't exist yet. `unix_time` returns the current time in seconds since 1970.
+    cluster is a Shoot. An object is *pending* if it has been admitted, but doesn't exist yet. `max_pending`
+    limits the number of pending objects in each namespace. `unix_time` returns the current time in seconds
+    since 1970.
     """
 
     cluster: str

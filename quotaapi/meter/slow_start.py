@@ -1,21 +1,22 @@
 """Prevents a workload's retries from reserving more and more quota.
 
-If something else refuses a pod that the meter has admitted, the pod's controller immediately tries again
-under a new name. Each attempt would reserve quota until its reservation expires, so a Deployment with a
-single pod could tie up all of its team's GPUs.
+After the meter has admitted a pod, another admission check may still refuse it. The pod's controller then
+immediately tries again under a new name. Each attempt would reserve quota until its reservation expires, so a
+Deployment with a single pod could tie up all of its team's GPUs.
 
 Kubernetes controllers start slowly: they create 1, 2, 4, … objects at a time, and only begin a batch when the
-previous one has succeeded. The meter allows exactly that pattern. **An owner may have one pending create,
-plus one more for each of its objects that was recently stored.** So a workload that starts normally never
-reaches the limit, and a workload whose objects are refused reserves quota for only one of them.
+previous one has succeeded. The meter allows exactly that pattern. A create request is *pending* if the meter
+has admitted it, but its object hasn't appeared yet. **An owner may have one pending request. Each of its
+recently stored objects allows one more.** So a workload that starts normally never reaches the limit. If a
+workload's objects are refused, it reserves quota for only one of them.
 
 A request that reaches the limit isn't refused immediately, because the watch may just be lagging. The webhook
-waits until the owner's oldest pending create has had time to complete, and then reads that object from the
-cluster. If the object exists, that create has succeeded. Otherwise the new request is refused, and reserves
-no quota.
+waits until the owner's oldest pending request has had time to complete, and then reads that object from the
+cluster. If the object exists, the earlier request has succeeded. Otherwise the new request is refused, and
+reserves no quota.
 
 A retry under the same name is exempt, because it shares a claim with the earlier attempt. Each replica only
-counts the creates that it has admitted itself, and tenants can forge owner references, so this protects
+counts the requests that it has admitted itself, and tenants can forge owner references. So the limit protects
 against accidents rather than attackers.
 """
 
@@ -57,7 +58,9 @@ def workload_of(obj: Object) -> Workload | None:
 
 
 class PendingCreate(NamedTuple):
-    """A create that hasn't completed yet. `admitted_at` is infinite while its admission review is in progress."""
+    """A create request that hasn't completed yet. `admitted_at` is infinite while its admission review is in
+    progress.
+    """
 
     name: str
     admitted_at: float
@@ -65,7 +68,7 @@ class PendingCreate(NamedTuple):
 
 @dataclass(slots=True)
 class _Window:
-    """The recent creates of one workload.
+    """The recent create requests of one workload.
 
     `pending` maps object names to the time of admission. `stored` maps object names to the time at which they
     were seen to exist, oldest first.
@@ -77,9 +80,10 @@ class _Window:
 
 
 class SlowStart:
-    """Counts the pending and the successful creates of each workload, in order to limit the pending ones.
+    """Limits how many create requests a workload can have pending.
 
-    Each create is forgotten after `seconds`. All times are seconds on a monotonic clock.
+    It counts each workload's pending and successful requests. A request is forgotten after `seconds`. All
+    times are seconds on a monotonic clock.
     """
 
     def __init__(self, seconds: float) -> None:
@@ -87,10 +91,10 @@ class SlowStart:
         self._windows: OrderedDict[Workload, _Window] = OrderedDict()
 
     def begin(self, workload: Workload, name: str, instant: float) -> PendingCreate | None:
-        """Tries to register a pending create for a workload.
+        """Tries to register a pending create request for a workload.
 
         Returns None on success, and the caller must then call `admitted` or `refused`. If the workload has
-        too many pending creates already, returns the oldest of them.
+        too many pending requests already, returns the oldest of them.
         """
         window = self._window(workload, instant)
         window.pending = {
@@ -122,7 +126,9 @@ class SlowStart:
         window.stored[name] = instant
 
     def _window(self, workload: Workload, instant: float) -> _Window:
-        """Returns a workload's recent creates, after discarding expired `stored` entries and idle workloads."""
+        """Returns a workload's recent create requests. It first discards idle workloads and expired `stored`
+        entries.
+        """
         windows = self._windows
         expired = instant - self._seconds
         while windows and next(iter(windows.values())).used_at <= expired:

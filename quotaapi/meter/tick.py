@@ -1,11 +1,12 @@
-"""Collects the keys that have changed, and hands them to the controller together, at random intervals.
+"""Collects the keys of changed objects, and hands them to the controller at random intervals, called *ticks*.
 
-Every replica of the meter sees every event. If they all reacted after the same delay, each would send the same write,
-and all but one would fail. With random ticks, one replica nearly always comes first, and the others see its write
-before their own tick. The keys of one tick also share a batch, which is much cheaper than a request for each.
+Every replica of the meter sees every event. If they all reacted after the same delay, each would send the
+same write, and all but one would fail. With random ticks, one replica nearly always comes first, and the
+others see its write before their own tick. The keys of one tick also share a batch, which is much cheaper
+than a request for each.
 
-The ticks don't depend on the events. The start and the end of a pod therefore wait equally long on average, and the
-two delays cancel out in the bill.
+The ticks don't depend on the events, so every event has the same average delay. A pod's start and its end are
+recorded equally late on average, and the two delays cancel out in the bill.
 """
 
 import asyncio

@@ -1,13 +1,13 @@
-"""Builds the match conditions that make kube-apiserver send the meter only those updates that can affect a
-price.
+"""Builds the webhook's match conditions. With them, kube-apiserver only sends the meter an update if it can
+affect a price.
 
 All other updates succeed even while the meter is down. That matters most during an outage, for example when a
 database fails over by relabelling its pods and changing a Service's selector, or when a controller removes a
 finalizer.
 
-The conditions must cover every field that `quotaapi.meter.pricing` reads and that an update can change. An
-update that they miss can take a quota over its limit. Requests to `/status` never reach the meter, so no
-status fields are listed here.
+If `quotaapi.meter.pricing` reads a mutable field, the conditions must cover that field. Otherwise, an update
+of the field could take a quota over its limit. Requests to `/status` never reach the meter, so no status
+fields are listed here.
 """
 
 from collections.abc import Iterator
@@ -67,7 +67,7 @@ def update_condition(name: str, spec: ReadOnlyObject) -> str:
 
 
 def _of_content(name: str, paths: list[FieldPath]) -> Iterator[str]:
-    """Yields the conditions for the fields outside `metadata` that the Meter's expressions read."""
+    """Yields the conditions for the fields that the Meter's expressions read. Fields in `metadata` are left out."""
     if name not in _BUILT_IN or () in paths:
         # A custom resource can contain nulls anywhere, and its /scale requests have a different structure.
         yield from _ANY_CONTENT
@@ -76,7 +76,7 @@ def _of_content(name: str, paths: list[FieldPath]) -> Iterator[str]:
 
 
 def _metadata_in(path: FieldPath) -> list[FieldPath]:
-    """Returns the mutable `metadata` fields that an expression may depend on if it reads the field at `path`."""
+    """Returns the mutable `metadata` fields that can affect the value at `path`, which an expression reads."""
     match path:
         case () | ("metadata",):
             # Finalizers only count if an expression names them, so that objects can be deleted during an

@@ -1,8 +1,8 @@
 """The meter's admission webhook. It reserves quota in an object's claim, and admits the request if that
 succeeds.
 
-Before that, it may wait until existing objects have been charged (see `backlog`), or until earlier creates of
-the same workload have completed (see `slow_start`).
+Before that, it may wait until existing objects have been charged (see `backlog`), or until the workload's
+earlier create requests have completed (see `slow_start`).
 """
 
 import asyncio
@@ -125,8 +125,8 @@ class Webhook:
         """Decides whether to admit a request. Returns the warnings if it is admitted, and raises StatusError
         if not.
 
-        It doesn't check the Meter's selector, because kube-apiserver has already done so with more recent
-        labels.
+        It doesn't check the Meter's selector. kube-apiserver has already checked it, and has more recent
+        labels than the meter.
         """
         new = request.get("object")
         old = request.get("oldObject")
@@ -162,11 +162,12 @@ class Webhook:
             return await self._reserve(inventory, key, write, new, dry_run=False)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
-        """Waits until all existing objects under the same quotas have been charged.
+        """Waits until there is no backlog (uncharged objects) under the quotas that apply to this request.
 
         Raises StatusError if there is still a backlog after a few seconds, or if the claims can't be watched.
-        If the meter is merely still listing the objects by then, it lets the request continue. Otherwise, a
-        slow list in a large cluster would block all requests.
+
+        After those seconds, the meter may still be listing the objects. That alone doesn't stop the request,
+        because a slow list in a large cluster would then block all requests.
         """
         began = time.monotonic()
         claims = inventory.claims
@@ -185,7 +186,10 @@ class Webhook:
             raise refusals.unavailable(claims.fault or "the meter is reloading its claims")
 
     def _meter_with_backlog(self, namespace: str, amounts: Usage) -> str:
-        """Returns the name of a Meter whose backlog may count against the namespace's quotas, or an empty string."""
+        """Returns the name of a Meter whose backlog may count against the namespace's quotas.
+
+        Returns an empty string if there is no such Meter.
+        """
         for name, inventory in self._inventories.items():
             if self._context.shares_any_quota(namespace, inventory.backlog.namespaces(amounts)):
                 return name
@@ -195,9 +199,9 @@ class Webhook:
     async def _slow_start(
         self, inventory: Inventory, key: Key, workload: Workload
     ) -> AsyncIterator[None]:
-        """Waits until the workload is allowed another pending create, or raises StatusError.
+        """Waits until the workload may have another pending create request, or raises StatusError.
 
-        The create counts as admitted unless the body of the `with` block raises an exception.
+        The request counts as admitted unless the body of the `with` block raises an exception.
         """
         slow_start = inventory.slow_start
         # Reviews take turns, so that they do not all read the same object.
@@ -223,7 +227,8 @@ class Webhook:
     ) -> rule.AdmittedWrite | None:
         """Prices a request, and returns the record to add to the object's claim.
 
-        Returns None if no quota needs to be reserved, as for an update that doesn't increase the price.
+        Returns None if no quota needs to be reserved, for example because an update doesn't increase the
+        price.
         """
         evaluator = inventory.evaluator
         limited = self._context.limited
@@ -313,7 +318,10 @@ async def _record(
 
 
 async def _quote(inventory: Inventory, obj: Object) -> list[str]:
-    """Returns a warning that tells the client what the object is charged, or an empty list if it can't be priced."""
+    """Returns a list with one warning, which tells the client the object's charge.
+
+    The list is empty if the object can't be priced.
+    """
     context = inventory.context
     claim = inventory.claims.values.get(key_of(obj))
     try:
@@ -327,19 +335,19 @@ async def _quote(inventory: Inventory, obj: Object) -> list[str]:
 def _is_harmless(new: Object, old: Object) -> bool:
     """Reports whether an update can be admitted even though the object can't be priced.
 
-    That is the case if it only changes the metadata or the status, or if the object is being deleted.
-    Admitting any other update would let an object grow for free, for example while the template that it
-    refers to is missing.
+    That is the case if the update only changes the metadata or the status, or if the object is being deleted.
+    Admitting any other update would let the object grow for free. For example, an object can't be priced
+    while it refers to a missing template.
     """
     changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
     return changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata")
 
 
 def _after_refusal(inventory: Inventory, error: StatusError) -> tuple[Object, str]:
-    """Turns a refusal into the webhook's response, which may still admit the request with a warning.
+    """Turns a refusal into the webhook's response.
 
-    That depends on the Meter's action and failurePolicy. Returns the response, and the `result` label for the
-    Prometheus counter of reviews.
+    Depending on the Meter's action and failurePolicy, the response may still admit the request with a
+    warning. Returns the response, and the `result` label for the Prometheus counter of reviews.
     """
     is_outage = error.code >= 500
     if inventory.action == WARN:

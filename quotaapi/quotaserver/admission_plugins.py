@@ -1,6 +1,6 @@
-"""Assembles the chains of admission plugins in the order in which they run.
+"""Assembles the chains of admission plugins. Each chain lists its plugins in the order in which they run.
 
-Quota admission runs after all of them, because it also stores the object. A plugin is named after its class,
+Quota admission runs after all plugins, because it also stores the object. A plugin is named after its class,
 and `quotaapi.quotaserver.config` lists the names that the command line accepts.
 """
 
@@ -106,7 +106,7 @@ class AdmissionPlugins:
     """The admission chains for API clients and for the built-in controllers.
 
     The controllers' chain has fewer checks. For example, controllers don't have to confirm a deletion, and
-    they may end grants that only administrators can approve.
+    they may end a grant even if only administrators can approve it.
     """
 
     for_clients: Chain

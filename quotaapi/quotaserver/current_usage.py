@@ -1,4 +1,7 @@
-"""Finds the current usage under a quota that is being created or updated, before the quota is stored."""
+"""Finds out how much of a quota is already in use.
+
+This happens while the quota is being created or updated, before it is stored.
+"""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -67,8 +70,8 @@ class CurrentUsageReader:
     async def _selected(self, quota: QuotaView, obj: Object) -> Collection[str]:
         """Returns the namespaces that are selected by `obj`, which is the old or the new version of a quota.
 
-        It matches the selector against the namespaces' labels. If those are unknown, it returns the
-        namespaces whose ledgers list the quota.
+        It matches the selector against the namespaces' labels. If the labels are unknown, it uses the ledgers
+        instead, and returns each namespace whose ledger lists the quota.
         """
         if (by_labels := await self.clusters.selected_by(obj)) is not None:
             return by_labels.keys()
@@ -92,7 +95,7 @@ class CurrentUsageReader:
     ) -> LimitedUsage:
         """Returns a quota's usage in one namespace, or its total if `namespace` is empty.
 
-        If `used` is given, it replaces the stored usage.
+        If the argument `used` is given, the result is based on it instead of on the stored usage.
         """
         if namespace:
             key = usage_key(namespace, quota.namespace, quota.name)
@@ -108,7 +111,7 @@ class CurrentUsageReader:
         )
 
     def _header(self, *keys: str) -> Header:
-        """Returns the header of the first record that exists under one of the keys."""
+        """Looks up the keys in order, and returns the header of the first record that it finds."""
         for key in keys:
             known = self.transactor.known(key)
             if known is not None and known.record is not None:

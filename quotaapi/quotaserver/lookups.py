@@ -50,8 +50,8 @@ class NewestRecords:
     overlook a binding that another replica has just created, and ignore the lifetime that the binding's
     quotas set.
 
-    Limit ranges are listed from the watch cache, once it has caught up with this replica's own writes. So a
-    limit range applies to the very next request after its creation.
+    Limit ranges are listed from the watch cache. The lookup first waits until the cache contains this
+    replica's own writes. So a new limit range already applies to the very next request.
     """
 
     def __init__(self, reader: Reader, transactor: Transactor) -> None:

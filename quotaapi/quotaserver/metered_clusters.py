@@ -32,8 +32,7 @@ warning.
 
 
 class MeteredClusterReader:
-    """Tells the admission plugins about the Meters, and about the namespaces and resources that they can
-    meter.
+    """Tells the admission plugins which Meters exist, and which namespaces and resources can be metered.
 
     It implements `admission.plugins.lookups.MeteredClusters`. `cluster` is None on a stand-alone server.
     """

@@ -1,4 +1,5 @@
-"""Determines which quotas select a namespace, from the namespace's labels and the quotas' selectors.
+"""Determines which quotas select a namespace. It matches the quotas' selectors against the namespace's
+labels.
 
 The result is called the namespace's *selection* (see `admission.quota.selection`).
 """

@@ -1,4 +1,4 @@
-"""Exports the usage and limits of quotas as Prometheus metrics, using the watch cache."""
+"""Exports the usage and limits of quotas as Prometheus metrics. The values come from the watch cache."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -114,8 +114,8 @@ def quota_metrics(
 
     The iterator decodes the quotas lazily, and may be consumed in another thread.
 
-    A quota with `scope: project` has separate series for every namespace. So only the first
-    `max_project_quotas` of these quotas report their usage, in order of namespace and name.
+    A quota with `scope: project` has separate series for every namespace. To limit the number of series,
+    these quotas are sorted by namespace and name, and only the first `max_project_quotas` report their usage.
     """
     quotas = reader.cached(resource_prefix(QUOTA.plural)) or ()
     usages = reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ()

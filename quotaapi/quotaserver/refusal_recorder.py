@@ -1,12 +1,14 @@
 """Counts the requests that exceed a limit or a budget, and stores the counts in the background.
 
-A refusal must stay cheap, or one team's retries would slow down everybody else. So admission only adds to a tally in
-memory. A task adds each namespace's tally to its stored record (`admission.quota.refusal_records`), one transaction at
-a time, and then pauses. The number of writes therefore doesn't grow with the number of refusals.
+A refusal must stay cheap, or one team's retries would slow down everybody else. So admission only adds to a
+tally in memory. A background task adds each tally to the namespace's stored record
+(`admission.quota.refusal_records`). It sends one transaction at a time, and pauses after each round. The
+number of writes therefore doesn't grow with the number of refusals.
 
-Every replica does this for its own requests. A transaction guards the record that it has read, so replicas don't lose
-each other's counts. A tally that could not be stored is kept for the next round. If the outcome of a write is unknown,
-its tally is dropped, because no request may be counted twice. A crash loses the tallies in memory.
+Every replica does this for its own requests. A transaction only succeeds if the record hasn't changed since
+it was read, so replicas don't lose each other's counts. A tally that could not be stored is kept for the next
+round. If the outcome of a write is unknown, its tally is dropped, because no request may be counted twice. A
+crash loses the tallies in memory.
 """
 
 import asyncio
@@ -100,7 +102,7 @@ class RefusalRecorder:
         self._keep(refusals_key(now.date(), attributes.namespace), refusals)
 
     def _meter_only_warns(self, attributes: Attributes) -> bool:
-        """Reports whether this is a claim of a Meter with the action `Warn`.
+        """Reports whether the object is a claim whose Meter has the action `Warn`.
 
         In that case, the meter admits the original request even though the server refuses the claim.
         """
@@ -181,7 +183,8 @@ def _counters(
 ) -> Iterator[Metric]:
     """Yields the refusal counters of the given quotas.
 
-    Zeros are included, because Prometheus' `increase` misses the first refusal in a series that starts at 1.
+    Counters that are zero are included. Otherwise a series would start at 1, and Prometheus' `increase` would
+    miss the first refusal.
     """
     names = [split_object_key(record.key)[1:] for record in quotas]
     yield _REFUSALS.by(
@@ -205,8 +208,8 @@ def _object_ref(attributes: Attributes) -> Object:
 def _workload(attributes: Attributes) -> str:
     """Returns the workload under which to count a refusal, such as `Deployment/web`.
 
-    If a claim was refused, this is the claim's workload, or the claim's object if it has no workload. If any
-    other object was refused, it is that object itself.
+    For a claim, the result is the workload that the claim records. If it records none, the result names the
+    claim's object, such as a pod. For any other kind, the result names the refused object itself.
     """
     ref = _object_ref(attributes)
     if workload := text_at(ref, "workload"):

@@ -14,10 +14,10 @@ RESOURCE_QUOTAS: Final = "/api/v1/resourcequotas"
 
 
 class ClusterResourceQuotas:
-    """Provides the object count limits of the cluster's ResourceQuotas to the ResourceQuota plugin.
+    """Tells the ResourceQuota plugin how many objects the cluster's ResourceQuotas allow.
 
-    A watch is slow to notice that kube-apiserver is down. So this also calls `cluster_fault`, which returns
-    an error message while other requests to kube-apiserver are failing.
+    A watch is slow to notice that kube-apiserver is down. So this class also calls `cluster_fault`. That
+    function returns an error message if other requests to kube-apiserver are failing.
     """
 
     def __init__(self, quotas: "ClusterCollection", cluster_fault: Callable[[], str]) -> None:

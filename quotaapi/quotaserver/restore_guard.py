@@ -1,14 +1,14 @@
-"""Keeps meters from reserving quota just after etcd was restored, while full quotas look empty.
+"""Keeps meters from reserving quota just after etcd was restored. At that time, a full quota can look empty.
 
 A restore loses the claims of the pods that were created after the backup, but the pods keep running. A meter
 refuses new pods until it has charged the running ones again (`quotaapi.meter.backlog`). However, it only
-learns of the restore when its watch expires, a few seconds later. The delay arises because the replica that
-serves the watch must first notice the restore itself, and the meter's writes may go to a different replica.
+learns of the restore when its watch expires, a few seconds later. The watch only expires once the server
+replica behind it has noticed the restore. Meanwhile, the meter's writes may go to a different replica.
 
-So after a replica has reloaded its cache, it refuses reservations until every watch must have expired. It
-still accepts `status.observed`, which the meters use to charge existing objects. No reservation can slip
-through before the reload, because a replica notices the restore as soon as it tries to commit anything to the
-restored ledgers.
+So after a replica has reloaded its cache, it refuses reservations for long enough that every watch has
+expired. It still accepts `status.observed`, which the meters use to charge existing objects. No reservation
+can slip through before the reload, because a replica notices the restore as soon as it tries to commit
+anything to the restored ledgers.
 """
 
 from collections.abc import Callable, Sequence
@@ -54,7 +54,7 @@ class GuardedClaimKind(ClaimKind):
 
 
 def _reserves(claim: Object, old: Object | None) -> bool:
-    """Reports whether a create or update raises the charge of a meter's claim."""
+    """Reports whether a claim belongs to a meter, and this request raises its charge."""
     before = decode(charged_of(old)) if old else {}
     after = decode(charged_of(claim))
     return is_metered(claim) and any(after[metric] > before.get(metric, 0) for metric in after)

@@ -79,7 +79,7 @@ _QUEUE_DEPTH = metrics.sampled(
 
 @dataclass(frozen=True, slots=True)
 class QuotaServer:
-    """The generic server, and the parts of quota admission that the controllers use."""
+    """Holds the generic server. It also holds the parts of quota admission that the controllers need."""
 
     generic: Server
     config: QuotaConfig

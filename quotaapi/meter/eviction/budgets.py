@@ -1,8 +1,8 @@
 """Asks the server which budgets with `whenSpent: Evict` are spent.
 
-The meter can't tell by itself, because it only watches the specs of quotas. Each round of the evictor sends
-one request for every quota with `whenSpent: Evict`, and none for other quotas. The server decides whether a
-budget is spent, taking grants and corrections into account.
+The meter can't tell by itself, because it only watches the specs of quotas. In each round, the evictor sends
+one request per quota. It only asks about quotas with `whenSpent: Evict`. The server decides whether a budget
+is spent, taking grants and corrections into account.
 """
 
 from collections.abc import Mapping
@@ -59,7 +59,8 @@ async def read_spent(context: MeterContext, quota: Key) -> dict[str, Spent]:
 async def read_spent_in(context: MeterContext, quota: Key, namespace: str) -> Spent:
     """Returns a quota's spent budgets in one namespace. Raises KubeError and ClockSkew.
 
-    Unlike a usage report, which comes from the server's watch cache, this reflects every write that has completed.
+    The result reflects every write that has completed. A usage report may not, because it comes from the
+    server's watch cache.
     """
     applied = await find(context.server, f"{APPLIED_QUOTAS.path(namespace)}/{usage_name(*quota)}")
     if not applied:

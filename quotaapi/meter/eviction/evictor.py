@@ -176,8 +176,8 @@ class Evictor:
     async def _evict(self, target: Target, spenders: Spenders) -> None:
         """Evicts a pod whose notice period has ended.
 
-        First, it checks with live reads that the pod is still spending, that the emergency switch is off, and
-        that the budget is still spent. If any check fails, it does nothing.
+        It first checks three things, without using the caches: the pod must still be spending, the emergency
+        switch must be off, and the budget must still be exhausted. If any check fails, it does nothing.
         """
         context = self._context
         notice = self._notices[target]
@@ -224,7 +224,7 @@ class Evictor:
             self._offer_event(pod, spared_uid, pod_api.CANCELLED, message)
 
     def _by_pod(self, without: Iterable[Key] = ()) -> dict[Key, dict[Target, Notice]]:
-        """Groups the notices by pod, and leaves out the notices of the quotas in `without`."""
+        """Groups the notices by pod. A notice is left out if its quota is in `without`."""
         left_out = set(without)
         by_pod: defaultdict[Key, dict[Target, Notice]] = defaultdict(dict)
         for target, notice in self._notices.items():
@@ -253,7 +253,7 @@ class Evictor:
                 workers.create_task(work())
 
     def _failed(self, action: str, error: Exception) -> None:
-        """Logs a failure, unless the previous round had the same one."""
+        """Logs a failure, unless the same failure occurred in the previous round."""
         text = f"cannot {action}, retrying: {error}"
         if text not in self._failures and text not in self._logged_failures:
             _log.warning("%s", text)
@@ -267,7 +267,7 @@ class Evictor:
 
 
 def _targets(budgets: Mapping[Key, Mapping[str, Spent]], spenders: Spenders) -> dict[Target, float]:
-    """Returns the pods that spend an exhausted budget, each with its grace period in seconds."""
+    """Returns the pods that are still spending from an exhausted budget. Each maps to its grace period in seconds."""
     spent: defaultdict[str, dict[Cause, float]] = defaultdict(dict)
     for by_namespace in budgets.values():
         for namespace, causes in by_namespace.items():

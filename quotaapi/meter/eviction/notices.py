@@ -5,9 +5,10 @@ meter stops them. An eviction destroys work and can't be undone, whereas a late 
 money. So whenever something is uncertain, the meter waits.
 
 **Rounds.** Every few seconds, each replica reads the budgets of the quotas with `whenSpent: Evict`, and finds
-the running pods that spend an exhausted metric. A `Target` is one such pod together with the exhausted
-budget, which is its `Cause`. A target first gets a notice, which is an Event on the pod. It is due for
-eviction once this replica has seen it in every round for a whole grace period after that Event.
+the running pods that are still spending from an exhausted budget. A `Target` consists of one such pod and
+that budget. The budget is called the `Cause`. A target first gets a notice, which is an Event on the pod. The
+Event starts a grace period. When that period ends, the pod is due for eviction, provided that this replica
+has seen the target in every round.
 
 **Cancelling.** Grants, corrections, higher budgets and `action: Warn` need no special handling. They all make
 the target disappear from the next round, and its notice is then forgotten. If the target comes back, it
@@ -21,12 +22,12 @@ finds that the pod is stopping or gone. The time of the eviction is copied into 
 read (see `shown`), but nothing acts on that copy.
 
 **Outages.** While the budget can't be read, no pod is due. Nobody can grant more budget during an outage
-either, so that time must not count against the team: after a gap of more than `MAX_GAP_SECONDS`, the notice
-starts again.
+either, so the outage must not use up the team's grace period. After a gap of more than `MAX_GAP_SECONDS`, the
+notice starts again.
 
 **The last check.** Rounds work from caches. Just before an eviction, `evictor` reads everything again from
-its source, and sends the pod's uid as a precondition. A grant that arrives in the milliseconds after that
-read comes too late.
+its source, and sends the pod's uid as a precondition. A grant can still arrive in the milliseconds after
+those reads, and is then too late.
 """
 
 from collections.abc import Collection, Container, Mapping
@@ -54,7 +55,8 @@ _LATE_SECONDS: Final = 60
 
 
 class Cause(NamedTuple):
-    """The exhausted budget that causes an eviction, identified by its quota, canonical metric and period.
+    """The exhausted budget that causes an eviction. A quota, a canonical metric and a period identify the
+    budget.
 
     `renews_at` is the end of the period. It is empty if the period is `Once`.
     """
@@ -76,9 +78,9 @@ class Target(NamedTuple):
 class Notice:
     """Tracks how far a pod has progressed towards eviction, as this replica sees it.
 
-    `since` is the time at which the pod was notified with an Event. Before that, it is the time at which the
-    pod was found. `last_seen` is the time of the latest round that found the pod. Both are seconds on the
-    replica's monotonic clock.
+    `since` is the time at which the pod was notified with an Event. If there is no Event yet, it is the time
+    at which the pod was found. `last_seen` is the time of the latest round that found the pod. Both are
+    seconds on the replica's monotonic clock.
 
     `given_at` is the wall-clock time of the Event, for display, or None if there is no Event yet.
     """
@@ -90,7 +92,10 @@ class Notice:
     is_carried_out: bool = False
 
     def given(self, now: float, wall_time: datetime) -> "Notice":
-        """Returns a copy of the notice whose grace period starts now. Call this once the pod's Event is stored."""
+        """Returns a copy of the notice. In the copy, the grace period starts now.
+
+        Call this once the pod's Event is stored.
+        """
         return replace(self, since=now, given_at=wall_time)
 
     def carried_out(self) -> "Notice":
@@ -122,7 +127,7 @@ def follow(
     unread: Container[Key],
     now: float,
 ) -> dict[Target, Notice]:
-    """Returns the notices to keep after a round of the evictor, including new ones for newly found pods.
+    """Returns the notices to keep after a round of the evictor. Each newly found target gets a new notice.
 
     `now` is the monotonic time at which the round began. `seen` maps each target found in this round to its
     grace period in seconds. `unread` contains the quotas whose budgets couldn't be read in this round. Their
@@ -143,9 +148,10 @@ def follow(
 
 
 def next_step(notices: Mapping[Target, Notice]) -> tuple[Step, Target] | None:
-    """Decides whether to notify or evict a pod next. Returns None if there is nothing to do.
+    """Returns the next step for a pod, which is either to notify it or to evict it. Returns None if there is
+    nothing to do.
 
-    `notices` contains the pod's notices, one for each exhausted budget that it spends.
+    `notices` contains one notice for each exhausted budget that the pod is spending from.
     """
     if any(notice.is_carried_out for notice in notices.values()):
         return None
@@ -170,7 +176,8 @@ def shown(
 
     `notices` are this replica's notices for the pod, and `stored` is the field's current value. All replicas
     write the same field, and the earliest eviction time wins. If the stored time has passed without an
-    eviction, the replica that wrote it must be gone. Only then is it replaced by a later time.
+    eviction, the replica that wrote it must be gone. Only in that case does a later time replace the stored
+    time.
     """
     if stored and stored.quota in unread:
         return stored
@@ -199,9 +206,10 @@ def announced_time(notice: Notice, stored: ShownEviction | None, now: datetime) 
 
 
 def stop_seconds(asked_seconds: int) -> int:
-    """Returns the termination grace period for evicting a pod that asks for `asked_seconds`.
+    """Returns the termination grace period to use in an eviction. `asked_seconds` is the period that the pod
+    asks for.
 
-    The result is between 1 and `MAX_STOP_SECONDS`, because 0 would delete the pod by force.
+    The result is at most `MAX_STOP_SECONDS`. It is at least 1, because 0 would delete the pod by force.
     """
     return max(1, min(asked_seconds, MAX_STOP_SECONDS))
 

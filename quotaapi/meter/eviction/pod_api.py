@@ -1,4 +1,4 @@
-"""The API requests that the evictor sends to the cluster. All functions that send one raise KubeError."""
+"""Sends the evictor's API requests to the cluster. If a request fails, the function raises KubeError."""
 
 from datetime import datetime, timedelta
 from http import HTTPStatus
@@ -100,9 +100,11 @@ async def evict(cluster: KubeClient, pod: Object) -> bool:
 
 
 def _is_tenants_obstacle(error: KubeError) -> bool:
-    """Reports whether an eviction has failed for a reason that tenants control, such as a PodDisruptionBudget.
+    """Reports whether an eviction has failed for a reason that tenants control, such as a
+    PodDisruptionBudget.
 
-    A webhook or a policy that refuses the eviction is the administrator's choice, and is respected.
+    The result is false if a webhook or a policy has refused the eviction. The administrator chose those, so
+    the meter respects them.
     """
     if any(cause.get("reason") == "DisruptionBudget" for cause in error.causes):
         return True

@@ -23,9 +23,10 @@ class Spender(NamedTuple):
 
 
 class Spenders:
-    """Finds the pods that spend budgets, considering only Meters whose action is `Deny`.
+    """Finds the pods that spend budgets. It only considers Meters whose action is `Deny`.
 
-    It finds nothing for a Meter under `Warn` or `Observe`, or while the emergency switch is on.
+    A Meter is ignored if its action is `Warn` or `Observe`. All Meters are ignored while the emergency switch
+    is on.
     """
 
     def __init__(self, inventories: Mapping[str, Inventory]) -> None:
@@ -49,7 +50,11 @@ class Spenders:
                 yield Spender(key, pod.version.uid, frozenset(metrics))
 
     async def confirm(self, target: Target) -> Object | None:
-        """Reads a target's pod from the cluster, and returns it if it still spends the metric. Raises KubeError."""
+        """Reads a target's pod from the cluster. Returns the pod if it is still spending from the exhausted
+        budget.
+
+        Raises KubeError.
+        """
         found = await _read_spending(self._pods, target.pod)
         if found is None or found.priced.version.uid != target.uid:
             return None

@@ -45,9 +45,9 @@ class Installation:
     """Describes how a meter is installed in its cluster.
 
     `name` is the name of both the webhook configuration and the Secret in `namespace`. kube-apiserver calls
-    the meter at `url` or, if that is empty, at `service` and `port` in `namespace`. API requests in the
-    `exempt` namespaces never reach the meter. `owner` names a ClusterRole that owns the configuration and the
-    Secret, so that they are deleted along with it.
+    the meter at `url`. If `url` is empty, it calls `port` of the Service named `service` in `namespace`. API
+    requests in the `exempt` namespaces never reach the meter. `owner` names a ClusterRole that owns the
+    configuration and the Secret, so that they are deleted along with it.
     """
 
     name: str
@@ -128,10 +128,13 @@ def token_in(stored: Sequence[Object]) -> str:
 
 
 def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[Object]:
-    """Returns a Meter's webhooks: one for creates, and another for updates if an update can change the price.
+    """Returns a Meter's webhooks.
+
+    The first webhook handles create requests. If an update can change the price, a second webhook handles
+    updates.
 
     Only updates need a match condition. Any condition makes kube-apiserver convert the whole object for CEL,
-    so a separate webhook saves that work for creates.
+    so separate webhooks avoid that work when an object is created.
     """
     paths = [
         resource.plural,
@@ -159,7 +162,7 @@ def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[
 
 
 def _webhook_name(meter_name: str, domain: str) -> str:
-    """Returns the name of a Meter's webhook, which kube-apiserver shows in front of each refusal."""
+    """Returns the name of a Meter's webhook. kube-apiserver shows this name in front of each refusal."""
     name = f"{meter_name}.{domain}"
     return name if len(name) <= 253 else f"{_digest(meter_name)}.{domain}"
 
@@ -167,9 +170,9 @@ def _webhook_name(meter_name: str, domain: str) -> str:
 def _probe(installation: Installation) -> Object:
     """Returns the probe, a webhook that matches only dry runs on the meter's own Secret.
 
-    The meter responds with the fingerprint in the path. That proves that kube-apiserver has loaded this
-    configuration, reaches the meter and trusts it. The probe fails closed, so that kube-apiserver reports why a
-    call has failed.
+    The probe's URL path contains the configuration's fingerprint, and the meter repeats it in the response.
+    That proves that kube-apiserver has loaded this configuration, can reach the meter, and trusts the meter.
+    The probe fails closed, so that kube-apiserver reports why a call has failed.
     """
     own = f"request.dryRun == true && request.name == '{installation.name}'"
     return _webhook(

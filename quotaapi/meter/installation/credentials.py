@@ -1,10 +1,11 @@
 """The credentials that the meter and kube-apiserver use to authenticate each other.
 
-The meter presents a certificate, and kube-apiserver presents a token that is part of the webhook's path. All
-replicas share one Secret, which contains the certificate and a signing key. A token is a timestamp signed
-with this key, so every replica can verify a token that another replica has just put into the path. Tokens
-expire, because kube-apiserver shows the path to any user whose request fails while the meter is unreachable
-(decision 61).
+The meter presents a certificate. kube-apiserver presents a token, which is part of the webhook's URL path.
+All replicas share one Secret, which contains the certificate and a signing key. A token is a timestamp signed
+with this key, so every replica can verify a token that another replica has just put into the path.
+
+Tokens expire because they can leak: while the meter is unreachable, kube-apiserver shows the path to any user
+whose request fails (decision 61).
 """
 
 import hmac
@@ -51,9 +52,9 @@ class WebhookSecret:
     def renewed(self, host: str, now: datetime) -> "WebhookSecret":
         """Returns a copy of the credentials with a usable signing key, and a valid certificate for `host`.
 
-        Each of them is only replaced if it is missing, unusable or about to expire. The new CA bundle
-        includes the old CAs, because replicas keep serving the old certificate for a few seconds. The new
-        certificate includes the old host names, because replicas with different addresses would otherwise
+        The key or the certificate is only replaced if it is missing, unusable or about to expire. The new CA
+        bundle includes the old CAs, because replicas keep serving the old certificate for a few seconds. The
+        new certificate includes the old host names, because replicas with different addresses would otherwise
         keep replacing each other's certificates.
         """
         key = self.key if len(self.key) >= _KEY_BYTES else secrets.token_bytes(_KEY_BYTES)

@@ -5,7 +5,8 @@ All replicas do this, without a leader. They compute the same objects, and write
 
 The *emergency switch* turns off enforcement. It is an annotation on the webhook configuration, so it works
 even if the quota server and the meter are down. While it is set, the configuration is kept without webhooks.
-The compare-and-swap ensures that a replica that hasn't seen the annotation yet can't put them back.
+A replica may not have seen the annotation yet, but it can't put the webhooks back, because its
+compare-and-swap fails.
 """
 
 import asyncio
@@ -277,10 +278,10 @@ class WebhookReconciler:
         )
 
     async def _create(self, path: str, version: str, kind: str, owners: Sequence[Object]) -> Object:
-        """Creates an empty object at `path` unless another replica has already done so, and returns the
-        object.
+        """Returns the object at `path`. It first creates an empty object there, unless another replica has
+        already done so.
 
-        It uses server-side apply because, unlike a POST, that can be restricted to a single name with RBAC.
+        It uses server-side apply rather than a POST, because RBAC can't restrict a POST to a single name.
         """
         metadata = {"name": self._installation.name, "ownerReferences": owners}
         stub = {"apiVersion": version, "kind": kind, "metadata": metadata}

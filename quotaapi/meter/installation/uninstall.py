@@ -26,9 +26,9 @@ _Listed = tuple[str, str]
 
 
 async def installed_for(client: KubeClient, path: str) -> str | None:
-    """Returns the name of the cluster that the meter's webhook configuration or Secret at `path` belongs to.
+    """Returns the cluster name that is recorded on the object at `path`.
 
-    Returns None if the object doesn't exist.
+    The object is the meter's webhook configuration or its Secret. Returns None if it doesn't exist.
     """
     found = await find(client, path)
     if found is None:

@@ -1,4 +1,4 @@
-"""Calculates the built-in prices of pods, services and nodes, which don't need expressions in the Meter.
+"""Calculates the built-in prices of pods, services and nodes. A Meter needs no expressions for these prices.
 
 Pods and services follow the evaluators of core ResourceQuota in Kubernetes 1.34
 (`pkg/quota/v1/evaluator/core/`).
@@ -70,8 +70,8 @@ def pod_usage(
     """Returns the resources that a pod uses, both for limits and for budgets.
 
     A pod counts as running once its kubelet sets `status.startTime`. A pod that is larger than
-    `LARGE_POD_BYTES` counts as running as soon as it has a node, and is billed for everything that it is
-    charged.
+    `LARGE_POD_BYTES` counts as running as soon as it has a node. For such a pod, the same amounts count
+    against budgets as against limits.
 
     A terminating pod normally counts until it has finished or is gone. If it has no node, or its node is
     lost, it stops counting at the end of its grace period. `quotaapi.meter.nodes` explains why.
@@ -98,8 +98,9 @@ def _is_large(pod: Object) -> bool:
 
 
 def _end_of_grace(metadata: Object) -> float | None:
-    """Returns the Unix time at which a deleted pod on a lost node stops counting, or None if there is no such
-    time.
+    """Returns the Unix time at which a deleted pod stops counting if its node is lost.
+
+    Returns None if there is no such time.
 
     deletionTimestamp already includes the grace period, but Kubernetes adds it a second time, and so does the
     meter. The timestamp is ignored if the pod isn't stored yet, because a client that creates a pod with
@@ -130,7 +131,7 @@ def service_usage(service: Object, shoot: Object | None) -> Usage:
 
 
 def _is_charged_with(shoot: Object, metadata: Object) -> bool:
-    """Reports whether a service is one of the load balancers that the Shoot's own charge includes."""
+    """Reports whether a service is a load balancer that is already charged as part of the Shoot."""
     name = metadata.get("name")
     is_own = name == _VPN_SERVICE or (name == _NGINX_SERVICE and nginx_enabled(shoot))
     return is_own and metadata.get("namespace") == "kube-system"

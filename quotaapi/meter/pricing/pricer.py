@@ -55,9 +55,9 @@ class Price:
     nanos (billionths of a unit), and contains no zeros. `running` counts against budgets. It is empty unless
     the object is running, and omits any amounts that were capped at `LARGEST`.
 
-    `dynamic` contains the metrics whose names the object's author can choose, such as extended resources.
-    `read` contains the keys of the other objects that the price depends on, including missing ones.
-    `changes_at` is the Unix time at which the price expires, if there is one.
+    The object's author can choose the names of some metrics, such as extended resources. `dynamic` contains
+    those metrics. `read` contains the keys of the other objects that the price depends on, including missing
+    ones. `changes_at` is the Unix time at which the price expires, if there is one.
 
     `node` is the name of a running pod's node. It is only set if the Meter's prices depend on node labels.
     `own_cost` is the portion of the metric `cost` that comes from the Meter's expressions.
@@ -75,8 +75,8 @@ class Price:
         """Returns the amounts that count against limits. Raises Unpriceable if there are too many for one
         claim.
 
-        A metric whose name the object's author chose is only included if a quota limits it. `limited`
-        contains the canonical names of the metrics that quotas limit.
+        If the object's author chose a metric's name, that metric is only included if a quota limits it.
+        `limited` contains the canonical names of the metrics that quotas limit.
         """
         usage = self.counted(limited)
         if len(usage) > MAX_CLAIMED_METRICS:
@@ -85,13 +85,13 @@ class Price:
         return usage
 
     def counted(self, limited: Container[str]) -> Usage:
-        """Returns the same as `charged`, but does not check the number of metrics."""
+        """Returns the amounts that count against limits. Unlike `charged`, it doesn't check the number of metrics."""
         return {m: n for m, n in self.usage.items() if m not in self.dynamic or m in limited}
 
     def spends(self, limited: Container[str]) -> Usage:
         """Returns the amounts that count against budgets.
 
-        As in `charged`, a metric whose name the object's author chose is only included if it is in `limited`.
+        If the object's author chose a metric's name, that metric is only included if it is in `limited`.
         """
         return {m: n for m, n in self.running.items() if m not in self.dynamic or m in limited}
 
@@ -100,8 +100,8 @@ class Pricer:
     """Prices the objects of one Meter. `resources` lists the other resources that the Meter's expressions
     read.
 
-    `shoot` is the Shoot that the cluster belongs to, if the meter runs with --shoot. Pods and nodes have no
-    `cost` there, because the Shoot's own cost already includes the machines that they run on.
+    `shoot` is the Shoot that the cluster belongs to, if the meter runs with --shoot. In a Shoot, pods and
+    nodes have no `cost`, because the Shoot's own cost already includes its machines.
     """
 
     def __init__(
@@ -190,11 +190,11 @@ class Pricer:
         return tuple(text_at(user, "uid") for user in list_at(obj, "status", "reservedFor"))
 
     def needs_limit(self, metric: str) -> bool:
-        """Reports whether anyone could use a device without restriction unless a quota limits its metric.
+        """Reports whether a device can only be restricted by a limit on this metric.
 
-        This applies to extended resources and device classes. It doesn't apply to a metric that has a price,
-        or to a GPU slice that counts towards the GPUs, because these can be restricted through those other
-        metrics.
+        That is true for extended resources and device classes, with two exceptions. If a metric has a price,
+        it can be restricted through `cost`. If a GPU slice counts towards the GPUs, it can be restricted
+        through the GPU metric.
         """
         is_extended = metric.startswith("requests.") and "/" in metric
         if not (is_extended or metric.endswith(DEVICES_OF_CLASS)):
@@ -202,7 +202,7 @@ class Pricer:
         return metric not in self.prices.metrics and not self._weights.weight(metric)
 
     def on_node(self, price: Price, labels: NodeLabels) -> Price:
-        """Returns the price of a pod on a node with these labels."""
+        """Returns the price that a pod has if its node has these labels."""
         return _at_rates(price, self.prices, self.prices.on_node(labels))
 
     def _price_of(
@@ -296,8 +296,8 @@ def _check_names(usage: Usage) -> None:
 def _chargeable(usage: Usage) -> Usage:
     """Converts amounts to a form that a claim can store.
 
-    Large amounts are capped at `LARGEST`. Zeros are dropped, and so are names that no quota could use, such
-    as a name that comes from an invalid annotation on a volume claim.
+    Large amounts are capped at `LARGEST`. Zeros are dropped. A metric is also dropped if no quota could use
+    its name. For example, such a name can come from an invalid annotation on a volume claim.
     """
     return {
         metric: min(nanos, LARGEST)
@@ -308,5 +308,8 @@ def _chargeable(usage: Usage) -> Usage:
 
 @lru_cache(maxsize=1024)
 def _shared_name(name: str) -> str | None:
-    """Returns a metric's canonical name. Caching also saves memory, because all prices share the same strings."""
+    """Returns a metric's canonical name.
+
+    The result is cached. That also saves memory, because all prices then share the same strings.
+    """
     return canonical_metric(name)

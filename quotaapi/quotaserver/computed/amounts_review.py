@@ -1,8 +1,9 @@
 """Answers a QuotaReview that asks whether given amounts (`spec.metrics`) would fit within the quotas.
 
-It runs the same code that would check a new claim for those amounts. The kubectl plugin and the web UI use
-this instead of comparing amounts with limits themselves, so that they can't overlook a rule, such as a spent
-budget. Admission plugins aren't run, because the amounts could belong to objects of any kind.
+It checks the amounts with the same code that checks a new claim. The kubectl plugin and the web UI send such
+a review instead of comparing amounts with limits themselves. That way, they can't overlook a reason for
+refusal, such as a spent budget. Admission plugins aren't run, because the amounts could belong to objects of
+any kind.
 """
 
 from admission.attributes import Attributes, CreateAttributes

@@ -1,13 +1,14 @@
-"""Serves AppliedQuotas, which show a namespace the quotas that apply to it, and its usage of them.
+"""Serves AppliedQuotas. An AppliedQuota shows a quota that applies to a namespace, and how much of it the
+namespace uses.
 
-They are computed from the bindings, the ledgers (which record usage) and the quotas, all at one
-resourceVersion. The first list is read with the client's options, which determines that version. The other
-lists are then read at exactly the same version. Usually the watch cache serves all of them, and no other task
-runs in between.
+AppliedQuotas are computed from the bindings, the ledgers (which record usage) and the quotas, all at one
+resourceVersion. Each of these kinds is listed separately. The first list uses the client's options, and its
+result determines the version. The other lists are then read at exactly the same version. Usually the watch
+cache serves all of them, and no other task runs in between.
 
 A quota can select a namespace that has no ledger yet, either because the leader hasn't processed the
-namespace, or because a stand-alone server has never seen it. A request for such a namespace shows the quotas
-that its first object would be charged to.
+namespace, or because a stand-alone server has never seen it. For such a namespace, the response shows the
+quotas that would apply to its first object.
 """
 
 import asyncio
@@ -154,8 +155,8 @@ class AppliedQuotaRest(ComputedRest):
     async def _objects(self, state: _State, start_after: str = "") -> AsyncIterator[Object]:
         """Yields the AppliedQuotas in key order.
 
-        Namespaces before the one in the key `start_after` are skipped, because earlier pages have covered
-        them.
+        It starts with the namespace of the key `start_after`. Previous pages have already covered the
+        namespaces before it.
         """
         first = start_after[: start_after.rfind("/") + 1]
         steps = count(1)
@@ -180,7 +181,7 @@ class AppliedQuotaRest(ComputedRest):
 
 
 def _enforced(applied: Object, state: _State) -> Object:
-    """Returns the `Enforced` condition for the AppliedQuota of a quota with a selector.
+    """Returns an AppliedQuota's `Enforced` condition. This is for quotas that have a selector.
 
     Only the AppliedQuota's own namespace is taken into account.
     """

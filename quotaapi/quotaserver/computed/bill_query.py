@@ -58,7 +58,10 @@ class ParsedGrouping:
 
 @valueclass
 class ProposedPrices:
-    """A validated price list to preview, as if it replaced the current prices of the Meter named `meter`."""
+    """A validated price list that the client wants to preview.
+
+    In the preview, it replaces the current prices of the Meter named `meter`.
+    """
 
     meter: str
     prices: Sequence[Object]
@@ -96,7 +99,7 @@ class ParsedBillQuery:
 def bill_query(given: Query, now: datetime, continue_token: str = "") -> ParsedBillQuery:
     """Parses the query parameters of a bill. Raises a 400 error that names the invalid parameter.
 
-    `continue_token` comes from the previous page, and is the first date of the page to return.
+    `continue_token` comes from the previous page. It is the date on which the requested page starts.
     """
     last = date_parameter(given, "to") or now.date()
     first = date_parameter(given, "from") or last.replace(day=1)
@@ -171,8 +174,8 @@ def metric_parameter(parameter: str, name: str) -> str:
 
 
 def within_parameter(given: Query) -> str:
-    """Returns the `within` parameter, which restricts a report to one group of objects, such as
-    `label:owner=ada`.
+    """Returns the `within` parameter, such as `label:owner=ada`. It restricts a report to one group of
+    objects.
 
     Returns an empty string if the parameter is absent, and raises a 400 error if it's invalid.
     """

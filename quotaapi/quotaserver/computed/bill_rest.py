@@ -1,4 +1,4 @@
-"""Serves the list of Bills, which contains a single Bill that is computed from the query parameters.
+"""Serves the list of Bills. The list contains a single Bill, which is computed from the query parameters.
 
 The URL determines which permission the authorizer has checked. For a cluster-wide request, the Bill may show
 everything. For a request in a namespace, it shows only that namespace, starting on the day the namespace was

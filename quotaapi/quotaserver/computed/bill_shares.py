@@ -1,18 +1,20 @@
 """Decides which accounts a bill includes, in which rows they appear, and which quotas the bill may name.
 
 An *account* is the unit for which spending is recorded (see `admission.quota.books`). Each namespace has one,
-which covers everything that is charged in it. A quota that is applied through bindings has an additional
-account in each namespace, which covers only the objects that are charged through those bindings. That
+which covers everything that is charged in it. If a quota is applied through bindings, it has an additional
+account in each namespace. That account only covers the objects that are charged through those bindings. That
 spending is also in the namespace's account. So the additional account is only used if the bill is filtered or
 grouped by quota.
 
-A quota with bindings can be replaced by a quota of the same name with a selector, or the other way round. On
-that day, both accounts can belong to that name, and only the namespace's own account counts.
+A quota with bindings can be replaced by a quota with a selector, or the other way round. If the name stays
+the same, both accounts can belong to that name on the day of the change. Only the namespace's own account
+then counts.
 
 Each day is recorded with its *owners*: the quotas and billing labels that applied at the time. All decisions
 are based on these owners, and never on the current quotas. That is why deleting, renaming or moving a quota
-doesn't change past bills. It also keeps departments apart: a bill for one quota names only that quota and its
-descendants on that day, and a quota that reuses a name has a different uid.
+doesn't change past bills. Using the owners also keeps departments apart. A bill for one quota names only that
+quota, and the descendants that it had on each day. If a new quota reuses a name, its uid distinguishes it
+from the old one.
 
 Current usage is treated like one more day, so the same rules apply to it. This module does no I/O.
 """
@@ -29,8 +31,8 @@ from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
 class BilledAccount:
     """An account that is included in a bill, such as the spending of one namespace.
 
-    `groups` contains the names of the bill's rows that it is added to. `quotas` contains the quotas that
-    applied to the account, as far as the bill is allowed to show them.
+    The account is added to each row that is named in `groups`. `quotas` contains the quotas that applied to
+    the account. A quota is left out if the bill isn't allowed to show it.
     """
 
     account: str
@@ -66,7 +68,7 @@ def shares(query: ParsedBillQuery, owners: Mapping[str, Owners]) -> Iterator[Bil
 def is_about_quotas(query: ParsedBillQuery) -> bool:
     """Reports whether a bill is filtered or grouped by quota.
 
-    Only such bills use the separate accounts that are kept for quotas with bindings.
+    Quotas with bindings have separate accounts, and only such a bill uses those accounts.
     """
     return bool(query.quota) or query.group_by == BY_QUOTA
 

@@ -1,9 +1,9 @@
 """Adds up daily spending and corrections into the rows and totals of a bill. This module does no I/O.
 
-Amounts are integers, in nanos (billionths) of a metric multiplied by hours, and each day was rounded once
-when it was recorded. So every sum here is exact: the rows add up to the total in any grouping, and the bills
-for adjacent date ranges add up to the bill for the whole range. Only `roundedCost` is rounded again, in such
-a way that a column of cents still adds up to its total.
+Amounts are integers that count billionths of a unit-hour, such as a CPU hour. Each day's amount was rounded
+once, when it was recorded. So every sum here is exact: the rows add up to the total in any grouping, and the
+bills for adjacent date ranges add up to the bill for the whole range. Only `roundedCost` is rounded again, in
+such a way that a column of cents still adds up to its total.
 """
 
 from collections import defaultdict
@@ -87,7 +87,10 @@ class BillSums:
         return {metric for total in self._days.values() for metric in total}
 
     def costs(self) -> dict[str, int]:
-        """Returns the cost of each group, including its corrections. Only valid if the bill isn't split by day."""
+        """Returns the cost of each group of the bill, including the group's corrections.
+
+        Only valid if the bill isn't split by day.
+        """
         return {
             name: group.spent.get(COST, 0)
             + sum(line.spent.get(COST, 0) for line in group.corrections)
@@ -151,7 +154,8 @@ class PresentUsage:
 
     All three mappings are keyed by account. `owners` contains the current quotas and billing labels, and
     `charges` contains the stored usage. `inside_shoots` contains the resource requests of pods that run
-    inside Shoots. These are subtracted, because the Shoots' machines are already counted.
+    inside Shoots. These requests are subtracted from the usage, because the Shoots' machines are already
+    counted.
     """
 
     def __init__(
@@ -216,7 +220,10 @@ def _nearest_cent(nanos: int) -> int:
 
 
 def _spending(spent: Mapping[str, int], rounded: Iterator[int]) -> Object:
-    """Returns the `spent` and `roundedCost` fields. If `spent` has a cost, this consumes one value from `rounded`."""
+    """Returns the `spent` and `roundedCost` fields.
+
+    If the amounts in `spent` include a cost, `roundedCost` is the next value from the iterator `rounded`.
+    """
     fields: Object = {"spent": _texts(spent)}
     if COST in spent:
         fields["roundedCost"] = _text(next(rounded), is_money=True)

@@ -59,7 +59,7 @@ Once a month has ended, only a Correction or a restore of etcd can change its co
 
 @valueclass
 class BillPage:
-    """The fields of a Bill, and the continue token for the next page, which is empty on the last page."""
+    """The fields of a Bill, and the continue token for the next page. The last page has an empty token."""
 
     fields: Object
     continue_token: str
@@ -162,9 +162,10 @@ class Biller:
     async def _previous_month(
         self, query: ParsedBillQuery, days: DaysReader, books: Mapping[str, Books], since: date
     ) -> Mapping[date, int]:
-        """Returns the total cost of each day in the month before the bill.
+        """Returns the total cost of each day in the month before the bill's first day.
 
-        The result is cached, because computing it would double the time that an overview takes.
+        The result is cached, because computing it for every request would make an overview take twice as
+        long.
         """
         last = query.first - timedelta(1)
         month = [last.replace(day=day) for day in range(1, last.day + 1)]
@@ -244,7 +245,7 @@ class Biller:
     async def _quotas(self, query: ParsedBillQuery, books: Mapping[str, Books]) -> list[QuotaView]:
         """Returns the quotas that apply to the accounts in `books`.
 
-        Quotas that have been deleted, or that the bill isn't allowed to show, are left out.
+        A quota is left out if it has been deleted, or if the bill isn't allowed to show it.
         """
         quotas = {
             (quota.name, quota.uid)
@@ -323,8 +324,9 @@ def _declared_sizes(query: ParsedBillQuery, quotas: Iterable[QuotaView]) -> set[
     A metric counts as a size if a quota's limit for it has a binary suffix, such as Gi. Clients divide sizes
     by 2^30, so a wrong unit makes a whole column of the bill look like zero.
 
-    Department admins must not be able to cause that in a bill for several namespaces. Such a bill therefore
-    only considers its own quota and the top-level quotas.
+    Department admins can write lower-level quotas, but must not be able to change the units in a bill for
+    several namespaces. So such a bill only considers the top-level quotas, and the quota that it is filtered
+    by.
     """
     return {
         limit.metric
@@ -340,7 +342,8 @@ def _declared_sizes(query: ParsedBillQuery, quotas: Iterable[QuotaView]) -> set[
 def _present_accounts(books: Mapping[str, Books]) -> dict[str, Books]:
     """Returns the accounts to list under a bill's current usage.
 
-    These are the accounts that have something in use, plus idle namespaces that are selected by a quota.
+    An account is listed if it has something in use. The account of an idle namespace is also listed if a
+    quota selects the namespace.
     """
     return {
         account: of_account

@@ -1,10 +1,10 @@
-"""Reads the daily spending of the accounts that a bill may include, one date at a time.
+"""Reads the daily spending for a bill, one date at a time. It covers every account that the bill may include.
 
 **Each day is counted once, without reading at a fixed revision.** A day's spending starts out in a ledger,
 and the leader later moves it to the history in one transaction (see `admission.quota.books`). This reader
 first takes the ledgers from the watch cache, and then reads the history from etcd. A day that moves in
-between is found in both places, and the history wins. A day that had already left the cached ledger was in
-the history before we looked. Reading in the opposite order could miss a day.
+between is found in both places, and the copy in the history is used. If a day has already left the cached
+ledger, it is certain to be in the history. Reading in the opposite order could miss a day.
 
 **The amount read is proportional to the size of the bill.** The history is ordered by date and then by
 account, so:
@@ -188,8 +188,8 @@ class DaysReader:
     def _namespace_ledgers(self, accounts: Iterable[str]) -> list[Record]:
         """Returns the ledgers of the namespaces in which the given accounts are kept.
 
-        Only the accounts of quotas with bindings, whose names have the form `namespace/quota`, are
-        considered.
+        An account is only considered if it belongs to a quota with bindings. The name of such an account has
+        the form `namespace/quota`.
         """
         if self._query.namespace:
             return []  # `ledgers` has already returned it.

@@ -1,4 +1,4 @@
-"""Finds the children and grandchildren of a quota in the watch cache, for its UsageReport."""
+"""Finds a quota's children and grandchildren for its UsageReport. They are read from the watch cache."""
 
 from collections import Counter, defaultdict
 

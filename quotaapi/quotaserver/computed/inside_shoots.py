@@ -1,8 +1,10 @@
-"""Finds the resource requests of pods that run inside Shoots, so that a bill doesn't count the same hardware twice.
+"""Finds the resource requests of pods that run inside Shoots, so that a bill doesn't count the same hardware
+twice.
 
-A meter with `--shoot` charges a Shoot's pods in the Shoot's own namespace. That ledger then has both the CPUs of the
-machines (`cpu`) and the CPUs that the pods request on them (`requests.cpu`). Limits need both, but a total of the CPUs
-in use must include only the machines. Ledgers don't keep these pods apart from others, so their claims are added up here.
+A meter with `--shoot` charges a Shoot's pods in the Shoot's own namespace. The ledger of that namespace then
+records two amounts: the CPUs of the machines (`cpu`), and the CPUs that the pods request (`requests.cpu`).
+Limits need both, but a total of the CPUs in use must include only the machines. A ledger doesn't distinguish
+these pods from other pods, so this module adds up the pods' claims.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -28,7 +30,7 @@ async def requests_inside_shoots(
 ) -> dict[str, Usage]:
     """Returns the CPUs, memory and GPUs that pods inside Shoots request, keyed by account.
 
-    `charges` contains each account's current usage, which includes these amounts.
+    `charges` contains each account's current usage. That usage includes the pods' requests.
     """
     namespaces = {
         account.partition("/")[0]
@@ -57,7 +59,10 @@ async def _requests_in(reader: Reader, shoot: Object) -> Usage:
 
 
 def hardware_requests(names: Iterable[str]) -> Collection[str]:
-    """Picks the metrics that stand for pods' CPU, memory or GPU requests from the names in a stored charge."""
+    """Returns those `names` that stand for a pod's CPU, memory or GPU requests.
+
+    `names` are the metric names in a stored charge.
+    """
     return [
         name
         for name in names
@@ -67,7 +72,10 @@ def hardware_requests(names: Iterable[str]) -> Collection[str]:
 
 
 async def _accounts_of(reader: Reader, views: ViewCache, shoot: Object) -> set[str]:
-    """Returns the accounts that include a Shoot: its namespace, and one for each quota of its binding."""
+    """Returns the accounts in which a Shoot is counted.
+
+    One account belongs to the Shoot's namespace. There is another for each quota in the Shoot's binding.
+    """
     namespace = shoot["metadata"]["namespace"]
     accounts = {namespace}
     for key in CHARGED_KINDS[SHOOT.plural].bindings(shoot):

@@ -1,4 +1,4 @@
-"""Indexes the ledgers in the watch cache by quota, so that a report on one quota doesn't have to scan all of them."""
+"""Indexes the cached ledgers by quota, so that a report on one quota doesn't have to scan all ledgers."""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,12 +1,13 @@
 """Adds up charged objects by workload, creator or label, for usage reports and bills.
 
-Every sum keeps the running and the pending amounts apart, in the same way as a ledger does (`admission.quota.spending`).
-Groups are ranked by their running amounts, so a workload that has never started cannot look like a large spender.
-A client that asks for only the first groups also gets the sum of the others and the total, so that it never has to add
-up anything itself.
+Every sum keeps the running and the pending amounts apart, in the same way as a ledger does
+(`admission.quota.spending`). Groups are ranked by their running amounts, so a workload that has never started
+cannot look like a large spender. A client may ask for only the first few groups. It then also gets the total,
+and the sum of the remaining groups, so it never has to add up anything itself.
 
-If the pods inside a Shoot are among the objects, the groups show their requests instead of the CPUs, memory and GPUs of
-the Shoot's machines, so that the total counts that hardware once. The Shoot keeps its cost.
+The objects may include the pods inside a Shoot. The groups then show the requests of those pods, and leave
+out the CPUs, memory and GPUs of the Shoot's machines. That way, the total counts the hardware once. The
+Shoot's cost is still shown.
 """
 
 from collections import defaultdict
@@ -90,8 +91,7 @@ class RankedGroups:
         return {GROUPS: groups} | self.summary(listed[-1][0] if listed else ())
 
     def summary(self, last_listed: Position | None) -> Object:
-        """Returns the response fields for the total of all groups, and for the sum of the groups that aren't
-        listed.
+        """Returns two sums as response fields: the total of all groups, and the sum of the unlisted groups.
 
         `last_listed` is the position of the last listed group, or None if all groups are listed.
         """
@@ -117,7 +117,8 @@ async def ranked_groups(
 ) -> RankedGroups:
     """Groups the objects in `records` by `group_by`, and ranks the groups by the metric `sort_by`.
 
-    `item_of` converts a record to a report item, or returns None to skip it. Other tasks can run in between.
+    `item_of` converts a record to a report item, or returns None to skip it. Other tasks can run while the
+    records are being processed.
     """
     sums = defaultdict[str, _Sum](_Sum)
     shoots: list[tuple[str, str, _Sum]] = []
@@ -144,7 +145,8 @@ async def ranked_groups(
 
 
 def rank(charge: Usage, sort_by: str) -> Position:
-    """Returns a sort key that puts the charges with the most usage of the metric `sort_by` first.
+    """Returns a key for sorting charges by their amount of the metric `sort_by`. The largest amount comes
+    first.
 
     It compares the amounts that are running, and breaks ties by the amounts that are pending. `charge` is in
     its stored form. If `sort_by` is empty, the key is empty too.

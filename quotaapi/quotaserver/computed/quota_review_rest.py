@@ -25,7 +25,10 @@ _DEFAULT_NAME: Final = "review"
 
 
 class QuotaReviewRest(ComputedRest):
-    """Implements `create` for QuotaReviews. It takes the store options for Shoots, so that it can review a Shoot."""
+    """Implements `create` for QuotaReviews.
+
+    `shoots` contains the options with which Shoots are stored. They are needed to review a Shoot.
+    """
 
     def __init__(self, shoots: StoreOptions, reviewer: ShootReviewer, bounds: Bounds) -> None:
         super().__init__(QUOTA_REVIEW)

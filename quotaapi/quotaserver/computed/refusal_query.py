@@ -43,7 +43,7 @@ class RefusalQuery:
 def refusal_query(given: Query, now: datetime, continue_token: str = "") -> RefusalQuery:
     """Parses the query parameters for listing refusals. Raises a 400 error that names the invalid parameter.
 
-    `continue_token` comes from the previous page, and is the newest date of the page to return.
+    `continue_token` comes from the previous page. It is the newest date on the requested page.
     """
     last = date_parameter(given, "to") or now.date()
     default_first = date.fromordinal(max(1, last.toordinal() - DEFAULT_DAYS + 1))

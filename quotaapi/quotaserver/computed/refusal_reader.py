@@ -1,8 +1,8 @@
 """Reads the recorded refusals (`admission.quota.refusal_records`) from etcd, and filters them for the client.
 
-The rules are the same as for bills. A user with permission in a namespace sees nothing about an earlier
-namespace with the same name. A list for one quota names only that quota and its descendants, as they were
-when the request was refused.
+The rules are the same as for bills. If a user only has permission in one namespace, they see nothing about an
+earlier namespace that had the same name. A list for one quota names only that quota and its descendants, as
+they were when the request was refused.
 
 Days are read one at a time, from newest to oldest. A list for one namespace reads one key per day. Any other
 list scans the records of all namespaces that had refusals on that day.
@@ -119,14 +119,14 @@ class RefusalReader:
 
 
 def _days(query: RefusalQuery) -> list[date]:
-    """Returns the days in the query's range that are still retained, newest first."""
+    """Returns the days in the query's range, newest first. A day is left out if it is no longer retained."""
     today = query.now.date()
     kept = (today - timedelta(age) for age in range(KEPT_DAYS + 1))
     return [day for day in kept if query.first <= day <= query.last]
 
 
 def _visible(query: RefusalQuery, subject: Subject) -> Subject | None:
-    """Removes the quotas that the client may not see from the description of a refusal.
+    """Returns the description of a refusal, naming only the quotas that the client is allowed to see.
 
     Returns None if the refusal doesn't belong in the list at all.
     """
@@ -184,5 +184,5 @@ def _tally_fields(action: Action, tally: Tally) -> Object:
 
 
 def _digest(identity: object) -> str:
-    """Returns a hash that makes an item's name unique, and that doesn't change as the item's count grows."""
+    """Returns a hash that makes an item's name unique. The hash doesn't change as the item's count grows."""
     return hashlib.sha256(codec.encode(identity)).hexdigest()[:8]

@@ -1,7 +1,8 @@
 """Serves the list of Refusals.
 
 The URL determines which permission the authorizer has checked. A cluster-wide list may show everything. A
-list in a namespace shows only the refusals in that namespace since it was created.
+list in a namespace shows only that namespace's refusals. It leaves out those from before the namespace was
+created.
 """
 
 from collections.abc import Callable

@@ -41,7 +41,10 @@ def read_share(reader: Reader, views: ViewCache, quota: QuotaView) -> Share:
 def reported_sums(
     reader: Reader, views: ViewCache, record: Record, now_millis: int
 ) -> list[Object]:
-    """Returns the `sums` field of a UsageReport for a Quota with a selector. `now_millis` is in Unix milliseconds."""
+    """Returns the `sums` field of a UsageReport.
+
+    `record` is a Quota that has a selector. `now_millis` is in Unix milliseconds.
+    """
     quota = views.quota(record)
     children = []
     if quota.scope is Scope.SHARED:

@@ -1,4 +1,4 @@
-"""Reviews a create or update of a Shoot by running all of its usual steps, except for storing the Shoot.
+"""Reviews a request to create or update a Shoot. It runs all the usual steps, but doesn't store the Shoot.
 
     create.decode, create.complete        for a new Shoot: decoding, mutating admission, defaults, validation
     update.replacement, update.revised    the same for an existing Shoot
@@ -67,7 +67,7 @@ class Question:
 
 
 class ShootReview:
-    """Answers QuotaReviews for Shoots, using the same store options as real requests for Shoots."""
+    """Answers QuotaReviews for Shoots. It uses the same store options as a real request."""
 
     def __init__(self, store: StoreOptions, reviewer: ShootReviewer, bounds: Bounds) -> None:
         self._store = store
@@ -224,7 +224,7 @@ async def _largest_groups(
     If the Shoot has hundreds of groups, the last ones are left out to limit the work.
 
     `allows` runs validating admission on a resized Shoot. Pass None if admission accepted the original Shoot.
-    Only ShootLimitRanges can then refuse another size, and those are checked directly.
+    In that case, only a ShootLimitRange can refuse another size, so this function checks the ranges directly.
     """
     count = len(workers_of(reviewed.shoot))
     priced = 0

@@ -63,8 +63,9 @@ class TeamLimits:
     async def items(
         self, teams: Teams, usage: PresentUsage, present: Mapping[str, Books]
     ) -> list[Object]:
-        """Returns one item of `teams` for each team. `present` contains the accounts from which `usage` was
-        computed.
+        """Returns the items of the bill's `teams` field, one for each team.
+
+        `present` contains the accounts from which `usage` was computed.
         """
         items = []
         for team in teams.by_name.values():
@@ -114,7 +115,7 @@ def _counted_by(quota: QuotaView, team: Team, present: Mapping[str, Books]) -> U
 def _lowest_limit(
     counted: Sequence[tuple[QuotaAccount, Usage]], measure: str, charged: Usage
 ) -> Object | None:
-    """Returns the lowest limit on a team's usage of a measure, such as GPUs, or None if no limit applies.
+    """Returns a team's lowest limit for a measure, such as GPUs. Returns None if no limit applies.
 
     A limit only applies if it covers all of the team's usage in `charged`. For example, a limit on one
     vendor's GPUs is ignored if the team also uses another vendor's. `counted` pairs each quota with the usage

@@ -1,20 +1,22 @@
 """Groups namespaces into teams, for a bill with `groupBy=team`. This module does no I/O.
 
-Quotas overlap, so rows by quota have no total. Rows by namespace do add up, but most limits are shared by
-several namespaces. Teams solve both problems: each namespace is in exactly one team, and a team's usage is
-the usage that counts against its limits.
+A bill with one row per quota has no total, because quotas overlap. A bill with one row per namespace has a
+total, but its rows don't match the limits, because most limits are shared by several namespaces. Teams solve
+both problems: each namespace is in exactly one team, and a team's usage is the usage that counts against its
+limits.
 
 Each namespace has a *narrowest* quota, which is the one that selects the fewest namespaces. In a tie, a child
 wins over its parent, and `scope: project` wins over `scope: shared`. A shared quota forms a team if it is the
-narrowest quota of all its namespaces. Every other namespace is a team on its own. For example:
+narrowest quota in every namespace that it selects. Every other namespace is a team on its own. For example:
 
     a shared quota for each team             one row per quota, even below a default quota for all namespaces
     one quota with `scope: project`          one row per namespace
     a quota with children                    one row per child, and one per namespace that no child selects
     no quota, or only quotas with bindings   one row per namespace
 
-A past day belongs to the team whose quota it was recorded with, so a team keeps the spending of namespaces
-that it has deleted or given away. Any other day goes to the namespace's current team.
+A namespace's daily spending is recorded together with the quotas that applied on that day. If one of those
+quotas forms a team, the spending belongs to that team. So a team keeps its past spending when it deletes a
+namespace or gives it away. All other spending goes to the namespace's current team.
 """
 
 from collections import defaultdict
@@ -29,10 +31,10 @@ from apis.meta.values import valueclass
 
 @valueclass
 class Team:
-    """A group of namespaces that forms one row in a bill by team.
+    """A group of namespaces. If a bill is grouped by team, each team is one row.
 
     `quotas` contains the quotas that restrict the team, starting with the one that selects the fewest
-    namespaces. `own` contains those whose limits apply to this team alone.
+    namespaces. A quota is also in `own` if its limits apply to this team alone.
     """
 
     name: str
@@ -64,11 +66,12 @@ def name_of(quota: QuotaView) -> str:
 
 
 def form_teams(quotas: Mapping[str, Sequence[QuotaView]], *, complete: bool) -> Teams:
-    """Groups namespaces into teams. `quotas` lists the quotas of each namespace, with parents before their
-    children.
+    """Groups namespaces into teams.
 
-    Set `complete` to false if `quotas` covers only some of the namespaces. A shared quota may then have other
-    namespaces that are unknown here, so it can't form a team or count as a team's own quota.
+    `quotas` maps each namespace to its quotas. A parent quota comes before its children.
+
+    Set `complete` to false if `quotas` covers only some of the namespaces. A shared quota may then also
+    select namespaces that are unknown here. So it can't form a team or count as a team's own quota.
     """
     selected = defaultdict[str, list[str]](list)
     for namespace, applying in sorted(quotas.items()):

@@ -1,7 +1,7 @@
 """Builds the items in the lists of a UsageReport (`apis.garden.v1beta1.usagereport`).
 
-A quota's owner can read these items without having any permission in the namespaces that they come from. So
-each function explicitly lists the fields that it reveals.
+The items describe objects in many namespaces. A quota's owner can read them without having any permission in
+those namespaces. So each function explicitly lists the fields that it reveals.
 """
 
 from admission.quota.applied_quotas import applied_spec
@@ -20,7 +20,7 @@ def binding_item(record: Record) -> Object:
 
 
 def quota_item(record: Record) -> Object:
-    """Returns a Quota with only those fields of its spec and status that an AppliedQuota also has."""
+    """Returns a reduced copy of a Quota. Its spec and status only keep the fields that an AppliedQuota also has."""
     quota = record.object()
     spec = {name: value for name, value in applied_spec(quota).items() if name != "quotaRef"}
     stored = quota.get("status", {})

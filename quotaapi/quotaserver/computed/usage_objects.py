@@ -1,9 +1,11 @@
 """Filters, groups and sorts the charged objects in a UsageReport, and groups the objects in a bill.
 
 Grouping and sorting have to go through all objects for every page. That takes linear time, and is done in
-chunks so that other tasks can run in between. Only the final sort doesn't yield. Sorting uses the charges in
-the records' headers, so an object is only decoded when the page reaches it. An item's amount is part of its
-position, so a sorted list is paginated like any other.
+chunks so that other tasks can run in between. Only the final sort runs without a pause. Sorting uses the
+charges in the records' headers, so an object is only decoded when the page reaches it.
+
+Each page continues after the *position* of the previous page's last item. In a sorted list, the position
+includes the item's amount, so such a list is paginated like any other.
 """
 
 from collections.abc import AsyncGenerator, Sequence
@@ -61,7 +63,7 @@ async def groups(records: Sequence[Record], query: UsageQuery) -> RankedGroups:
 
 
 async def first_groups(records: Sequence[Record], grouping: ParsedGrouping) -> Object:
-    """Groups the objects, and returns the fields of a bill's `inUse` that describe the groups."""
+    """Groups the objects, and returns the first groups as fields for a bill's `inUse`."""
     wanted = partial(_item_within, group=grouping.within)
     ranked = await ranked_groups(records, wanted, grouping.by, grouping.sort_by)
     return ranked.first(grouping.limit)

@@ -25,7 +25,8 @@ class UsageQuery:
     `group_by`, `within` and `sort_by` are empty if they weren't given.
 
     A report consists of several lists, followed by the bill. This page begins in the list named `start`,
-    after the position `after`. Once all lists have been returned, `start` names the bill.
+    after the position `after`. Once all lists have been returned, `start` refers to the bill instead of a
+    list.
     """
 
     now: datetime

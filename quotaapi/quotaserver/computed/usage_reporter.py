@@ -74,10 +74,10 @@ _NAMESPACES_PER_STEP: Final = 25
 
 @valueclass
 class _Users:
-    """A quota and the namespaces that use it, taken from one state of the watch cache.
+    """A quota and the namespaces that use it. Both come from the same state of the watch cache.
 
-    `links` maps each namespace to the records through which the quota applies there. These are the bindings
-    that refer to the quota or, if the quota has a selector, the namespace's ledger.
+    `links` maps each namespace to the records through which the quota applies there. If the quota has a
+    selector, that is the namespace's ledger. Otherwise, the records are the bindings that refer to the quota.
     """
 
     record: Record
@@ -114,8 +114,8 @@ class UsageReporter:
     async def of_applied_quota(self, name: str, query: UsageQuery) -> Object:
         """Returns a report on the usage of a single namespace, `query.project`.
 
-        A quota that doesn't apply to the namespace is reported as not found, so that the namespace's users
-        can't probe for other quotas.
+        If the quota doesn't apply to the namespace, it is reported as not found. That way, the namespace's
+        users can't find out which other quotas exist.
         """
         try:
             key = await self._applied_key(name, query.project)
@@ -128,7 +128,10 @@ class UsageReporter:
         raise errors.not_found(APPLIED_QUOTA, name)
 
     async def _applied_key(self, name: str, project: str) -> str:
-        """Returns the storage key of the quota that an AppliedQuota's name refers to, or an empty string if none."""
+        """Converts an AppliedQuota's name to the storage key of its quota.
+
+        Returns an empty string if the name doesn't refer to a quota.
+        """
         namespace, _, quota_name = name.partition(".")
         if not dns1123_label(namespace):
             return object_key(QUOTA.plural, namespace, quota_name) if quota_name else ""
@@ -365,7 +368,10 @@ def _heading(users: _Users, query: UsageQuery) -> Object:
 async def _in_order(
     records: Sequence[Record], after: Position
 ) -> AsyncGenerator[tuple[Position, Record], None]:
-    """Yields the records that come after a position in sorted order, and lets other tasks run in between."""
+    """Sorts the records by position, and yields those that come after the position `after`.
+
+    Other tasks can run in between.
+    """
     following = sorted(
         (record for record in records if position_of(record) > after), key=position_of
     )

@@ -1,11 +1,11 @@
 """Handles the `approval` subresource, with which an administrator approves or denies a QuotaRequest.
 
 It accepts PUT and PATCH. With either method, the body is a complete QuotaDecision. The decision changes the
-request's status, which quota admission stores in the same transaction as the new limits.
+QuotaRequest's status. Quota admission stores that status and the new limits in one transaction.
 
 Permission to use this subresource is granted in all namespaces, even to people who must not see other
-departments. So a user who may neither read nor approve a quota request always gets the same error, which
-doesn't reveal whether the request exists.
+departments. So the response must not reveal whether a quota request exists. If a user may neither read nor
+approve it, they always get the same error.
 """
 
 from typing import Final
@@ -63,7 +63,7 @@ async def approval(rights: Rights, api: Api, rest: Rest, exchange: Exchange) -> 
 
 
 async def _may_know(rights: Rights, rest: Rest, exchange: Exchange) -> bool:
-    """Reports whether the user may read the quota request, or has `approve` on its quota.
+    """Reports whether the user may read the quota request, or has the `approve` permission on its quota.
 
     Admission checks the `approve` permission again.
     """
@@ -125,10 +125,10 @@ def _decided(resource: Resource, decision: Object, exchange: Exchange) -> Transf
 
 
 def _check_preconditions(resource: Resource, decision: Object, request: Object) -> None:
-    """Refuses a decision whose `uid` or `resourceVersion` doesn't match the stored quota request.
+    """Refuses a decision if its `uid` or `resourceVersion` doesn't match the stored quota request.
 
-    Without this check, a user could replace a request with a larger one of the same name after an
-    administrator has read it. Kubernetes makes the same check for a pod's Binding.
+    Without this check, a user could wait until an administrator has read a request, and then replace it with
+    a larger one of the same name. Kubernetes makes the same check for a pod's Binding.
     """
     stored = request["metadata"]
     for field in ("uid", "resourceVersion"):
