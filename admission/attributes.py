@@ -1,4 +1,7 @@
-"""The attributes that describe an operation to admission plugins, with one class each for create, update and delete."""
+"""The attributes that describe an operation to admission plugins.
+
+Each operation (create, update and delete) has its own class.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -22,8 +25,8 @@ class OperationOptions(Protocol):
 class FieldOwners:
     """Computes the managedFields for the object in a create or update.
 
-    Fields that a webhook sets must have no owner. So when a webhook changes the object, the managedFields are
-    saved in `final`, and are not computed again.
+    The managedFields must not list an owner for any field that a webhook sets. So when a webhook changes the
+    object, the managedFields are saved in `final`, and are not computed again.
     """
 
     compute: Callable[[Object], list[Object]]
@@ -43,12 +46,12 @@ class _Common:
       change `obj`, and they do so in place. Nothing changes `old`.
     * `warnings` are sent to the client even if the request is refused. Each is one sentence. Duplicates are
       sent only once, because plugins may run several times for one request.
-    * `defaulted` maps the path of each field that admission filled in to the source of its value, so that a
-      refusal does not blame the client for it.
-    * `relied_on` records what a plugin read from other objects before they were locked, under a key that the
-      plugin defines. The final admission step compares it with the stored state when it decides.
-    * `sent` is a shallow copy of the client's object, taken before the server overwrote the fields that it
-      controls. Only mutating webhooks see it.
+    * `defaulted` lists the fields that admission filled in. It maps each field's path to the source of the
+      value, so that a refusal does not blame the client for that value.
+    * `relied_on` records what plugins read from other objects without holding a lock. Each plugin chooses
+      its own dictionary key. The final admission step compares these values with the stored state.
+    * `sent` is a shallow copy of the client's object, taken before any server-controlled fields were
+      overwritten. Only mutating webhooks see the copy.
     * `owners` is None if the request leaves managedFields unchanged.
     * `options` is None if the operation was not requested by a client.
     """
@@ -100,8 +103,8 @@ class UpdateAttributes(_Common):
     def as_delete(self) -> "DeleteAttributes":
         """Converts this update into the attributes of a delete.
 
-        This is used when an update removes the last finalizer of a terminating object, which causes its
-        removal.
+        This is used when an update removes the last finalizer of a terminating object. Such an update deletes
+        the object.
         """
         return DeleteAttributes(
             self.resource,
@@ -123,7 +126,8 @@ class DeleteAttributes(_Common):
     def as_update(self, obj: Object) -> UpdateAttributes:
         """Converts this delete into the attributes of an update to `obj`.
 
-        This is used when an object has finalizers, and so is marked as terminating instead of being removed.
+        This is used when the object has finalizers. Such an object is marked as terminating instead of being
+        removed.
         """
         return UpdateAttributes(
             self.resource,

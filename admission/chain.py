@@ -74,8 +74,8 @@ class Chain:
     async def validate(self, attributes: Attributes) -> None:
         """Runs the validating plugins on `attributes.obj`. Raises StatusError if one refuses the request.
 
-        For a delete, it first runs the mutating step too. Callers skip that step, because a delete has no new
-        object.
+        A delete has no new object, so callers don't call `mutate` for it. In that case, this method calls
+        `mutate` first.
         """
         if attributes.obj is None and self.before_delete:
             await self.mutate(attributes)

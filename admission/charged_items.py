@@ -16,8 +16,9 @@ from apis.meta.values import Object, ReadOnlyObject
 
 
 def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
-    """Returns the UsageReport entry for a Shoot or a claim with the given charge. The object must have its
-    `kind` set.
+    """Returns the UsageReport entry that describes a Shoot or a claim.
+
+    `charge` contains the amounts that the object is charged. `obj` must have its `kind` set.
     """
     if obj["kind"] == SHOOT.kind:
         expires = expiration_of(obj)

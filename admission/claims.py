@@ -20,14 +20,14 @@ writes its own field.
 
 **Reporting facts needs a separate permission,** the verb `update` on `quotaclaims/status`
 (`admission.plugins.claim_rights`). A client with this permission is called an *observer*. A create cannot
-include a status. So that a fact can always be recorded, an observer can create a claim that asks for nothing
-even if the namespace or the binding is being deleted, or the number of claims is at its limit. The same
-permission protects the claims that represent objects in a cluster, because deleting one would release quota
-that is still in use.
+include a status. It must always be possible to record a fact, so an observer may always create a claim that
+asks for nothing. This works even if the namespace or the binding is being deleted, or the number of claims is
+at its limit. The same permission protects the claims that represent objects in a cluster, because deleting
+one would release quota that is still in use.
 
-**A claim spends** its charge from budgets, unless it represents an object in a cluster. In that case it
-spends `status.running`, which is nothing until an observer has seen the object run. The spec decides which
-rule applies, because a claim is created without a status, and only observers can set
+**Spending.** An ordinary claim spends its whole charge from budgets. A claim that represents an object in a
+cluster spends `status.running` instead. That field is empty until an observer has seen the object run. The
+spec decides which rule applies, because a claim is created without a status, and only observers can set
 `spec.objectRef.cluster`.
 
 **Clients can choose any metric name, and ledgers add up all of them,** so that a limit can be added without a

@@ -1,16 +1,17 @@
-"""Computes the `Enforced` condition, which says whether the limits of a quota with a selector are really
-enforced.
+"""Computes the `Enforced` condition, which says whether a quota's limits are really enforced.
+
+Only quotas with a selector have this condition.
 
 A quota can only refuse usage that is submitted to it. For pods and other objects in a cluster, that is the
 job of a Meter. So each metric that the quota limits is traced to the Meters that can charge it. Each of those
-Meters has to exist, be ready, deny requests, and cover the quota's namespaces. It is not a problem if no
-Meter is known to charge a metric, because programs may claim any name. The exceptions are names that are
-clearly meant for objects in a cluster, such as `cpu`, `nvidia.com/gpu` and `secrets` (see `correction_of`).
+Meters has to exist, be ready, deny requests, and cover the quota's namespaces. Programs may claim any metric
+name, so it is usually fine if no Meter is known to charge a metric. The exceptions are names that are clearly
+meant for objects in a cluster, such as `cpu`, `nvidia.com/gpu` and `secrets` (see `correction_of`).
 
 The stored condition, the AppliedQuota and the warnings on a create or update all come from `judge`. They
-differ only in the namespaces that they pass, and a verdict never mentions any other namespace. Its readers
-may not be allowed to read Meters, so it quotes nothing from a Meter's status, which can name objects in any
-namespace.
+differ only in the namespaces that they pass, and a verdict never mentions any other namespace. A verdict also
+quotes nothing from a Meter's status. That status can name objects in any namespace, and whoever reads the
+verdict may not be allowed to read Meters.
 
 A Meter stops being `Ready` after each edit and while it has a backlog. To keep the condition from flapping,
 that only counts after `UNREADY_GRACE_PERIOD`. A Meter that has never been ready doesn't get the benefit of
@@ -103,7 +104,9 @@ class MeterState:
         self.was_ready = parse_rfc3339(overall["lastTransitionTime"]) > parse_rfc3339(created)
 
     def always_charges(self, metric: str) -> bool:
-        """Returns whether the Meter always charges a metric, as opposed to only while some quota names it.
+        """Returns whether the Meter always charges a metric.
+
+        False means that the Meter only charges the metric while some quota names it.
 
         Only call this for a metric that the Meter can charge.
         """
@@ -119,9 +122,9 @@ class Metering:
     `meters` contains the Meters by name. `has_profiles` is true if a CloudProfile exists, which means that
     Shoots can be charged too.
 
-    `ignored` returns the metrics that the meter doesn't charge because child quotas name too many
-    (`admission.meter_pricing.limited_metrics`). It has to read all quotas, so it is only called when
-    necessary.
+    `ignored` is a function that returns the metrics that the meter ignores. The meter ignores some metrics if
+    child quotas name too many (`admission.meter_pricing.limited_metrics`). The function has to read all
+    quotas, so it is only called when necessary.
     """
 
     meters: Mapping[str, MeterState]
@@ -178,10 +181,10 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
 
 
 def correction_of(metric: str, metering: Metering) -> str:
-    """Returns advice for a quota that limits a metric that no Meter charges, such as "to limit pods, use
-    requests.cpu".
+    """Suggests how to fix a limit on a metric that no Meter charges.
 
-    Returns an empty string if the limit may be intentional, because claims or Shoots can use the metric.
+    For example, the advice for `cpu` is "to limit pods, use requests.cpu". Returns an empty string if claims
+    or Shoots can use the metric, because the limit may then be intentional.
     """
     resource = metric.removeprefix("limits.")
     if metric in _OBJECT_COUNTS:
@@ -230,8 +233,7 @@ def _of_eviction(
 ) -> Iterator[Verdict]:
     """Yields the problems that keep the meter from carrying out `whenSpent: Evict`.
 
-    `charging` contains the Meters that the caller has already checked, so that their problems aren't reported
-    twice.
+    `charging` contains the Meters that the caller has already checked. Their problems aren't reported again.
     """
     if declared_when_spent(quota) is not WhenSpent.EVICT:
         return
@@ -257,7 +259,10 @@ def _of_action(quota: Object) -> Iterator[Verdict]:
 
 
 def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdict]:
-    """Yields the problems for a quota's `metrics` that no existing Meter can charge, with advice on fixing them."""
+    """Yields the problems with metrics that a quota limits but nothing counts.
+
+    No existing Meter can charge any of the `metrics`. Each problem includes advice on fixing it.
+    """
     missing: dict[str, list[str]] = {}
     for metric in metrics:
         if name := meter_for(metric):

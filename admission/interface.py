@@ -1,4 +1,4 @@
-"""The interfaces for admission plugins, and for the final admission step that commits a request."""
+"""The interfaces for admission plugins and for the final admission step. That step commits the request."""
 
 from typing import Protocol, runtime_checkable
 
@@ -70,8 +70,8 @@ class ObjectWrite:
     """A create, update or delete of one object, ready to be admitted and committed.
 
     `attributes.obj` will be stored under `key`, or for a delete, the key will be removed. `stored` is the
-    record that the caller read while holding the lock on `key`, or None if the key must not exist. Writes by
-    controllers have a `fencing_token`.
+    key's current record, which the caller read after locking the key. It is None if the key must not exist
+    yet. Writes by controllers have a `fencing_token`.
     """
 
     attributes: Attributes
@@ -81,8 +81,9 @@ class ObjectWrite:
 
 
 class InUseError(errors.StatusError):
-    """The 409 error for a request that would remove an object, or its protecting finalizer, while the object
-    is in use.
+    """The 409 error for a request that would remove an object that is still in use.
+
+    It is also raised if the request would remove the finalizer that protects such an object.
 
     A DELETE request doesn't fail with this error. It marks the object as terminating instead, and the client
     receives the text in `warning`.

@@ -1,4 +1,4 @@
-"""Caches for the parsed form of records that many requests read, such as CloudProfiles."""
+"""Caches of parsed records. They are meant for records that many requests read, such as CloudProfiles."""
 
 from collections.abc import Callable
 from typing import Any, Final, Generic, TypeVar

@@ -1,4 +1,7 @@
-"""Determines which metrics a Meter can charge by looking at its name and spec, without evaluating its expressions."""
+"""Determines which metrics a Meter can charge.
+
+It only looks at the Meter's name and spec, and evaluates no expressions.
+"""
 
 from dataclasses import dataclass
 from functools import lru_cache
@@ -40,8 +43,8 @@ class ChargedMetrics:
     """The set of canonical metrics that a Meter can charge. Use the `in` operator to test for one.
 
     Names that the Meter's expressions compute at run time are not included. `named` contains the names that
-    appear literally in the spec. It also contains `cost` if the Meter's prices can apply to anything that it
-    charges.
+    appear literally in the spec. It also contains `cost` if the Meter's prices can apply to any of the
+    charged metrics.
     """
 
     meter: str

@@ -63,8 +63,9 @@ class Unpriceable(Exception):
 
 
 class InnerFailure(EvaluationError):
-    """Raised inside a CEL expression when a variable or reference that it reads has failed. `cause` is the
-    original error.
+    """Raised when a CEL expression reads a variable or reference that could not be evaluated.
+
+    `cause` is the original error.
     """
 
     def __init__(self, cause: Unpriceable) -> None:

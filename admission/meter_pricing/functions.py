@@ -1,5 +1,6 @@
-"""The CEL dialect for Meters. It adds quantity arithmetic, `podResources` and `fail` to the CEL of admission
-policies.
+"""The CEL dialect for Meters. It extends the CEL that admission policies use.
+
+The additions are quantity arithmetic, `podResources` and `fail`.
 
 All of these additions are errors in a Kubernetes admission policy. So they can't change the meaning of an
 expression that already works in a policy.

@@ -33,7 +33,11 @@ would become too large to count, and such an amount is not billed.
 
 
 class GpuWeights:
-    """Converts GPU slices to whole GPUs, using the `gpuWeights` in a valid Meter's spec or else the defaults."""
+    """Converts GPU slices to whole GPUs.
+
+    The conversion uses the Meter's `spec.gpuWeights`, and falls back to default weights. The Meter must be
+    valid.
+    """
 
     def __init__(self, spec: ReadOnlyObject) -> None:
         self._chosen = {
@@ -42,7 +46,7 @@ class GpuWeights:
         }
 
     def weight(self, metric: str) -> Fraction | int:
-        """Returns how many GPUs one unit of a metric counts as, which is 0 unless the metric is a slice."""
+        """Returns how many GPUs one unit of a metric is worth. Returns 0 if the metric is not a GPU slice."""
         if metric in self._chosen:
             return self._chosen[metric]
         if mig := _MIG_INSTANCE.fullmatch(metric):
@@ -61,7 +65,10 @@ class GpuWeights:
         return floor(sum(shares))
 
     def with_slices(self, usage: Usage) -> Usage:
-        """Returns the usage with the GPU equivalent of its slices added to `requests.nvidia.com/gpu`."""
+        """Converts the GPU slices in `usage` to GPUs, and adds them to `requests.nvidia.com/gpu`.
+
+        Returns the resulting usage.
+        """
         gpus = self.gpus(usage, (metric for metric in usage if "/" in metric))
         return usage | {GPU: usage.get(GPU, 0) + gpus} if gpus else usage
 

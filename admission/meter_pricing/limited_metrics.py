@@ -1,14 +1,14 @@
-"""Decides which metrics the meter charges because a quota has a limit or a budget for them.
+"""Finds the metrics that have a limit or a budget in some quota, and decides which of them the meter charges.
 
 Tenants can invent names for extended resources, so the meter only charges the ones that a quota names. But
-department admins write quotas too. Every charged name adds a sum to the ledgers, and each write of a claim
-stores those ledgers. The server's own limits on metric names don't help, because an object that already
-exists is always charged. Without a limit here, a department could grow its ledgers until etcd refuses those
-writes, and its pods would then spend nothing.
+quotas can't be fully trusted either, because department admins write them too. Every charged name adds a sum
+to the ledgers, and those ledgers are stored whenever a claim is written. The server's own limits on metric
+names don't help, because an object that already exists is always charged. Without a limit here, a department
+could grow its ledgers until etcd refuses those writes, and its pods would then spend nothing.
 
-So the names in a top-level quota with a selector always count, because only administrators can create one.
-All its descendants together can add a limited number of names. Any other quota selects no namespace, and its
-names are ignored.
+So the number of names is limited. All names in a top-level quota count if that quota has a selector, because
+only administrators can create such a quota. Its descendants can add a limited number of names between them.
+All other quotas select no namespace, so their names are ignored.
 
 The server applies the same rule, so that a quota whose limit is ignored doesn't claim to be enforced.
 """
@@ -71,8 +71,9 @@ def parse_quota(obj: Object) -> Quota:
 
 
 def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:
-    """Returns the canonical names of the metrics that the meter must charge, because a quota has a limit or
-    budget for them.
+    """Returns the canonical names of the metrics that the meter must charge.
+
+    Each of these metrics has a limit or a budget in some quota.
     """
     limited: set[str] = set()
     for root, descendants in _trees(quotas):
@@ -83,7 +84,7 @@ def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:
 def ignored_in(quotas: Mapping[Key, Quota]) -> frozenset[str]:
     """Returns the metrics that a child quota limits, but that the meter doesn't charge.
 
-    This happens when the child quotas of one top-level quota name more metrics than are allowed.
+    The meter leaves metrics out if the child quotas of one top-level quota name too many.
     """
     named = {
         metric
@@ -95,7 +96,7 @@ def ignored_in(quotas: Mapping[Key, Quota]) -> frozenset[str]:
 
 
 def _trees(quotas: Mapping[Key, Quota]) -> Iterator[tuple[Quota, list[Quota]]]:
-    """Yields each top-level quota that has a selector, together with its descendants."""
+    """Yields (top-level quota, descendants) pairs. It skips top-level quotas that have no selector."""
     children: defaultdict[tuple[str, str], list[Key]] = defaultdict(list)
     for key in sorted(quotas, key=lambda key: (quotas[key].created, key)):
         if parent := quotas[key].parent:
@@ -117,8 +118,7 @@ def _descendants(root: Key, children: Mapping[tuple[str, str], list[Key]]) -> It
 
 
 def _added(root: Quota, descendants: Iterable[Quota]) -> set[str]:
-    """Returns the metric names that `descendants` use in addition to the names in their top-level quota,
-    `root`.
+    """Returns the metric names that appear in `descendants` but not in `root`, their top-level quota.
 
     Names are accepted in order until the maximum is reached, and the rest are left out. Built-in names are
     always included.

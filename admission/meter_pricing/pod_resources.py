@@ -64,8 +64,9 @@ def running_pod_resources(spec: Object, status: Object, weights: GpuWeights) -> 
 
 
 def _as_applied(spec: Object, status: Object) -> Object:
-    """Returns a pod's spec, with the pod-level and init container resources replaced by the values in its
-    status.
+    """Returns a pod's spec, updated with the resources that the pod's status reports.
+
+    Only the pod-level resources and those of init containers are replaced.
 
     Newer versions of Kubernetes can resize these resources too, and the status shows what the kubelet has
     applied. If the spec were used instead, a tenant could lower their bill by asking for a resize that the
@@ -108,8 +109,9 @@ def _usage(spec: Object, status: Object, resized: _Resized) -> Usage:
 
 
 def with_default_requests(spec: Object) -> Object:
-    """Returns the spec of a pod template with each missing resource request set to the limit, as Kubernetes
-    does for pods.
+    """Fills in the missing resource requests in a pod template's spec, and returns the result.
+
+    A missing request is set to the corresponding limit, as Kubernetes does for pods.
     """
 
     def defaulted(container: Object) -> Object:
@@ -158,7 +160,7 @@ def _is_counted(name: str) -> bool:
 
 
 def _of_pod(spec: Object, status: Object, side: str, resized: _Resized) -> _Resources:
-    """Returns a pod's total requests or total limits, depending on `side`, excluding the pod overhead."""
+    """Returns a pod's total requests or total limits, depending on `side`. The pod overhead is not included."""
     reported = {
         entry["name"]: entry
         for key in ("containerStatuses", "initContainerStatuses")
@@ -180,8 +182,8 @@ def _of_pod(spec: Object, status: Object, side: str, resized: _Resized) -> _Reso
 def _of_containers(spec: Object, of_container: Callable[[Object, bool], _Resources]) -> _Resources:
     """Returns the maximum amount of each resource that a pod's containers need at the same time.
 
-    That is either one init container plus the sidecars that start before it, or all sidecars plus all regular
-    containers.
+    The maximum is reached in one of two phases. During startup, one init container runs together with the
+    sidecars that were started before it. Afterwards, all sidecars and all regular containers run together.
     """
     running: _Resources = {}
     peak: _Resources = {}

@@ -1,8 +1,8 @@
 """Estimates how much a Meter's running objects would cost per hour at different prices.
 
-A claim records the amounts that its object spends, and for a pod also the labels of its node. That is nearly
-everything that the meter needs to price the object, so the server can apply other prices without asking any
-cluster. Two things can be missing, and the estimate warns about both:
+A claim records the amounts that its object spends. A pod's claim also records the labels of the pod's node.
+That is nearly everything that the meter needs to price the object, so the server can apply other prices
+without asking any cluster. Two things can be missing, and the estimate warns about both:
 
 * A claim records only the node labels that the current prices use. If the new prices use another label, the
   pod is counted at the highest price that is still possible.

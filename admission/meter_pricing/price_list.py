@@ -1,8 +1,8 @@
 """Computes the `cost` metric from a Meter's `spec.prices`.
 
-Each metric is priced by the first entry whose `nodeLabels` match the node. Until a pod is scheduled, each
-metric is priced at the highest rate on any node that the pod's nodeSelector allows, so that scheduling it
-can't exceed a limit on `cost`.
+Each metric is priced by the first entry whose `nodeLabels` match the node. An unscheduled pod has no node
+yet, so all nodes that its nodeSelector allows are considered. Each metric gets the highest price among those
+nodes. This way, scheduling the pod can't exceed a limit on `cost`.
 """
 
 from collections.abc import Mapping

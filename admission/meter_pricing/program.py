@@ -157,11 +157,10 @@ def _entries(spec: ReadOnlyObject, key: str) -> Iterator[tuple[str, Object]]:
 
 
 def _nodes(tree: Expr) -> Iterator[Expr]:
-    """Yields the nodes of a syntax tree, so that the caller can find the metric names that an expression
-    charges.
+    """Yields the nodes of a syntax tree. The caller searches them for the names of charged metrics.
 
-    It skips lookups of the form `podResources(spec)[name]`, because they read an amount rather than charge
-    `name`.
+    In a lookup of the form `podResources(spec)[name]`, `name` is skipped. Such a lookup only reads an amount,
+    and doesn't charge that metric.
     """
     pending = [tree]
     while pending:
@@ -174,7 +173,7 @@ def _nodes(tree: Expr) -> Iterator[Expr]:
 
 
 def _paths(tree: Expr) -> Iterator[FieldPath]:
-    """Yields the path of each field of `object` that an expression reads.
+    """Finds the fields of `object` that an expression reads, and yields their paths.
 
     A path ends before any key that is computed at run time. For example, `object.spec[key].size` yields
     `("spec",)`.
@@ -198,7 +197,7 @@ def _is_pod_resources(node: Expr) -> bool:
 
 
 def _metrics_problems(node: Expr) -> Iterator[str]:
-    """Yields the mistakes in a `metrics` expression that can be detected without evaluating it."""
+    """Yields the mistakes in a `metrics` expression. It only finds those that are visible without evaluation."""
     if node.kind == "conditional":
         for branch in node.operands[1:]:
             yield from _metrics_problems(branch)

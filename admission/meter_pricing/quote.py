@@ -1,8 +1,9 @@
 """Defines how the meter tells `kubectl quota why` how much an object would be charged.
 
 Users cannot compute this themselves, because they may not read Meters. A warning is the only thing that a
-webhook can return for an admitted request. So a dry run with the field manager `kubectl-quota` gets a warning
-in a fixed format, with exact canonical quantities as in `apis.garden.v1beta1.refusal_causes`:
+webhook can return for an admitted request. So the meter adds a warning to any dry run whose field manager is
+`kubectl-quota`. The warning has a fixed format. Its quantities are exact and canonical, as in
+`apis.garden.v1beta1.refusal_causes`:
 
     charged: cost=40m,count/pods=1,pods=1,requests.cpu=1
 

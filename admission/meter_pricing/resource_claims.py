@@ -18,7 +18,7 @@ _MOST_DEVICES: Final = 32
 
 
 def requested_devices(claim: Object) -> Usage:
-    """Returns the maximum number of devices of each class that can be allocated to a ResourceClaim."""
+    """Returns the maximum number of devices that a ResourceClaim can be allocated, for each device class."""
     total = Counter[str]()
     for request in list_at(claim, "spec", "devices", "requests"):
         most = Counter[str]()
@@ -32,8 +32,7 @@ def requested_devices(claim: Object) -> Usage:
 
 
 def allocated_devices(claim: Object) -> Usage | None:
-    """Returns the number of devices of each class that are allocated to a ResourceClaim, or None if it is not
-    allocated.
+    """Counts a ResourceClaim's allocated devices by class. Returns None if the claim is not allocated.
 
     Devices with admin access are left out, because other pods can still use them. If all of the claim's
     devices have admin access, the result is None.

@@ -1,11 +1,13 @@
-"""Limits the number and size of a quota's children, and warns if their parent is missing or overcommitted.
+"""Limits the number and size of a quota's children.
 
-The refusal and the warnings reveal information about the parent and its other children. So a child is only
-checked if the user has the verb `divide` on the parent. Anyone else can only change its amounts. Similarly,
-the approver of a grant is only warned if they may divide the parent or read its usage.
+It also warns if a child's parent is missing, or if the children add up to more than their parent.
 
-Concurrent creates may all pass the check on the number of children. The newest children then select no
-namespaces (`admission.quota.division`).
+The refusal and the warnings reveal information about the parent and its other children. So the checks only
+run for a user who has the verb `divide` on the parent. Other users can only change the child's amounts.
+Similarly, the approver of a grant is only warned if they may divide the parent or read its usage.
+
+If several children are created at the same time, they may all pass the check and exceed the maximum number.
+The newest children then select no namespaces (`admission.quota.division`).
 """
 
 from collections.abc import Iterable
@@ -35,8 +37,9 @@ _MAX_WARNINGS: Final = 10
 
 
 class ChildQuotas:
-    """Checks quotas against their parents and children. It also warns if a grant on a child quota overcommits
-    the parent.
+    """Checks quotas against their parents and children.
+
+    It also warns if a grant makes the children add up to more than their parent.
     """
 
     def __init__(self, tree: QuotaTree, clusters: MeteredClusters, rights: Rights) -> None:
@@ -117,12 +120,13 @@ class ChildQuotas:
         attributes.warnings.extend(f"with this grant, {warning}" for warning in warnings)
 
     async def _share(self, quota: QuotaView, unsettled: Object | None = None) -> Share:
-        """Returns a quota together with its grants and namespaces, which are needed to add up the limits of
-        child quotas.
+        """Returns a quota together with its grants and namespaces.
 
-        The namespaces normally come from the stored ledgers. But a new selector takes a moment to reach
-        those, and tools often apply several children at once. So while a selector is new, the namespaces are
-        found by their labels instead. If the current request sets the selector, pass the new Quota as
+        These are needed to add up the limits of child quotas.
+
+        The namespaces normally come from the stored ledgers. But a new selector takes a moment to reach the
+        ledgers, and tools often apply several children at once. So while a selector is new, the namespaces
+        are found by their labels instead. If the current request sets the selector, pass the new Quota as
         `unsettled`.
         """
         share = self._tree.share(quota)

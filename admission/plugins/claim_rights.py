@@ -20,14 +20,13 @@ class ClaimRights:
     them.
 
     A claim belongs to a meter if it has `spec.objectRef.cluster`, or if its name has the meter's prefix. The
-    names need protection because they are predictable. Another user could otherwise create the claim first,
-    with their own finalizers, owners, expiration or Shoot. Each of these could end the charge for an object
-    that still exists.
+    names need protection because they are predictable. Another user could otherwise create the claim before
+    the meter does, and choose its finalizers, owners, expiration or Shoot. Any of those fields could end the
+    charge while the object still exists.
 
-    In a terminating namespace, anyone with permission to delete claims may delete these too, because that is
-    the only permission that the namespace controller has. A claim that must survive this needs a finalizer,
-    which only an observer can remove. For the same reason, only observers may delete with
-    `releaseFinalizer=true`.
+    In a terminating namespace, ordinary permission to delete claims is enough to delete a meter's claims. The
+    namespace controller has no other permission. A claim that must survive this needs a finalizer, which only
+    an observer can remove. For the same reason, only observers may delete with `releaseFinalizer=true`.
 
     When an observer creates a claim that asks for nothing, this plugin also marks the request with
     `FOR_OBSERVATION`.

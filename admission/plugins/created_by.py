@@ -1,4 +1,7 @@
-"""Annotates a Shoot or a claim with the user who created it. Claims that a meter creates don't get the annotation."""
+"""Records in an annotation which user created a Shoot or a claim.
+
+Claims that a meter creates don't get the annotation.
+"""
 
 from admission.attributes import UpdateAttributes, WriteAttributes
 from admission.plugins.lookups import SHOOTS

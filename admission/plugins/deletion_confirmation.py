@@ -35,14 +35,18 @@ EXEMPT = frozenset(
 
 
 class DeletionConfirmation:
-    """Refuses to delete a Shoot without the confirmation annotation.
+    """Refuses to delete a Shoot unless the Shoot has the confirmation annotation.
 
     When a collection is deleted, each Shoot is checked separately. Terminating Shoots are skipped, because
     they have already been checked.
     """
 
     def __init__(self, namespaces: NamespaceLookup, *, required: bool) -> None:
-        """Creates the plugin. `required` is the default for namespaces that don't have the annotation."""
+        """Creates the plugin.
+
+        `required` says whether confirmation is required by default. A namespace can override it with an
+        annotation.
+        """
         self._namespaces = namespaces
         self._required = required
 

@@ -1,8 +1,8 @@
 """Warns about a quota or a Meter that would not enforce what its author expects.
 
 The author of a quota is told what its `Enforced` condition will say (`admission.enforcement`). They are also
-warned about metric names that are probably mistakes, even though programs may claim any name. These are
-spellings carried over from ResourceQuota, and names that closely resemble one that a Meter charges.
+warned about metric names that are probably mistakes, even though programs may claim any name. A name is
+suspicious if it is spelled as in a ResourceQuota, or if it closely resembles the name of a charged metric.
 """
 
 from collections.abc import Iterator, Sequence
@@ -34,7 +34,7 @@ _NO_SELECTOR: Final = (
 
 
 class EnforcementWarnings:
-    """Warns when a quota or a Meter that is being created or updated won't be enforced.
+    """Warns the author of a new or updated quota or Meter if it won't be enforced.
 
     It never refuses a request, and it doesn't warn about an update that only changes a quota's amounts.
     """
@@ -85,7 +85,11 @@ class EnforcementWarnings:
 
 
 def _needs_selector(metrics: Sequence[str], metering: Metering) -> bool:
-    """Returns whether a quota without a selector probably needs one, because it limits objects such as pods."""
+    """Returns whether a quota is probably missing a selector.
+
+    Call it for a quota that has no selector. Such a quota probably needs one if it limits objects such as
+    pods.
+    """
     # Only objects inside Shoots are charged to a quota through a binding.
     pods = metering.meters.get(PODS)
     if pods is None or pods.has_shoots:
@@ -103,7 +107,8 @@ def _reach(quota: Object) -> object:
 
 
 def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
-    """Yields suggestions for metric names that no Meter charges, and that are probably mistakes.
+    """Yields a suggestion for each metric name that is probably a mistake. It only considers names that no
+    Meter charges.
 
     It skips the metrics for which the `Enforced` condition already gives advice.
     """
@@ -122,8 +127,9 @@ def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
 
 
 def _for_pods(metric: str, metrics: Sequence[str]) -> str:
-    """Suggests how to limit pods, if the author has used a metric such as `cpu` that only counts Shoots and
-    claims.
+    """Suggests a metric that limits pods, as a replacement for `metric`.
+
+    For example, `cpu` only counts Shoots and claims, so the suggestion is `requests.cpu`.
 
     `metrics` are all metrics of the quota. Returns an empty string if there is nothing to suggest.
     """

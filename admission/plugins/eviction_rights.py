@@ -1,4 +1,4 @@
-"""Requires the verb `evict` for every change to a quota that could get a pod evicted.
+"""Requires the verb `evict` to change a quota, if the change could get a pod evicted.
 
 Setting `whenSpent: Evict` is only the most obvious way to do that. Once an administrator has set it, someone
 who may edit the quota could lower its budget, add a metric, widen its selector, lengthen its period, shorten
@@ -6,10 +6,10 @@ its grace period or change its action to `Deny`. A list of harmless edits would 
 new field, so the rule is simpler: any change to the spec needs the verb if the new spec has `Evict`. Removing
 `Evict` or deleting the quota doesn't.
 
-A quota also determines which namespaces its descendants select. Creating a missing parent or widening its
-selector brings new namespaces under a descendant's `Evict`, so those changes need the verb on that
-descendant. That includes a descendant with `action: Warn`, because the administrator who later switches it to
-`Deny` wouldn't see the change in its spec.
+A quota also determines which namespaces its descendants select. Suppose that a descendant has `Evict`.
+Creating its missing parent, or widening the parent's selector, exposes more namespaces to eviction. So the
+user needs the verb on that descendant. This applies even if the descendant has `action: Warn`. An
+administrator may later switch it to `Deny`, and its spec wouldn't show that the namespaces have changed.
 """
 
 from collections.abc import AsyncIterator

@@ -58,9 +58,10 @@ class ExpirationAnnotation:
         await self._keep_deadlines(attributes)
 
     async def _keep_deadlines(self, attributes: WriteAttributes) -> None:
-        """Keeps the annotations that say when a shoot expires because a budget is spent.
+        """Preserves a shoot's budget deadlines, which are stored in annotations.
 
-        Only a user who may update the quota can postpone such a deadline.
+        A *deadline* is the time at which the shoot expires because a quota's budget is spent. Only a user who
+        may update that quota can postpone it.
         """
         given = annotations_of(attributes.obj)
         metadata = attributes.obj["metadata"]

@@ -30,7 +30,7 @@ class LimitRanger:
     An update is always allowed if it leaves the shoot's machines and volumes unchanged. A shoot that is being
     deleted gets no defaults, but the limits still apply.
 
-    The plugin also warns the author of a ShootLimitRange if it contradicts another one, but never refuses it.
+    The plugin also warns if a ShootLimitRange contradicts another one. It never refuses a ShootLimitRange.
     """
 
     def __init__(self, ranges: LimitRanges, profiles: Profiles, shoots: Shoots) -> None:
@@ -133,8 +133,7 @@ def _ranges(names: list[str]) -> str:
 def _defaults(
     attributes: Attributes, found: Mapping[str, LimitViolation], obj: Object
 ) -> Mapping[str, str]:
-    """Returns the fields that were filled in as defaults and may have caused the refusal, for the error
-    message.
+    """Returns the defaulted fields that may have caused the refusal. The error message lists them.
 
     These are the defaulted fields of the refused worker pools. If the shoot was refused as a whole, all pools
     are included.

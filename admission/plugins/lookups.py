@@ -1,5 +1,6 @@
-"""The interfaces through which admission plugins look up stored objects. The server implements them with the
-latest records.
+"""The interfaces through which admission plugins look up stored objects.
+
+The server's implementations read the latest records.
 
 All methods are called while a request is being handled, possibly several times. They raise StatusError or the
 storage layer's Unavailable if they cannot answer, so a request that cannot be checked is refused.
@@ -43,8 +44,9 @@ class LimitRanges(Protocol):
 
 class Lifetimes(Protocol):
     async def lifetimes_of(self, namespace: str, kind: str, name: str) -> Sequence[QuotaLifetime]:
-        """Returns the cluster lifetimes that a binding's quotas allow in this namespace, in the order of the
-        quotas.
+        """Returns the cluster lifetimes that a binding's quotas allow in this namespace.
+
+        They are in the same order as the quotas.
 
         `kind` and `name` identify the binding. The result is empty if there is no such binding, in which case
         other checks refuse the request.
@@ -58,7 +60,10 @@ class Bindings(Protocol):
 
 class Accounts(Protocol):
     async def bindings_of_secret(self, namespace: str, name: str) -> Sequence[BindingView]:
-        """Returns the bindings that refer to a secret, or a sample if there are very many. The result may be stale."""
+        """Returns the bindings that refer to a secret.
+
+        If there are very many, it returns only a sample. The result may be stale.
+        """
 
     async def quotas(self, keys: Collection[str]) -> Sequence[QuotaView]:
         """Returns the quotas with these storage keys, skipping any that don't exist."""
@@ -66,8 +71,9 @@ class Accounts(Protocol):
 
 class NamespaceQuotas(Protocol):
     async def requestable_quotas(self, namespace: str) -> Mapping[tuple[str, str], Object]:
-        """Returns the quotas that apply to a namespace and can be raised by a QuotaRequest, keyed by
-        (namespace, name).
+        """Returns the quotas that a QuotaRequest in this namespace can raise.
+
+        All of them apply to the namespace. The result is keyed by each quota's (namespace, name).
         """
 
 
@@ -79,9 +85,9 @@ class QuotaTree(Protocol):
         """Returns a quota together with its stored grants and the namespaces that it selects. These may be stale."""
 
     async def if_not_ready(self, quota: QuotaView) -> Object | None:
-        """Returns the stored Quota if its `Ready` condition shows that its selector hasn't been applied yet.
+        """Returns the stored Quota if its selector hasn't been applied yet, and None otherwise.
 
-        Otherwise, returns None.
+        The quota's `Ready` condition shows whether the selector has been applied.
         """
 
     async def quotas(self, keys: Collection[str]) -> Sequence[QuotaView]:
@@ -93,13 +99,15 @@ class MeteredClusters(Protocol):
         """Returns the current Meters, and whether any CloudProfiles exist."""
 
     async def selected_by(self, quota: Object) -> Mapping[str, Object] | None:
-        """Returns the Namespaces that a quota and all its ancestors select, by name, or None if they are unknown."""
+        """Returns the Namespaces that a quota selects, keyed by name. Returns None if they are unknown.
+
+        A namespace is only included if all of the quota's ancestors select it too.
+        """
 
     async def served_versions(self, meter: str) -> Sequence[str]:
-        """Returns the API versions of the resource that a Meter counts, as served by the cluster that this
-        server runs in.
+        """Returns the available API versions of a Meter's resource.
 
-        The result is empty if the versions are unknown.
+        These are the versions that this server's own cluster serves. The result is empty if they are unknown.
         """
 
 
@@ -107,9 +115,11 @@ class MeteredClusters(Protocol):
 class LimitedUsage:
     """The usage and spending that count against a quota's limits.
 
-    They are for one `namespace`, or for all of the quota's namespaces together if that field is empty. If an
-    update makes the quota select additional namespaces, `joining` contains the metrics that those namespaces
-    use.
+    The amounts belong to `namespace`. If that field is empty, they are the total across the quota's
+    namespaces.
+
+    An update may make the quota select additional namespaces. `joining` then contains the metrics that those
+    namespaces use.
     """
 
     namespace: str

@@ -3,8 +3,9 @@
 A Meter whose expressions don't compile is refused. If it were stored, it would block every object that it
 meters, in every cluster.
 
-The plugin also warns about two billing mistakes that can only be detected from the compiled expressions: a
-price for a metric that the Meter does not charge, and resource requests that two Meters both charge.
+The plugin also warns about two billing mistakes, which only the compiled expressions reveal. One is that a
+Meter has a price for a metric but doesn't charge the metric. The other is that two Meters charge the same
+resource requests.
 """
 
 from collections.abc import Iterable, Iterator
@@ -46,8 +47,9 @@ class MeterExpressions:
 
 
 def unused_prices(meter: Object) -> Iterator[str]:
-    """Yields a warning for each price that has no effect, because the Meter doesn't seem to charge its
-    metric.
+    """Yields a warning for each price that has no effect.
+
+    A price is reported if the Meter doesn't seem to charge the priced metric.
 
     The Meter must be valid.
     """
@@ -63,7 +65,7 @@ def unused_prices(meter: Object) -> Iterator[str]:
 
 
 def _advice(metric: str, charged: ChargedMetrics) -> str:
-    """Returns a suggestion to append to the warning about a price that has no effect.
+    """Suggests how to fix a price that has no effect. The caller appends the suggestion to its warning.
 
     The suggestion starts with a colon. The result is empty if there is nothing to suggest.
     """

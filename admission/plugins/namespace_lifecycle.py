@@ -1,4 +1,8 @@
-"""Refuses creates and updates in a namespace that does not exist, and creates in a namespace that is terminating."""
+"""Refuses requests in a namespace that is missing or terminating.
+
+In a missing namespace, objects can be neither created nor updated. In a terminating namespace, they can't be
+created.
+"""
 
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.claims import FOR_OBSERVATION

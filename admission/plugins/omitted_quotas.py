@@ -1,4 +1,6 @@
-"""Finds bindings that use a cloud account without being charged to that account's quota with `scope: secret`.
+"""Finds bindings that use a cloud account but leave out the account's quota.
+
+The account's quota is one that has `scope: secret`.
 
 Such a quota counts the bindings that refer to it, not all users of the secret. Leaving it out of a binding is
 allowed, but is usually a mistake, because the account then has more usage than the quota shows. So it is
@@ -27,13 +29,17 @@ def is_total(quota: QuotaView) -> bool:
 def omissions(
     bindings: Sequence[BindingView], totals: Container[str]
 ) -> tuple[str, list[BindingView]]:
-    """Finds the bindings of one secret that omit the quota that the secret's other bindings use.
+    """Finds the bindings that leave out their cloud account's quota.
 
-    Returns the key of the most commonly used quota in `totals` (see `is_total`), and the bindings that don't
-    refer to it. Both are empty if no binding uses any of those quotas.
+    All `bindings` refer to the same secret. `totals` contains the keys of the quotas that are meant to cover
+    a whole account (see `is_total`). Of those, the account's quota is the one that the bindings use most
+    often.
 
-    A cloud account may deliberately be split between several quotas. So a binding that uses a different quota
-    from `totals` is only reported if it is the only exception.
+    Returns that quota's key, and the bindings that don't refer to it. Both are empty if no binding uses any
+    quota in `totals`.
+
+    A cloud account may deliberately be split between several quotas. So if more than one binding leaves out
+    the account's quota, those that use another quota in `totals` are not reported.
     """
     named = Counter(key for binding in bindings for key in binding.quota_keys if key in totals)
     if not named:
@@ -46,8 +52,9 @@ def omissions(
 
 
 class OmittedQuotaWarnings:
-    """Warns when a new or changed binding omits the quota that its secret's other bindings use. It never
-    refuses a request.
+    """Warns if a new or changed binding leaves out its cloud account's quota.
+
+    That is the quota that the other bindings of the same secret use. The plugin never refuses a request.
     """
 
     def __init__(self, accounts: Accounts) -> None:

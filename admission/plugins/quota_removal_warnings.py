@@ -19,8 +19,9 @@ _MAX_NAMED_METRICS: Final = 10
 
 
 class QuotaRemovalWarnings:
-    """Warns about the consequences of deleting a quota that has children or a budget, or of removing a
-    quota's budget.
+    """Warns about the consequences of removing a quota or its budget.
+
+    Deleting a quota only causes a warning if the quota has children or a budget.
     """
 
     def __init__(self, tree: QuotaTree) -> None:
@@ -44,7 +45,10 @@ class QuotaRemovalWarnings:
 
 
 def _removed_budgets(old: Object, new: Object | None) -> list[str]:
-    """Returns the metrics whose budget is removed when the quota changes from `old` to `new`, spelled as in `old`."""
+    """Returns the metrics that have a budget in the quota `old`, but not in `new`.
+
+    The names are spelled as in `old`.
+    """
     before = budget_of(old)
     after = None if new is None else budget_of(new)
     if before is None:

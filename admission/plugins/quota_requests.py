@@ -1,8 +1,10 @@
 """Checks who may request a quota increase, and who may approve or deny one.
 
-A namespace may request an increase of the quotas that select it or that its own bindings refer to. Approving
-or denying requires the verb `approve` on the quota, which is not implied by permission to write
-QuotaRequests.
+A namespace may request an increase of a quota in two cases: the quota selects the namespace, or one of the
+namespace's bindings refers to the quota.
+
+Approving or denying requires the verb `approve` on the quota. Permission to write QuotaRequests is not
+enough.
 """
 
 from admission.attributes import Attributes, CreateAttributes
@@ -34,10 +36,10 @@ class QuotaRequests:
             await self._check_right(attributes)
 
     async def _check_reference(self, attributes: CreateAttributes) -> None:
-        """Checks that a new QuotaRequest refers to a quota that applies to its namespace.
+        """Checks that the quota in a new QuotaRequest applies to the request's namespace.
 
-        That quota must also have a limit for everything that the request wants to raise. The error for a
-        quota that doesn't apply is the same as for a missing one, so that requesters can't find out which
+        That quota must also have a limit for everything that the request wants to raise. The error is the
+        same whether the quota is missing or just doesn't apply. This way, requesters can't find out which
         quotas exist.
         """
         wanted = quota_of(attributes.obj)

@@ -1,13 +1,16 @@
-"""Checks that the objects that a request refers to exist, and that the user may read them.
+"""Checks the references in a request. Each referenced object must exist, and the user must be allowed to read
+it.
 
 An update is only checked for the references that it changes, so a binding can still be labelled after its
 secret has been deleted. The request's transaction is conditional on the existence of quotas and bindings, so
 no race can leave a dangling reference.
 
 Secrets are stored elsewhere, so the transaction cannot depend on them. A binding with the annotation
-`ALLOW_MISSING` may be created before its secret, so the secret must exist whenever a shoot or claim on that
-binding is created or increases its usage. For any other binding, the secret has existed at some point. If it
-is gone, the client only gets a warning, for which a cached answer is good enough.
+`ALLOW_MISSING` may be created before its secret. For such a binding, the secret is checked whenever a shoot
+or claim is created or increases its usage, and must exist by then.
+
+Any other binding had a secret when it was created. If that secret is gone, the client only gets a warning. A
+cached answer is good enough for this warning.
 """
 
 from admission.attributes import Attributes
@@ -100,7 +103,7 @@ class ReferenceManager:
             raise attributes.invalid(invalid(PROFILE, cloud["profile"], detail))
 
     async def _secret(self, attributes: Attributes, key: str) -> None:
-        """Checks that the secret of the binding with this storage key exists."""
+        """Checks that a binding's secret exists. `key` is the binding's storage key."""
         binding = await self._bindings.binding(key)
         attributes.relied_on[CHECKED_BINDINGS] = set() if binding is None else {binding.uid}
         if binding is None:

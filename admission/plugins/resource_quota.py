@@ -17,8 +17,9 @@ from apis.meta.resource import Resource
 
 class ResourceQuotas(Protocol):
     def limits(self, namespace: str, resource: Resource) -> Sequence[tuple[str, str]]:
-        """Returns the name and object count limit of each ResourceQuota in the namespace that counts this
-        resource.
+        """Returns the namespace's limits on the number of objects of this resource.
+
+        Each entry is the name of a ResourceQuota and its limit.
 
         Raises StatusError if the information may be outdated.
         """

@@ -16,10 +16,10 @@ from apis.meta.resource import Resource
 
 
 class SharedGrants:
-    """Requires the verb `approve` to delete a granted QuotaRequest for a quota with `scope: shared`.
+    """Requires the verb `approve` to delete a granted QuotaRequest, if its quota has `scope: shared`.
 
-    Deleting it would lower the limit for all of the quota's namespaces. The verb isn't required if the
-    QuotaRequest's namespace is being deleted.
+    Deleting the QuotaRequest would lower the limit for all of the quota's namespaces. The verb isn't required
+    if the QuotaRequest's namespace is being deleted.
     """
 
     def __init__(self, quotas: Accounts, rights: Rights, namespaces: NamespaceLookup) -> None:

@@ -1,12 +1,15 @@
-"""Limits how much a namespace can store, with a maximum size for each kind and a maximum number of objects.
+"""Limits how much a namespace can store.
 
-Every replica keeps all objects in memory, so a single namespace could otherwise exhaust it for everyone.
+Each kind has a maximum object size, and the number of objects is limited too.
 
-An *ordinary user* is someone who writes a kind that teams own, but may not update its status. Ordinary users
-may only use a fraction of the kind's maximum size. The rest is headroom for the data that quota owners,
-provisioners and the server add later, so an ordinary user can't block those additions. Anyone who may update
-one of a Shoot's quotas counts as a quota owner. The status is not counted, and requests to subresources are
-not checked.
+Every replica keeps all objects in memory, so a single namespace could otherwise exhaust that memory for
+everyone.
+
+Some kinds belong to teams. An *ordinary user* is someone who may write such an object, but may not update its
+status. Ordinary users may only use a fraction of the kind's maximum size. The rest is headroom for the data
+that quota owners, provisioners and the server add later, so an ordinary user can't block those additions.
+Anyone who may update one of a Shoot's quotas counts as a quota owner. The status is not counted, and requests
+to subresources are not checked.
 
 Department admins write quotas, but are trusted no more than ordinary users. So the same rule applies to
 quotas.
@@ -115,8 +118,8 @@ class StorageLimits:
     async def _limit_count(self, attributes: Attributes) -> None:
         """Enforces the maximum number of objects in the namespace.
 
-        It only passes the limit on to quota admission, which checks it in the transaction that stores the new
-        object. A dry run is also checked immediately.
+        Normally, this method only passes the limit on to quota admission. The limit is then checked in the
+        transaction that stores the new object. For a dry run, this method also checks the limit itself.
         """
         limits = attributes.relied_on.get(COUNT_LIMITS)
         if not isinstance(limits, CountLimits):

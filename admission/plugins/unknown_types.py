@@ -38,8 +38,9 @@ _NOT_FOR_PODS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class NamedType:
-    """A name in a Quota or ShootLimitRange that some CloudProfile should define. `path` is the field that
-    contains it.
+    """A name that some CloudProfile should define.
+
+    The name appears in a Quota or ShootLimitRange, in the field `path`.
 
     `what` is "machine type", "volume type", "volume class" or "price". `effect` tells the user what happens
     as long as no CloudProfile defines the name.

@@ -43,7 +43,10 @@ _FROM_SPEC = (
 
 
 class AppliedQuotas:
-    """Builds the AppliedQuotas of one namespace from records that were all read at the same etcd revision."""
+    """Builds the AppliedQuotas of one namespace.
+
+    All input records must have been read at the same etcd revision.
+    """
 
     def __init__(
         self, namespace: str, kinds: ChargedKinds, views: ViewCache, dependencies: Dependencies
@@ -58,7 +61,7 @@ class AppliedQuotas:
         self.selection = Selection(namespace)
 
     def add(self, record: Record) -> None:
-        """Adds a stored record of the namespace to the data from which the AppliedQuotas are built.
+        """Adds one of the namespace's stored records as input for the AppliedQuotas.
 
         The record can be a binding, a QuotaUsage, the namespace's ledger, or an idle spending record (the
         spending of a removed QuotaUsage).
@@ -112,8 +115,8 @@ def stored_account(
 ) -> QuotaAccount:
     """Returns a quota together with the ledgers that record one namespace's charges against it.
 
-    `usages` maps storage keys to records. It contains the namespace's QuotaUsage, or the record that keeps
-    its spending while there is no QuotaUsage, if either exists.
+    `usages` maps storage keys to records. It contains the namespace's QuotaUsage if there is one. Otherwise,
+    it may contain an *idle record*, which keeps the spending of a removed QuotaUsage.
     """
     view = views.quota(quota)
     target = charge_target(view, namespace)
@@ -135,7 +138,7 @@ def applied_spec(quota: Object) -> Object:
 
 
 def _object(account: QuotaAccount, quota: Object, status: Object) -> Object:
-    """Builds an AppliedQuota, which takes its name from the QuotaUsage and its creationTimestamp from the quota."""
+    """Builds an AppliedQuota. It has the name of the QuotaUsage, and the creationTimestamp of the quota."""
     _, namespace, name = split_object_key(account.usage.key)
     created = quota["metadata"].get("creationTimestamp")
     return {

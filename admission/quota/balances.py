@@ -1,10 +1,9 @@
 """Tracks the running balances of one admission batch, and turns them into an etcd transaction.
 
-The balances start from the latest values of all keys that the batch has locked. Each change is checked
-against the balances as the earlier changes left them, and is added to them if it is admitted. At the end,
-each modified ledger is written once, together with the objects. Every key that a decision has read is
-*guarded*, which means that the transaction only succeeds if the key is still at the revision at which it was
-read.
+The balances start from the latest values of all keys that the batch has locked. The changes are checked one
+after another. An admitted change is added to the balances, so the next check includes it. At the end, each
+modified ledger is written once, together with the objects. Every key that was read for a decision is
+*guarded*: the transaction fails if the key has been written since.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -90,15 +89,18 @@ class QuotaAccount:
         return self.limited.spending
 
     def spending_with(self, added: Usage) -> Spending:
-        """Returns the current spending, with the rate that it would have if the usage increased by `added`."""
+        """Returns the spending as it would be if the usage increased by `added`.
+
+        Only the rate changes. The amount spent so far stays the same.
+        """
         used = self.used
         return self.spending.with_used(used | {m: used.get(m, 0) + n for m, n in added.items()})
 
     def refuse(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
         """Returns the limits and budgets that don't allow the usage to increase by `asked`.
 
-        `prolonged` is existing usage that the request would keep for longer, which a spent budget doesn't
-        allow either. If the quota's action is `Warn`, the result is always empty.
+        `prolonged` is existing usage that the request would keep for longer. A spent budget refuses that too.
+        If the quota's action is `Warn`, the result is always empty.
         """
         return self._shortages(asked, prolonged) if self.quota.action is Action.DENY else []
 
@@ -125,8 +127,8 @@ class QuotaAccount:
         """Returns the quota's warning for an admitted request, or None if there is nothing to warn about.
 
         `asked` is the increase in usage, and `tolerated` lists the limits and budgets that the request was
-        allowed to exceed. If any of them belong to this quota, the warning names them. Otherwise, it lists
-        the increased metrics that are now at or above the quota's `warnAtPercent`.
+        allowed to exceed. If any of those belong to this quota, the warning names them. Otherwise, the
+        warning lists the metrics that the request increases and that end up at or above `warnAtPercent`.
         """
         name = self.quota.namespace, self.quota.name
         if own := [shortage for shortage in tolerated if shortage.quota == name]:
@@ -151,8 +153,8 @@ class QuotaAccount:
 class Balances:
     """The running balances of all ledgers that one admission batch reads and modifies.
 
-    `snapshots` must contain the stored value of every key that the batch's changes depend on. It must also
-    cover the keys that `idle_spending_keys` returns for them.
+    `snapshots` must contain the stored value of every key that the batch's changes depend on. For each
+    QuotaUsage, it must also contain the key of the idle spending record (see `idle_spending_keys`).
     """
 
     def __init__(
@@ -244,7 +246,7 @@ class Balances:
         return self.account(quota, selection.targets[entry])
 
     def discard_usage(self, void: ChargeTarget) -> None:
-        """Marks the QuotaUsage of a deleted quota for removal when the batch is committed.
+        """Marks a deleted quota's QuotaUsage for removal. It is removed when the batch is committed.
 
         The QuotaUsage is kept if a new quota with the same name has taken it over.
         """
@@ -277,7 +279,8 @@ class Balances:
         )
 
     def _spare_spending(self, usage_key: str) -> Record | None:
-        """Returns the record that keeps a namespace's spending while its QuotaUsage doesn't exist, or None.
+        """Returns the record that keeps the spending of a removed QuotaUsage, or None if there is no such
+        record.
 
         This is either an *idle* record, which is in the watch cache, or a *retired* one, which is only in
         etcd (see `spending_ledgers.py`). A retired record is only found if a change in the batch has asked

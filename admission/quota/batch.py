@@ -60,9 +60,10 @@ _CONFLICTS = metrics.counter(
 class Batch:
     """A group of waiting requests that are checked against the quotas and committed together.
 
-    `keys` are the storage keys that the batch has locked with `lock`, and `exclusive` are the ones that it
-    may write. `again` collects the requests that must go back into the queue, after their keys have been
-    determined again.
+    `lock` holds the storage keys in `keys`. The batch may only write the ones in `exclusive`.
+
+    `again` collects the requests that must go back into the queue. Their keys are determined again before
+    they are requeued.
     """
 
     waiters: list[Waiter]
@@ -179,7 +180,7 @@ class BatchProcessor:
 
     @staticmethod
     def _requeue_changed(batch: Batch, snapshots: Mapping[str, Snapshot]) -> None:
-        """Moves requests to `batch.again` if they turn out to need keys that the batch has not locked."""
+        """Moves a request to `batch.again` if it turns out to need a key that the batch has not locked."""
         stay = []
         for waiter in batch.waiters:
             required_keys = waiter.change.required_keys(snapshots)
@@ -197,10 +198,10 @@ class BatchProcessor:
     ) -> tuple[Balances, dict[Waiter, Exception]]:
         """Applies every change in the batch, and returns the resulting balances and any unexpected errors.
 
-        A change that fails unexpectedly may have been partly applied, so the evaluation starts over without
-        that change. Such a failure has two possible causes. A ledger may be corrupt, or this replica may have
-        seen another replica's write for one key but not yet for another. `_fail_faulty` asks the store to
-        find out which it is.
+        If a change fails unexpectedly, it may have been partly applied. So the evaluation starts over and
+        leaves that change out. Such a failure has two possible causes. A ledger may be corrupt, or this
+        replica may have seen another replica's write for one key but not yet for another. `_fail_faulty` asks
+        the store to find out which it is.
         """
         snapshots.update((w.seen.key, w.seen) for w in batch.waiters if w.seen is not None)
         faults: dict[Waiter, Exception] = {}
@@ -254,9 +255,9 @@ class BatchProcessor:
                 waiter.settle(None if waiter.dry_run else committed)
 
     async def _return_stale(self, batch: Batch) -> None:
-        """Removes each request from the batch whose object has been changed by someone else in the meantime.
+        """Removes a request from the batch if someone else has changed the request's object in the meantime.
 
-        These requests fail with TransactionConflict, which makes their callers start over.
+        Such a request fails with TransactionConflict, which makes its caller start over.
         """
         own = await self._transactor.newest(
             [waiter.seen.key for waiter in batch.waiters if waiter.seen is not None]
@@ -272,7 +273,10 @@ class BatchProcessor:
 
     @staticmethod
     def _split(batch: Batch) -> None:
-        """Requeues each request for a batch of its own, after the store has refused this batch as too large."""
+        """Requeues the requests so that each gets a batch of its own.
+
+        This is called when the store has refused the whole batch as too large.
+        """
         for waiter in batch.waiters:
             waiter.needs_own_batch = True
         batch.again.extend(batch.waiters)

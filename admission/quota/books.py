@@ -1,15 +1,15 @@
 """A namespace's *books*: how much it has spent on each day, and which quotas and labels each day belongs to.
 
-The bill must count everything exactly once, whichever quotas exist. A namespace's ledger already adds up each
-of its charges once, in the transaction that stores the charged object (`selection.py`), so that ledger also
-keeps the books. Each write first brings them up to date at the previous rate, in the same way as the sums of
-a budget (`spending.py`).
+The bill must count everything exactly once, whichever quotas exist. A namespace's ledger already counts each
+charge exactly once, because it is updated in the same transaction as the charged object (`selection.py`). So
+that ledger also keeps the books. Whenever the ledger is written, the spending since the previous write is
+first added to the books, at the previous rate. The sums of a budget work the same way (`spending.py`).
 
 **Each day has owners:** the quotas that selected the namespace at the end of the day, and the namespace's
-billing labels at that time. The owners are stored in the same ledger, so changing them takes a write. That
-write first closes the days that have ended, and gives them the *previous* owners. Nothing that happens later
-changes those days. Days are not split, so a namespace that moves to another team takes the current day with
-it.
+billing labels at that time. The owners are stored in the same ledger, so they can only change when the ledger
+is written. That write first closes the days that have ended, and gives them the *previous* owners. Nothing
+that happens later changes those days. Days are not split, so a namespace that moves to another team takes the
+current day with it.
 
 **Days leave the ledger after they have ended.** The leader moves them to the history (`history.py`) just
 after midnight. Until then they stay in the ledger, and readers find them there. A late or absent leader
@@ -78,7 +78,10 @@ class Day:
 
 @valueclass
 class Span:
-    """A range of completed days with the same spending, `daily`, on each day. It includes `first` and `last`."""
+    """A range of completed days that all have the same spending.
+
+    `daily` is the spending per day. The range includes both `first` and `last`.
+    """
 
     first: date
     last: date
@@ -105,7 +108,7 @@ class Span:
 
 @valueclass
 class Books:
-    """A ledger's spending per day, for the days that haven't been moved to the history yet.
+    """A ledger's spending per day. It only covers the days that haven't been moved to the history yet.
 
     The amounts are correct as of the time `at`, in Unix milliseconds. `today` is the spending of the day that
     contains `at`, and `ended` lists the earlier days in order. Spending after `at` is computed from the
@@ -120,7 +123,7 @@ class Books:
 
     @property
     def is_empty(self) -> bool:
-        """Whether the books contain no spending, because everything up to `at` has been moved to the history."""
+        """Whether the books contain no spending. If so, everything up to `at` has been moved to the history."""
         return not (self.today or self.ended)
 
     def advanced(self, now_millis: int) -> "Books":
@@ -150,7 +153,7 @@ class Books:
             yield Span(day_of(midnight), day_of(now_millis - DAY), daily, self.owners)
 
     def days(self, first: date, last: date) -> Iterator[Day]:
-        """Yields each day from `first` to `last` inclusive on which something was spent, in order.
+        """Yields the days from `first` to `last` inclusive, in order. It skips days without spending.
 
         The last day in the books is still in progress, and only includes the spending up to `at`.
         """
@@ -170,7 +173,9 @@ class Books:
         return replace(self, ended=ended)
 
     def trimmed(self, used: Usage, is_named: Callable[[str], bool]) -> "Books":
-        """Returns the books without today's surplus metric names, so that the stored record stays small.
+        """Drops surplus metric names from today's spending, and returns the resulting books.
+
+        This keeps the stored record small.
 
         `used` is the usage after the current write. `without_excess_names` decides which names are dropped.
         """

@@ -18,7 +18,10 @@ NAME_MAX = 253
 
 @dataclass(frozen=True, slots=True)
 class ChargeTarget:
-    """The storage keys of a quota, and of the QuotaUsage that records one namespace's usage of it."""
+    """The storage keys of a quota and of one of its QuotaUsages.
+
+    A QuotaUsage records how much of the quota one namespace uses.
+    """
 
     quota: str
     usage: str
@@ -114,5 +117,8 @@ def binding_ledger_of(binding_key: str) -> str:
 
 
 def references_of(quota_key: str) -> str:
-    """Returns the key of the ledger that counts the bindings and grants that refer to a quota."""
+    """Returns the key of a quota's reference ledger.
+
+    That ledger counts how many bindings and grants refer to the quota.
+    """
     return quota_references_key(*split_object_key(quota_key)[1:])

@@ -40,10 +40,11 @@ Read = Callable[[str], Record | None]
 class Cost:
     """The amounts that an object is charged against quotas.
 
-    `header` is stored with the object. It contains the charge, and any difference between the charge and the
-    amount that the object spends (`spending.py`). `must_fit` is a minimum for the quota check: the quotas
-    must have this much remaining, even if the charge increases by less. If `exempt` is set, the object is
-    charged without being checked against the quotas.
+    `header` is stored with the object. It contains the charge. If the object spends a different amount, the
+    header records the difference too (`spending.py`).
+
+    The quotas must have at least `must_fit` remaining, even if the charge increases by less. If `exempt` is
+    set, the object is charged without being checked against the quotas.
     """
 
     header: Header
@@ -87,7 +88,7 @@ class ChargedKind(Protocol):
         """
 
     def prolonged(self, attributes: Attributes, obj: Object, charge: Usage, /) -> Usage:
-        """Returns the usage whose lifetime an update extends beyond what the quotas allowed before.
+        """Returns the usage that an update would keep running for longer than the quotas allowed before.
 
         The result is a portion of `charge`, the object's new charge. Keeping usage for longer leads to more
         spending even if the charge doesn't increase, so the update is refused if a budget is spent.
@@ -96,11 +97,12 @@ class ChargedKind(Protocol):
     def objections(
         self, attributes: Attributes, obj: Object, cost: Cost, accounts: Sequence[QuotaAccount], /
     ) -> Sequence[str]:
-        """Returns messages that explain why the quotas refuse `obj`, for reasons unrelated to limits and
-        budgets.
+        """Returns any other reasons why the quotas refuse `obj`, apart from limits and budgets.
 
-        These messages are ignored if the request is exempt from quota checks. For a problem that must fail
-        such a request too, this method raises StatusError.
+        Each reason is a message.
+
+        These messages are ignored if the request is exempt from quota checks. If a problem must fail even an
+        exempt request, this method raises StatusError instead.
         """
 
 

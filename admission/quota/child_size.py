@@ -1,10 +1,10 @@
 """Limits the stored size of a child quota.
 
-Each write of a claim stores the ledgers of up to 16 quotas in one etcd transaction, and a shared quota's
-ledger is the Quota object itself. Department admins can edit child quotas, so these must stay small enough
-for the transaction to always fit. Otherwise the meter couldn't record that the department's pods are running.
-`admission.quota.grants` and `admission.meter_pricing.limited_metrics` limit the size of the remaining data in
-these ledgers.
+When a claim is written, the same etcd transaction stores the ledgers of up to 16 quotas. A shared quota's
+ledger is the Quota object itself, so large quotas make the transaction large. Department admins can edit
+child quotas, and must not be able to make the transaction too large for etcd. Otherwise the meter couldn't
+record that the department's pods are running. `admission.quota.grants` and
+`admission.meter_pricing.limited_metrics` limit the size of the remaining data in these ledgers.
 """
 
 from typing import Final
@@ -38,8 +38,9 @@ def check_child_size(quota: Object, old: Object | None) -> None:
 
 
 def _size(quota: Object) -> int:
-    """Returns the stored size of a child quota in bytes, including the status that it has when nothing is in
-    use.
+    """Returns the stored size of a child quota in bytes.
+
+    The size includes the status, which is computed as if nothing were in use.
 
     Returns 0 for a quota that has no parent.
     """

@@ -1,5 +1,7 @@
-"""The inputs of quota admission: the services that the rest of the server provides (`Dependencies`), and the
-storage keys that a decision depends on (`RequiredKeys`).
+"""The inputs of quota admission.
+
+`Dependencies` contains the services that the rest of the server provides. `RequiredKeys` contains the storage
+keys that a decision depends on.
 """
 
 from collections.abc import Callable, Sequence
@@ -13,14 +15,14 @@ from apis.meta.values import valueclass
 
 
 class ReferenceIndex(Protocol):
-    """Finds the objects that refer to a binding or quota, using the watch cache's indexes.
+    """Finds the objects that refer to a binding or quota. It looks them up in the watch cache's indexes.
 
     Results may be stale, so no admission decision depends on them. They are only used to name objects in
     messages and to find QuotaUsages to refresh. Each method returns at most `limit` entries.
     """
 
     def users_of(self, binding_key: str, plural: str, limit: int) -> Sequence[str]:
-        """Returns the `namespace/name` of each object of the resource `plural` that uses a binding."""
+        """Returns the `namespace/name` of each object that uses a binding. It only searches the resource `plural`."""
 
     def bindings_of(self, namespace: str, name: str, limit: int) -> Sequence[str]:
         """Returns the `namespace/name` of each binding that refers to a quota."""
@@ -62,8 +64,10 @@ class Dependencies:
 
     `currency` is the currency of the `cost` metric, and may be empty. `is_priced` reports whether any Meter
     has a price for a canonical metric. `max_claims` is the maximum number of claims per namespace, or 0 for
-    no maximum. `record_refusal` is called once for each client request that exceeds a limit or a budget,
-    except for dry runs. It must not block.
+    no maximum.
+
+    `record_refusal` is called once if a client's request exceeds a limit or a budget. It is not called for
+    dry runs, and it must not block.
     """
 
     references: ReferenceIndex
@@ -78,8 +82,9 @@ class Dependencies:
 
 @valueclass
 class RequiredKeys:
-    """The storage keys that must be locked and read to decide on a change, apart from the changed object's
-    own key.
+    """The storage keys that must be locked and read to decide on a change.
+
+    The key of the changed object itself is not included.
 
     `exclusive` keys will be written, and `shared` keys only have to stay unchanged. Sometimes these keys can
     only be determined from other records. In that case, `missing` lists the keys of those records, and the

@@ -1,9 +1,9 @@
 """Arranges quotas in a tree of parents and children, and finds the child quotas that are not attached to it.
 
-A child quota applies where its own selector and the selectors of all its ancestors match. The ancestors
-continue to apply, with their own ledgers, so admission needn't know about the tree. A child is just one more
-quota in a namespace's selection (`selection.py`), and can only restrict its parent's limits further.
-`division_sums.py` adds up the children's limits.
+A child quota applies to a namespace if its own selector matches, and the selectors of all its ancestors match
+too. The ancestors continue to apply, with their own ledgers, so admission needn't know about the tree. A
+child is just one more quota in a namespace's selection (`selection.py`), and can only restrict its parent's
+limits further. `division_sums.py` adds up the children's limits.
 
 A child refers to its parent by name. The reference is not checked when a quota is written, because deployment
 tools create and delete objects in any order. Instead, the tree is derived from all quotas whenever a selector
@@ -31,8 +31,8 @@ def arrange(
 ) -> tuple[list[str], dict[str, Detachment]]:
     """Builds the tree of parent and child quotas, and finds the children that can't be placed in it.
 
-    `parents` maps every quota that has a selector to its parent or None, oldest quota first. `shared`
-    contains the quotas with `scope: shared`. All quotas are identified by their storage keys.
+    `parents` maps each quota to its parent, or to None. It contains every quota that has a selector, oldest
+    first. `shared` contains the quotas with `scope: shared`. All quotas are identified by their storage keys.
 
     Returns two values: the quotas in the tree, sorted by depth and then by age, and a map from each remaining
     quota to the reason why it was left out.

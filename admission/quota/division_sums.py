@@ -1,5 +1,4 @@
-"""Adds up the shares that a parent quota has given to its children, and compares them with its own limits and
-budget.
+"""Adds up the limits and budgets of child quotas, and compares the sums with their parent's.
 
 This is the only place where these sums are computed. They are used by the warnings about quotas and grants,
 and by the UsageReport that the plugin and the web UI display. Admission decisions don't use them: children
@@ -67,8 +66,10 @@ class DivisionSum:
 
 
 def division_sums(parent: Share, children: Sequence[Share]) -> list[DivisionSum]:
-    """Compares a parent quota with the sum of its children, first for each limit and then for each metric in
-    its budget.
+    """Compares a parent quota with the sum of its children.
+
+    The result has one entry for each of the parent's limits, followed by one for each metric in the parent's
+    budget.
     """
     given = Counter[tuple[str, Period | None]]()
     for child in children:

@@ -15,9 +15,9 @@ quotas that select the namespace (`selection.py`).
    a waiter was queued, determine its keys again and requeue it.
 2. Apply the changes to the running balances (`balances.py`) in order of arrival. A refusal is final, whatever
    happens to the other changes. A dry run is checked, but doesn't change the balances.
-3. Commit the objects and the ledgers, on condition that nothing has changed that any decision has read,
-   including the refusals. If there is nothing to write, confirm the refusals with a linearizable read,
-   because a refusal must not be based on a value that another replica has replaced.
+3. Commit the objects and the ledgers, on condition that every value that was read is unchanged. This includes
+   the values that led to a refusal. If there is nothing to write, confirm the refusals with a linearizable
+   read, because a refusal must not be based on a value that another replica has replaced.
 4. If there is a conflict, nothing has been written. A waiter whose own object has changed is returned to its
    caller, which restarts the request. The others are evaluated again with the values that the failed
    transaction returned. The first `retries` attempts are immediate, and later ones follow at random intervals
@@ -187,7 +187,7 @@ class QuotaEvaluator:
         fencing_token: FencingToken,
         path: ChargePath | None = None,
     ) -> Committed | None:
-        """Commits a controller's change, using the same batches as the requests from clients.
+        """Commits a controller's change. It goes through the same batches as the requests from clients.
 
         `seen` is the stored state of the object to be written, which the caller must have locked. It is None
         if the change only writes ledgers. `path` must be given if the change charges an object. Returns None

@@ -1,9 +1,10 @@
 """Grants, which raise a quota's limits and budget beyond the values in its spec.
 
-A grant is part of a QuotaRequest's status. It takes effect by being stored in the header of the ledger that
-the limits apply to: the namespace's QuotaUsage for `scope: project`, and the Quota itself for `scope:
-shared`. Every charge against the quota already writes or guards that ledger. As a result, an approval and the
-new limit are stored in one transaction, and admitting an object never requires reading a QuotaRequest.
+A grant is part of a QuotaRequest's status. It takes effect once it is stored in the header of a ledger,
+namely the one that is checked against the limits. For `scope: project`, that ledger is the namespace's
+QuotaUsage. For `scope: shared`, it is the Quota itself. Every charge against the quota already writes or
+guards that ledger. As a result, an approval and the new limit are stored in one transaction, and admitting an
+object never requires reading a QuotaRequest.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,9 +1,10 @@
 """The spending history, which stores completed days after they have been moved out of a ledger's books
 (`books.py`).
 
-An *account* is the name of a set of books. A namespace's own account is `{namespace}`. The account that a
-quota with bindings keeps for a namespace is `{namespace}/{name of the QuotaUsage}`. The history consists of
-one record for each account and day with spending, and an index of each quota's accounts:
+An *account* is the name of a set of books. A namespace's own account is `{namespace}`. A quota with bindings
+keeps a separate account for each namespace, called `{namespace}/{name of the QuotaUsage}`. The history has
+one record per account and day, except for days without spending. It also has an index of each quota's
+accounts:
 
     ~days/{date}/{account}                    the amounts and the owners of that day
     ~members/{month}/{quota}/{account}        the account has a day in that month that belongs to the quota
@@ -37,7 +38,7 @@ KEPT_DAYS: Final = 400
 
 
 def account_of(ledger_key: str) -> str:
-    """Returns the account name under which a ledger's completed days are stored in the history.
+    """Returns a ledger's account name. The history stores the ledger's completed days under this name.
 
     `ledger_key` is the key of a namespace's ledger, of a QuotaUsage, or of the record that keeps the spending
     of a removed QuotaUsage.
@@ -62,10 +63,11 @@ def books_of(ledger: Record) -> Books | None:
 def usage_books(header: Header) -> Books | None:
     """Returns the daily spending in a QuotaUsage's header, or None if it has none.
 
-    It also accepts the header of the record that keeps the spending after the QuotaUsage is removed.
+    It also accepts the header of an idle or retired record. Such a record keeps the spending of a removed
+    QuotaUsage.
 
-    If the quota has been replaced by one with the same name and a selector, the books are *closed*. They then
-    have no owners, and contain only completed days.
+    The quota may have been replaced by a new quota of the same name. If the new one has a selector, the books
+    are *closed*. Closed books have no owners, and contain only completed days.
     """
     if (stored := header.books) is None:
         return None

@@ -43,8 +43,9 @@ class Ledger(ABC):
 
 
 class CountLedger(Ledger):
-    """An internal ledger that counts the objects that depend on something, such as a binding, and sums their
-    charges.
+    """An internal ledger that counts objects and sums their charges.
+
+    For example, a binding's ledger counts the objects that depend on the binding.
 
     Its record is deleted when the count reaches zero.
     """
@@ -66,12 +67,13 @@ class CountLedger(Ledger):
 
 
 class NamespaceLedger(CountLedger):
-    """The ledger of a namespace, which stores its total charges, its daily spending and the quotas that
-    select it.
+    """The ledger of a namespace. It stores the namespace's total charges and daily spending, and lists the
+    quotas that select the namespace.
 
     `selection` lists those quotas, and is None until they have been looked up. `books` contains the daily
-    spending. When the ledger is loaded, the spending up to `now_millis` (Unix milliseconds) is added, based
-    on the stored usage and quotas. Changes to the usage or the quotas therefore only affect later spending.
+    spending. When the ledger is loaded, the books are brought up to `now_millis` (Unix milliseconds). This
+    step uses the stored usage and the stored quotas, so changes to the usage or the quotas only affect later
+    spending.
 
     The ledger is deleted once nothing is charged in the namespace, no quota selects it, and all its days have
     been moved to the history.

@@ -1,9 +1,10 @@
-"""Reports usage and spending that have reached a quota's `warnAtPercent`, in the `NearLimit` condition and in
-warnings.
+"""Reports usage and spending that have reached a quota's `warnAtPercent`.
+
+They appear in the `NearLimit` condition and in warnings.
 
 The condition is stored in the ledger's record, so it changes in the same transaction as the usage and needs
-no extra write. Spending also increases without any write, which `write_rules/budget_refresh.py` takes care
-of.
+no extra write. Spending, however, increases even when nothing is written. `write_rules/budget_refresh.py`
+updates the condition in that case.
 """
 
 from collections.abc import Callable, Sequence
@@ -94,7 +95,7 @@ def set_near_limit(
 
 
 def reached_budgets(status: Object | None) -> dict[str, str]:
-    """Returns the budget state of each metric that has reached the warning threshold, keyed by metric name."""
+    """Returns the state of each budget that has reached the warning threshold. The keys are metric names."""
     entries = sorted(dict_at(status, "budget", "metrics").items())
     return {name: entry["state"] for name, entry in entries if entry["state"] != BELOW_THRESHOLD}
 

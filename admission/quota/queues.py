@@ -34,9 +34,9 @@ LedgerSet = frozenset[str]
 class Waiter:
     """An API request or controller change that is waiting for quota admission.
 
-    `seen` is the stored state of the object, which the caller has read and locked. It is None if the change
-    only writes ledgers. `needs_own_batch` is set if the waiter was in a batch that the store refused as too
-    large.
+    `seen` is the stored state of the object. The caller has read and locked that object. `seen` is None if
+    the change only writes ledgers. `needs_own_batch` is set if the waiter was in a batch that the store
+    refused as too large.
     """
 
     change: Change
@@ -147,8 +147,8 @@ class LedgerQueues:
         """Chooses the requests for the next batch. It takes the oldest ones that fit into one transaction,
         and at least one.
 
-        To keep batches similar in size, it takes no more than the average of the number of queued requests
-        and `last_batch`, the size of the previous batch.
+        It also keeps batches similar in size. `last_batch` is the size of the previous batch, and the new
+        batch is at most `(queued requests + last_batch) / 2`.
         """
         ordered = sorted(
             itertools.chain.from_iterable(self._queues[queue] for queue in queues),

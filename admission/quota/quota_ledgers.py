@@ -68,7 +68,9 @@ def fill_status(
     spending: Spending,
     clock: Callable[[], datetime],
 ) -> None:
-    """Sets the usage, limits and budget in the status of a quota that keeps a total across namespaces.
+    """Sets the usage, limits and budget in a Quota's status.
+
+    The quota must be one that keeps a total across namespaces.
 
     `stored` is the status before this write. The current usage is taken from `spending`. Conditions that
     controllers have set are left unchanged.
@@ -156,9 +158,10 @@ class UsageLedger(NamespaceSpendingLedger):
 
 
 def is_left_behind(usage: Record, quota: QuotaView | None) -> bool:
-    """Returns whether a QuotaUsage was left behind by a deleted quota that had a selector.
+    """Returns whether a QuotaUsage was left behind by a deleted quota. This only applies to quotas that had a
+    selector.
 
-    `quota` is the quota that currently has that name, if there is one.
+    `quota` is the quota that now exists under the same name, or None.
     """
     uid = usage.object()["spec"].get("quotaUID")
     return uid is not None and (quota is None or quota.uid != uid)
@@ -179,11 +182,10 @@ def usage_status(
 
 
 def any_time() -> datetime:
-    """Returns a placeholder time. Use it as the clock when you compute a status only to compare it with the
-    stored one.
+    """Returns a placeholder time.
 
-    The clock is only read for a status that has changed in some other way, so the time can't affect the
-    comparison.
+    Use this function as the clock if you only compute a status to compare it with the stored one. The
+    placeholder can't affect the comparison, because the clock is only read if the status already differs.
     """
     return datetime.min.replace(tzinfo=UTC)
 

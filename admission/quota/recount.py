@@ -6,8 +6,8 @@
     a QuotaUsage           the totals of a namespace's bindings that refer to the quota
     a Quota with a total   the totals of all bindings that refer to the quota
 
-The ledger that a quota's limits apply to also stores the grants. For a quota with a selector, the namespaces
-that it selects take the place of the bindings.
+A quota's grants are stored in whichever ledger is checked against its limits. For a quota with a selector,
+the namespaces that it selects take the place of the bindings.
 
 When a binding's quotas change, the sum in the binding's ledger moves between quotas. The same happens to the
 sum in a namespace's ledger when its selection changes. If that sum is wrong, the quotas' ledgers become wrong
@@ -83,7 +83,7 @@ class Recount:
         self._namespace_ledgers: dict[str, Record] = {}
 
     def add(self, records: Iterable[Record]) -> None:
-        """Includes records in the recount. Raises InconsistentRecord for a ledger or charged object of an
+        """Includes records in the recount. Raises InconsistentRecord if a ledger or a charged object has an
         unknown kind.
         """
         for record in records:
@@ -252,8 +252,7 @@ class Recount:
         )
 
     def _awaits_removal(self, usage: Record) -> bool:
-        """Returns whether a QuotaUsage is left over from a deleted quota, and is about to be removed by the
-        leader.
+        """Returns whether the leader is about to remove a QuotaUsage because its quota has been deleted.
 
         This is the case while the namespace's ledger still lists the deleted quota. The leader removes that
         entry and the QuotaUsage together.

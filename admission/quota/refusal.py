@@ -70,7 +70,7 @@ def spent_budgets(
 def too_fast(
     quota: tuple[str, str], budget: QuotaBudget, asked: Usage, currency: str
 ) -> list[TooFastForBudget]:
-    """Returns the budgets that are so small that the new usage, `asked`, would use them up within a minute."""
+    """Returns the budgets that the new usage, `asked`, would use up completely within a minute."""
     return [
         TooFastForBudget(quota, limit.shown, limit.format, grown, limit.nanos, currency)
         for limit in budget.limits

@@ -1,14 +1,16 @@
-"""The stored log of refused requests, with one record per namespace and day under
-`~refusals/{date}/{namespace}`.
+"""The stored log of refused requests.
+
+It has one record per namespace and day, under the key `~refusals/{date}/{namespace}`.
 
 **Each request is counted in exactly one row,** so the rows add up to the number of requests. A request can
-exceed several limits of several quotas at once. Its row lists them all, because someone who reads one quota's
-refusals must not miss a request that another quota refused too.
+exceed several limits of several quotas at once. Its row lists them all. This way, the request appears among
+the refusals of every quota that refused it.
 
 **The size of a record is bounded,** even though tenants choose the names of workloads and department admins
-choose the names of quotas. Once all rows for named workloads are taken, a request is counted in the
-*remainder*, which keeps only the action and the quotas. So a flood of invented names can't hide a refusal
-from the quota's owner. If the remainder also has too many combinations of quotas, only the action is kept.
+choose the names of quotas. Only a limited number of rows can name a workload. Once those are taken, a request
+is counted in a *remainder* row, which keeps only the action and the quotas. So a flood of invented names
+can't hide a refusal from the quota's owner. If the remainder also has too many combinations of quotas, only
+the action is kept.
 
 **Records can be merged.** Each replica collects rows in memory in the same format, and adds them to the
 stored ones.
@@ -74,8 +76,9 @@ class Subject:
     workload: str = ""
 
     def remainder(self) -> "Subject":
-        """Returns a less detailed subject, without the workload and the metrics. It is used when the log is
-        out of rows.
+        """Returns a copy of the subject that omits the workload and the metrics.
+
+        The copy is used when the log is out of rows.
         """
         lineages = sorted({cause.lineage for cause in self.causes})
         return replace(self, causes=tuple(map(RecordedCause, lineages)), workload="")
@@ -110,14 +113,15 @@ class Tally(NamedTuple):
 
 
 class DayRefusals:
-    """The refusals in one namespace on one day, as rows in the order in which they first appeared."""
+    """The refusals in one namespace on one day. The rows are in order of first appearance."""
 
     def __init__(self) -> None:
         self.rows: dict[Subject, Tally] = {}
 
     def add(self, subject: Subject, tally: Tally) -> None:
-        """Adds `tally` to the row for `subject`, or to a less detailed row if the maximum number of rows has
-        been reached.
+        """Adds `tally` to the row for `subject`.
+
+        If the maximum number of rows has been reached, a less detailed row may be used instead.
         """
         if subject.workload and not self._fits(subject, MAX_WORKLOAD_ROWS):
             subject = subject.remainder()

@@ -7,10 +7,10 @@ of arrival, up to the size of one transaction, and tries to lock all of the batc
 locked, the waiters stay queued until keys are released. As a result, nothing waits while holding a batch's
 locks, requests without a common ledger never wait for each other, and a burst needs only a few batches.
 
-**Even batch sizes.** Clients that wait for their responses fall into two groups: the server reads the
-requests of one group while etcd commits the batch of the other. If the groups were split 1 to 99, the server
-and etcd would keep waiting for each other, and nothing would even out the split. So a batch is at most half
-the combined size of the queue and the previous batch.
+**Even batch sizes.** Clients that wait for their responses fall into two groups. While etcd commits the batch
+of one group, the server reads the requests of the other. If the groups were split 1 to 99, the server and
+etcd would keep waiting for each other, and nothing would even out the split. So a batch is at most half the
+combined size of the queue and the previous batch.
 
 Changes to bindings and quotas get a batch of their own, because their callers hold locks that charged
 requests need.
@@ -76,10 +76,10 @@ _LOCK_ORDER = (*sorted(BINDING_PLURALS.values()), "cloudprofiles", "quotas")
 
 
 def _lockable_objects(keys: Iterable[str]) -> list[str]:
-    """Returns the keys in `keys` that belong to bindings, cloud profiles and quotas, which client requests
-    also lock.
+    """Returns the keys of the bindings, cloud profiles and quotas in `keys`.
 
-    They are sorted in the order in which they must be locked.
+    Client requests lock these objects too. The result is sorted in the order in which the keys must be
+    locked.
     """
     ranked = (
         (_LOCK_ORDER.index(parsed[0]), key)

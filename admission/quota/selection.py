@@ -8,8 +8,8 @@ therefore never looks at labels. Instead, it looks at the *namespace's ledger*, 
 * its books, which attribute each day's spending to those quotas and labels (`books.py`).
 
 Every charged request updates the sum, so its transaction fails if the selection has changed. The same
-transaction charges the selected quotas. The ledger plays the same role for a namespace as a binding and its
-ledger do for their objects. The server's guarantees hold relative to this ledger, and the cost of a request
+transaction charges the selected quotas. The namespace's ledger has the same role as a binding together
+with the binding's ledger. The server's guarantees hold relative to this ledger, and the cost of a request
 does not depend on the number of namespaces.
 
 **A change of the selection** moves the whole sum from the quotas that no longer apply to the ones that now
@@ -20,19 +20,19 @@ already exist. The leader makes these changes when labels or selectors change
 
 **The first request** in a namespace cannot wait for the leader, or a namespace that is filled right after its
 creation would escape its quotas. If there is no ledger, or only one for an earlier namespace with the same
-name, the request stores a new selection itself. A ledger is not stored if it has no charges, no quotas and no
-days that have yet to be moved to the history.
+name, the request stores a new selection itself. An empty ledger is not stored. A ledger is empty if it has no
+charges and no quotas, and all its days have been moved to the history.
 
-**Every new selection is current.** The server reads the stored selection first, and the labels second. It
-reads the labels from the cluster rather than a cache, unless no quota has a selector. The transaction is
+**Every new selection is current.** The server reads the stored selection first, and the labels second. If any
+quota has a selector, it reads the labels from the cluster rather than from a cache. The transaction is
 conditional on the stored selection and on one more key, `SELECTORS`, which is written whenever a selector is
-created, changed or deleted. So once a selector is stored, no selection that ignores it can be committed, and
-one pass over the ledgers brings all of them up to date.
+created, changed or deleted. So once a selector is stored, every selection that is committed later takes it
+into account. One pass over the ledgers is then enough to bring all of them up to date.
 
 **Deleting a quota** does not wait for its namespaces. A selection identifies each quota by its uid, and so
 does the QuotaUsage. An entry is *void* if its quota is gone or has a different uid. Requests skip a void
-entry, a new quota with that name treats the old QuotaUsage as empty, and the next change of the selection
-removes both.
+entry. A new quota with the same name treats the old QuotaUsage as empty. The next change of the selection
+removes both the entry and the old QuotaUsage.
 
 **A child quota** only selects namespaces that all its ancestors select (`division.py`). Its parent reference
 cannot change, and both quotas have a selector, so every change to the tree also writes `SELECTORS`.
@@ -84,9 +84,9 @@ class SelectingQuota:
 class Selection:
     """The quotas that select a namespace, as stored in the namespace's ledger.
 
-    `uid` is the namespace's uid, or empty if it is unknown. `excess` is the number of additional quotas that
-    select the namespace beyond `MAX_QUOTAS`. `labels` contains the keys and values of its billing labels,
-    sorted.
+    `uid` is the namespace's uid, or empty if it is unknown. A selection holds at most `MAX_QUOTAS` quotas,
+    and `excess` is the number that didn't fit. `labels` contains the namespace's billing labels as sorted
+    (key, value) pairs.
     """
 
     namespace: str
@@ -155,7 +155,8 @@ class Selection:
 
     @cached_property
     def shared(self) -> frozenset[str]:
-        """The storage keys of the quotas that are only read when an object in the namespace is charged.
+        """The storage keys of the quotas that are read, but not written, to charge an object in the
+        namespace.
 
         The transaction fails if one of them has changed.
         """
@@ -204,8 +205,8 @@ class Selectors:
     def select(self, name: str, namespace: Object | None, stored: Selection | None) -> Selection:
         """Computes which quotas select a namespace, and which billing labels it has.
 
-        `namespace` is None if the Namespace no longer exists. The result is then taken from `stored`, the
-        previous selection, without the quotas that have since been deleted.
+        `namespace` is None if the Namespace no longer exists. The result is then a copy of `stored`, the
+        previous selection. Quotas that have since been deleted are left out.
         """
         if namespace is None:
             stored = stored or Selection(name)
@@ -270,11 +271,15 @@ def _parent_key(quota: Object) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class Resolution:
-    """A newly computed list of the quotas that select a namespace, and the state that it was computed from.
+    """A newly computed list of the quotas that select a namespace.
 
-    It may only be stored if that state is unchanged. The namespace's ledger must still contain the selection
-    `replaces`, or must not exist if `replaces` is None. The key `SELECTORS` must still contain `marker`,
-    which proves that no selector has changed.
+    It also records the state that the list was computed from.
+
+    The list may only be stored if that state is unchanged:
+
+    * The namespace's ledger must still contain the selection `replaces`. If `replaces` is None, the ledger
+      must not exist.
+    * The key `SELECTORS` must still contain `marker`, which proves that no selector has changed.
     """
 
     selection: Selection

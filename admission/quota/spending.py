@@ -1,11 +1,12 @@
-"""Keeps the running sums of spending that budgets limit. *Spending* is running usage multiplied by time.
+"""Keeps running sums of spending, which are checked against budgets. *Spending* is running usage multiplied
+by time.
 
 The bill is kept by day, in `books.py`. It uses the same arithmetic, which is explained here.
 
 **Charged and spent amounts.** A limit must assume the worst case, but a bill must not. So an object is
 *charged* one amount and may *spend* another: a pod that is waiting for a node reserves its CPUs but spends
-nothing. Only the difference is stored, as extra entries in the charge, under names that no metric can have
-(`usage.adjustments`):
+nothing. Only the difference is stored. It takes the form of extra entries in the charge, called *adjustments*
+(`usage.adjustments`). Their names start with `+` or `-`, so they can't be confused with metrics:
 
     a Shoot, a plain claim, a running pod     cpu: 4
     a pending pod                             cpu: 4, -cpu: 4
@@ -28,13 +29,13 @@ milliseconds. Periods are in UTC. Whole seconds would be too coarse, because a c
 for a moment around each full second and spend nothing.
 
 **Every period is tracked** for every metric, whether or not there is a budget. So a budget that is added
-later includes the earlier spending in its period, and changing the period loses nothing. Keeping a sum for
-each period would make every write six times as much work. Instead, a ledger has one running `total` for the
-quota's whole life, and remembers what that total was `before` each current period began. Those values only
-change on the first write of a day.
+later includes the earlier spending in its period, and changing the period loses nothing. A separate sum for
+each period would make every write six times as expensive. Instead, a ledger has one running `total` for the
+quota's whole life, and `before` records the value of that total at the start of each current period. Those
+values only change on the first write of a day.
 
 **Corrections are a separate, signed term** for each period. The total itself only ever increases by rate
-times time, which `quotaapi verify` can check at every revision.
+times time. `quotaapi verify` can check this rule at every revision.
 
 **A ledger's time never goes backwards.** A write uses the later of its replica's clock and the ledger's time,
 so no time is counted twice. A replica whose clock is far ahead looks like one that was down for a long time:
@@ -42,8 +43,8 @@ the ledgers that it writes are charged up to its time at their current rate, and
 time has come.
 
 **Spending belongs to a quota's uid and a namespace's name.** A new quota with the same name starts at zero,
-but a new namespace with the same name does not. `spending_ledgers.py` explains where the sums are kept in the
-meantime.
+but a new namespace with the same name does not. `spending_ledgers.py` explains where the sums are kept while
+the namespace doesn't exist.
 
 **The number of metric names is bounded,** even though spending outlives usage. See `without_excess_names`.
 """
@@ -113,7 +114,8 @@ def day_of(millis: int) -> date:
 
 @lru_cache(maxsize=256)
 def _bounds(period: Period, days_since_epoch: int) -> tuple[int, int] | None:
-    """Returns the start and end of the budget period that contains a day, in Unix milliseconds.
+    """Returns the start and end of the budget period that contains a day. Both times are in Unix
+    milliseconds.
 
     Returns None if the period never renews.
     """
@@ -134,8 +136,9 @@ def _amount(columns: ByPeriod, metric: str, period: Period) -> int:
 
 
 def _changed(columns: ByPeriod, changes: Mapping[str, Mapping[Period, int]]) -> ByPeriod:
-    """Returns a copy of `columns` with the amounts in `changes` replaced, dropping metrics whose amounts are
-    all zero.
+    """Returns a copy of `columns`, updated with the amounts in `changes`.
+
+    A metric is dropped if all its amounts become zero.
     """
     result = dict(columns)
     for metric, replaced in changes.items():
@@ -149,7 +152,7 @@ def _changed(columns: ByPeriod, changes: Mapping[str, Mapping[Period, int]]) -> 
 
 @valueclass
 class Spending:
-    """The amounts that a ledger has spent against one quota, which is identified by `uid`.
+    """The amounts that a ledger has spent against one quota. `uid` identifies that quota.
 
     `total` is the spending from the time `since` to the time `at`, both in Unix milliseconds. After `at`, it
     increases at `rate`, which is derived from the current usage, `used`.
@@ -305,7 +308,7 @@ def spending_of(header: Header) -> Spending | None:
 
 
 def accrued(spent: Spent, rate: Usage, millis: int) -> Spent:
-    """Returns the amounts in `spent` after spending at `rate` for another `millis` milliseconds."""
+    """Returns `spent + rate * millis` for each metric."""
     if not millis:
         return spent
     summed = dict(spent)
@@ -315,7 +318,7 @@ def accrued(spent: Spent, rate: Usage, millis: int) -> Spent:
 
 
 def added(first: Spent, second: Spent) -> Spent:
-    """Returns the sum of two sets of signed amounts, without the metrics that are zero."""
+    """Adds two sets of signed amounts. Metrics whose sum is zero are left out of the result."""
     sums = {metric: first.get(metric, 0) + second.get(metric, 0) for metric in {**first, **second}}
     return {metric: amount for metric, amount in sums.items() if amount}
 
@@ -323,10 +326,12 @@ def added(first: Spent, second: Spent) -> Spent:
 def without_excess_names(spent: Spent, used: Usage, is_named: Callable[[str], bool]) -> Spent:
     """Drops unused metric names from `spent` if there are too many of them.
 
-    Clients choose metric names freely, and could keep using new ones until etcd refuses the record. A name is
-    always kept if `used` currently spends it, if it is built in, or if `is_named` returns true for it. The
-    remaining names are *idle*, and only the oldest `MAX_IDLE_NAMES` of them are kept. A flood of new names
-    therefore can't erase earlier spending.
+    Clients choose metric names freely, and could keep using new ones until etcd refuses the record. A metric
+    is always kept in three cases: it is currently being spent according to `used`, it is built in, or
+    `is_named` returns true for it.
+
+    All other names are *idle*, and only the oldest `MAX_IDLE_NAMES` of them are kept. Because old names take
+    priority, a flood of new names can't erase earlier spending.
     """
     if len(spent) <= _FEW_NAMES or count_names(spent) <= MAX_IDLE_NAMES:
         return spent

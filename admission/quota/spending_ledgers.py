@@ -1,5 +1,6 @@
-"""The ledgers that keep the running sums for budgets (`spending.py`), and where those sums go when a
-QuotaUsage is removed.
+"""The ledgers that keep the running sums for budgets (`spending.py`).
+
+They also preserve those sums when a QuotaUsage is removed.
 
 A Quota with a total keeps its own sums. The sums for one namespace are stored in its QuotaUsage, but that
 object is deleted when nothing is in use, and must not outlive its namespace. A team must not get a fresh
@@ -11,8 +12,8 @@ budget that way, so the sums move between three places:
 
 Idle records are in the watch cache, because admission and AppliedQuotas need them. Retired records are not,
 so the thousands of namespaces that a CI system leaves behind use no memory. The leader turns idle records
-into retired ones (`write_rules/idle_spending.py`). Only three kinds of write read a retired record from etcd:
-a change of the selection, a grant, and a correction. No other write can involve a quota that doesn't
+into retired ones (`write_rules/idle_spending.py`). A retired record is only read from etcd to change a
+selection, to store a grant or to apply a correction. No other write can involve a quota that doesn't
 currently select the namespace.
 
 A `shared` quota with a selector needs none of this. Its budget applies to its total, and its namespaces keep
@@ -55,7 +56,10 @@ def total_spending(header: Header, uid: str, now_millis: int) -> Spending:
 
 
 def total_header(spending: Spending, quota: QuotaView, grants: Grants) -> Header:
-    """Builds the storage header, with usage, grants and spending, for a quota that keeps a total across namespaces."""
+    """Builds the storage header of a quota that keeps a total across namespaces.
+
+    The header contains the usage, the grants and the spending.
+    """
     kept = spending.trimmed(quota.restricts)
     return Header(charge=encode(spending.used), grants=grants or None, spending=kept.encode())
 

@@ -79,8 +79,9 @@ def add(usage: Usage, delta: Usage) -> None:
 
 
 def adjustments(charge: Usage, spends: Usage) -> Usage:
-    """Returns extra entries for a charge, which record how the object's spending (`spends`) differs from the
-    charge.
+    """Returns the entries that record the difference between an object's charge and its spending (`spends`).
+
+    These entries are stored as part of the charge.
 
     For example, a pending pod is charged for its CPUs but doesn't spend them, so it gets the entry `-cpu`. An
     entry such as `+storage` is an amount that is spent in addition to the charge. See `spending.py`.
@@ -90,8 +91,9 @@ def adjustments(charge: Usage, spends: Usage) -> Usage:
 
 
 def without_adjustments(stored: Mapping[str, _Amount]) -> dict[str, _Amount]:
-    """Returns a stored charge or ledger without its spending adjustments, which are the entries that start
-    with `+` or `-`.
+    """Returns a stored charge or ledger without its spending adjustments.
+
+    An *adjustment* is an entry whose name starts with `+` or `-`.
     """
     return {name: amount for name, amount in stored.items() if name[0] not in _SIGNS}
 
@@ -111,8 +113,9 @@ def rate_of(stored: Usage) -> Usage:
 
 
 def pending_of(stored: Usage) -> Usage:
-    """Returns the amounts in a stored charge or ledger that are reserved but not being spent, such as the
-    CPUs of pending pods.
+    """Returns the amounts that are reserved but not being spent, such as the CPUs of pending pods.
+
+    `stored` is a stored charge or the usage in a ledger.
     """
     return {name[1:]: nanos for name, nanos in stored.items() if name[0] == "-"}
 

@@ -36,8 +36,9 @@ class ViewCache:
         return found[1]
 
     def wrote(self, body: bytes, view: QuotaView) -> None:
-        """Caches `view` as the decoded form of `body`, a quota that is being written, so that it needn't be
-        decoded again.
+        """Caches a quota that is being written, so that it needn't be decoded again.
+
+        `body` is the encoded quota, and `view` is its decoded form.
 
         The new body may only differ from the previous one in its usage.
         """
@@ -76,8 +77,9 @@ class ViewCache:
         return targets
 
     def _agree(self, cached: ChargeTargets, known: Mapping[str, Snapshot]) -> bool:
-        """Returns whether cached charge targets are still valid, as a quota may have been deleted or replaced
-        since.
+        """Returns whether cached charge targets are still valid.
+
+        They can become invalid if one of their quotas is deleted or replaced.
 
         Only the quotas in `known` are checked. Inside a batch, `known` contains all of them.
         """

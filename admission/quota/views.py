@@ -28,8 +28,8 @@ class QuotaBudget:
     """A decoded `spec.budget`. The amounts in `limits` are in nanos (10^-9) of the metric times hours.
 
     `declared_when_spent` is the value of `whenSpent` in the spec, and `when_spent` is the behaviour that is
-    currently in effect. They can differ, because a quota with `action: Warn` or one that is being deleted
-    doesn't evict pods.
+    currently in effect. They can differ, because a quota doesn't evict pods if it has `action: Warn` or is
+    being deleted.
     """
 
     limits: tuple[QuotaLimit, ...]
@@ -66,7 +66,7 @@ class QuotaView:
     next_steps: NextSteps
 
     def restricts(self, metric: str) -> bool:
-        """Reports whether the quota has a limit or a budget on a metric, given by its canonical name."""
+        """Returns whether the quota has a limit or a budget on a metric. `metric` must be a canonical name."""
         budgets = () if self.budget is None else self.budget.limits
         return any(limit.metric == metric for limit in (*self.limits, *budgets))
 

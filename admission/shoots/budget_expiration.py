@@ -1,12 +1,13 @@
-"""Reads and writes the annotations that make a shoot expire early because a budget is spent (`whenSpent:
-Expire`).
+"""Reads and writes the annotations that make a shoot expire early.
+
+A shoot expires early if a budget with `whenSpent: Expire` is spent.
 
 The time at which the shoot will be deleted is always stored in the ordinary expiration annotation. This way,
 the existing code for lifetimes displays it, announces it and deletes the shoot.
 
 Two more annotations, which only the server writes, record where that time came from. One lists the *deadline*
-that each spent budget has set. The other saves the *regular expiration*, which the shoot had before. It is
-restored when no deadline remains.
+that each spent budget has set. The other saves the *regular expiration*, which is the expiration that the
+shoot had before any deadline. The regular expiration is restored when no deadline remains.
 """
 
 from collections.abc import Mapping

@@ -28,14 +28,15 @@ from apis.meta.values import Object
 
 
 class DeadlineChange(ExpirationChange):
-    """A change that updates the deadlines at which a shoot is deleted because of spent budgets.
+    """A change that updates a shoot's budget deadlines.
 
-    For each quota in `quotas` whose budget is spent, it adds `deadline`. It also removes existing deadlines
+    A *deadline* is the time at which the shoot is deleted because a budget is spent. The change checks each
+    quota in `quotas`, and adds `deadline` if that quota's budget is spent. It also removes existing deadlines
     that no longer apply.
 
-    A deadline applies as long as the budget is spent and the shoot is charged for its metric. This is true
-    even if the quota no longer covers the shoot. Otherwise, a user could escape the deadline by changing the
-    binding or the namespace's labels.
+    A deadline applies as long as the budget is spent and the shoot is charged for the budget's metric. This
+    is true even if the quota no longer covers the shoot. Otherwise, a user could escape the deadline by
+    changing the binding or the namespace's labels.
     """
 
     def __init__(

@@ -1,12 +1,14 @@
 """Charges Shoots against quotas (`admission.quota.charged_kind`), and reprices stored shoots.
 
-If the profile's prices have risen since a shoot was charged, an update is charged the difference at the old
-prices, but the increase must fit into the quotas at both the old and the new prices. `Repricing` later
-charges the additional amount at the new prices.
+The profile's prices may have risen since a shoot was charged. An update of that shoot is then still charged
+at the old prices. But its increase must fit into the quotas at both the old and the new prices. `Repricing`
+later raises the charge to the new prices.
 
-A terminating Shoot may shrink but not grow. Otherwise, its owner could add a finalizer and keep using it like
-any other, beyond its lifetime. A profile can be deleted while it is in use, because protecting it would
-require a ledger that is updated by every write of every Shoot.
+A terminating Shoot may shrink but not grow. Otherwise, its owner could add a finalizer and keep using the
+Shoot normally after its lifetime has ended.
+
+A profile can be deleted while it is in use. Protecting it would require a ledger, and that ledger would have
+to be updated whenever any Shoot is written.
 """
 
 from collections.abc import Iterator, Mapping, Sequence, Set

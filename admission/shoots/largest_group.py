@@ -29,8 +29,8 @@ def search(
 ) -> Iterator[int | None]:
     """Searches for the largest number from `least` to `most` for which `admits` returns true.
 
-    It assumes that if a number is admitted, all smaller ones are too. `first()` returns the numbers to try
-    first, and `admitted` is a number that is already known to be admitted.
+    It assumes that if a number is admitted, all smaller ones are too. `first` is a function that returns the
+    numbers to try before any others. `admitted` is a number that is already known to be admitted.
 
     This generator yields the best answer so far, or None if there is none yet. It does so at the start and
     after each call of `admits`, so the last value is the result.
@@ -136,7 +136,10 @@ class WorkerGroup:
         yield self._guess()
 
     def _guess(self) -> int:
-        """Estimates the largest number of machines that fits into all quota limits, from the usage of one machine."""
+        """Estimates the largest number of machines that fits into all quota limits.
+
+        The estimate is based on the usage of one machine.
+        """
         machines = self._machines
         judgement = self._reviewed.judgement
         if judgement.cost is None:

@@ -27,13 +27,13 @@ class LifetimeChange(ExpirationChange):
     """A change that brings a stored shoot's expiration forward, if the shoot would outlive a quota's current
     lifetime.
 
-    The transaction fails if the quota, its grants or the shoot's binding have changed. So an outdated
-    lifetime is never applied, and neither is a quota that the binding no longer refers to.
+    The transaction fails if the quota, its grants or the shoot's binding have changed. So the change never
+    applies an outdated lifetime, or the lifetime of a quota that the binding no longer refers to.
 
     If the shoot has no expiration yet, the shortest lifetime among all of its binding's quotas is used. This
     matters when two quotas get a lifetime at the same time. If the longer one were applied first,
-    `was_extended` would mistake that new expiration for a sponsor's extension, and the shorter one would
-    never be applied.
+    `was_extended` would assume that a sponsor had extended the shoot, and the shorter lifetime would never be
+    applied.
     """
 
     def __init__(
@@ -72,10 +72,11 @@ class LifetimeChange(ExpirationChange):
         return with_expiration(annotations, expires, deadlines_of(annotations))
 
     def _quota_keys(self, binding: Record | None) -> Sequence[str]:
-        """Returns the keys of the quotas whose lifetimes this change applies to the shoot.
+        """Returns the keys of the quotas whose lifetimes must be applied to the shoot.
 
-        This is normally just the change's own quota. It is all of the binding's quotas if the shoot has no
-        expiration yet, and none if the binding no longer refers to the change's quota.
+        Normally, that is just the quota that this change was created for. If the shoot has no expiration yet,
+        all of the binding's quotas are returned. The result is empty if the binding no longer refers to this
+        change's quota.
         """
         named = () if binding is None else tuple(self._views.binding(binding).quota_keys)
         if self._quota not in named:
@@ -130,9 +131,12 @@ def was_extended(shoot: Object, before: Object | None) -> bool:
 
     `before` is None if the shoot didn't exist yet, and the result is then true.
 
-    Such a shoot must not be shortened. Admission has already checked its new expiration against the current
-    lifetime, so if it exceeds that lifetime, a sponsor must have set it. An expiration that was brought
-    forward doesn't count, because admission doesn't check those.
+    An extended shoot must not be shortened. Admission has already checked its new expiration against the
+    current lifetime. If the expiration is later than the lifetime allows, a *sponsor* (a user who may update
+    the quota) must have set it.
+
+    Bringing an expiration forward doesn't count as an extension, because admission doesn't check such a
+    change.
     """
     if before is None or before["metadata"]["uid"] != shoot["metadata"]["uid"]:
         return True

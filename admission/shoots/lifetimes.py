@@ -1,4 +1,7 @@
-"""Decides when a shoot expires, based on the number of days for which its quotas allow a cluster to exist."""
+"""Decides when a shoot expires.
+
+Its quotas can set a *lifetime*, which is the number of days that a cluster may exist.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import field
@@ -67,7 +70,9 @@ def end_of_life(began: datetime, days: int) -> datetime:
 def on_create(
     annotations: Mapping[str, str], *, created: datetime, lifetimes: Sequence[QuotaLifetime]
 ) -> ExpirationDecision:
-    """Checks the expiration of a new shoot. If it has none, it gets the latest one that its quotas allow.
+    """Checks the expiration of a new shoot.
+
+    A shoot without an expiration gets the latest one that its quotas allow.
 
     The lifetime normally starts at `created`. If the shoot has an annotation with an earlier creation time,
     it starts at that time instead, so that a recreated cluster keeps its age.
@@ -148,8 +153,7 @@ def on_terminating_update(
 def with_deadlines(
     annotations: Annotations, old_annotations: Annotations
 ) -> tuple[dict[str, str], tuple[ExceededLifetime, ...]]:
-    """Carries a shoot's budget deadlines over from `old_annotations` into the annotations that a client has
-    sent.
+    """Copies a shoot's budget deadlines from `old_annotations` into the client's `annotations`.
 
     A *deadline* is the time at which the shoot is deleted because a budget is spent. Clients can neither add
     nor remove one, but they can ask to postpone one by setting a later expiration. Returns the merged

@@ -55,7 +55,7 @@ _BOUND_SCOPES = 2
 
 
 def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
-    """Yields a warning if no machine type is allowed by all quotas of a binding."""
+    """Yields a warning if the quotas of a binding have no allowed machine type in common."""
     allowed = {
         f"{quota.namespace}/{quota.name}": quota.machine_types
         for quota in quotas
@@ -70,8 +70,9 @@ def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
 
 
 def _charged_quotas(balances: Balances, keys: Sequence[str]) -> list[QuotaView]:
-    """Returns the quotas in `keys` that can be charged through a binding. It skips missing quotas and quotas
-    with a selector.
+    """Returns the quotas that a binding can charge, out of those in `keys`.
+
+    Missing quotas and quotas with a selector are left out.
     """
     return [quota for quota in map(balances.quota, keys) if quota is not None and not quota.selects]
 
@@ -171,8 +172,9 @@ class BindingChange(ObjectChange):
             balances.post(account.ledgers, ledger.used)
 
     def _check_quotas(self, balances: Balances) -> None:
-        """Raises StatusError if the binding refers to quotas that it may not use, and warns about quotas that
-        don't exist yet.
+        """Raises StatusError if the binding refers to quotas that it may not use.
+
+        It also adds a warning for each quota that doesn't exist yet.
         """
         found = []
         causes = []

@@ -13,7 +13,10 @@ from apis.meta.storage.transaction import Snapshot
 
 
 class BudgetRefresh:
-    """A change that brings the budget status of a Quota or QuotaUsage up to date, unless another write already has."""
+    """A change that brings the budget status of a Quota or QuotaUsage up to date.
+
+    It does nothing if another write has already updated the status.
+    """
 
     goes_alone = False
     size_bytes = 0

@@ -19,8 +19,8 @@ class Change(Protocol):
     once.
 
     If `goes_alone` is set, the change gets a transaction of its own. Otherwise it is batched with all changes
-    that write any of the same ledgers. `size_bytes` is the size of the data that it stores, excluding
-    ledgers.
+    that write any of the same ledgers. `size_bytes` is the size of the data that the change stores. Ledgers
+    don't count towards that size.
     """
 
     key: str

@@ -1,4 +1,7 @@
-"""Finds and updates the ledgers that one object is charged to, through its bindings and through its namespace."""
+"""Finds and updates the ledgers that one object is charged to.
+
+An object is charged both through its bindings and through its namespace.
+"""
 
 from collections.abc import Mapping
 
@@ -126,11 +129,10 @@ class ChargePath:
         )
 
     def _open_namespace(self, balances: Balances) -> NamespaceLedger:
-        """Returns the namespace's ledger, after making sure that it lists the quotas that select the
-        namespace.
+        """Returns the namespace's ledger, and makes sure that its list of quotas is filled in.
 
-        The list is taken from `self.resolution` if the ledger is new, or belongs to an earlier namespace with
-        the same name.
+        If the ledger is new, the list is taken from `self.resolution`. The same happens if the ledger belongs
+        to an earlier namespace with the same name.
         """
         ledger = balances.namespace_ledger(self.namespace)
         resolution = self.resolution

@@ -1,8 +1,8 @@
-"""Admits changes to charged objects, by computing the difference in usage, checking it and adding it to the
-ledgers.
+"""Admits changes to charged objects.
 
-A create is charged the object's full cost, an update is charged the difference, and a removal releases the
-stored charge.
+It computes how the usage changes, checks that difference against the quotas, and adds it to the ledgers.
+Creating an object adds its full cost. Updating it adds the difference between the new cost and the stored
+charge. Removing it releases the stored charge.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -104,8 +104,9 @@ class ChargedChange(ObjectChange):
             self._store(balances, self._header if judgement.cost is None else judgement.cost.header)
 
     def excess(self, outcome: StatusError | None) -> Excess | None:
-        """Returns the limits and budgets that the request exceeded in its last evaluation, for the refusal
-        log.
+        """Returns the limits and budgets that the request exceeded in its last evaluation.
+
+        The caller adds them to the refusal log.
 
         `outcome` is the request's error, or None if it succeeded. Returns None if nothing was exceeded, or if
         the request later failed for an unrelated reason.

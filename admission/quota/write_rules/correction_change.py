@@ -1,5 +1,6 @@
-"""Checks a new Correction against the day that it corrects, and applies it to the budgets of that day's
-quotas.
+"""Checks a new Correction against the day that it corrects.
+
+It also applies the Correction to the budgets of the quotas that own that day.
 
 The day's own record never changes. The bill adds the Corrections when it is read, and attributes each one to
 the owners of its day. A single transaction writes the Correction, the budgets, and a record with the sum of
@@ -62,7 +63,7 @@ class CorrectionChange(ObjectChange):
     def _owning_quotas(self, known: Mapping[str, Snapshot]) -> tuple[OwningQuota, ...]:
         """Returns the quotas that the corrected day's spending is attributed to.
 
-        It doesn't check that anything was spent on that day, because `apply` does.
+        It doesn't check whether anything was spent on that day. `apply` checks that.
         """
         if (recorded := known[self._day_key].record) is not None:
             return read_day(recorded).owners.quotas

@@ -3,10 +3,10 @@
 The days' records, their index entries and the ledger are written in one transaction, so a day is always in
 exactly one of the two places.
 
-Normally, a day has no history record yet. But suppose that a ledger is removed after its last day has been
-recorded, and a replica whose clock still shows that day creates the ledger again. The day then reaches the
-history twice, and the two amounts are added so that neither is lost. The day keeps its original owners,
-because bills and Corrections may already have relied on them.
+Normally, a day has no history record yet. But suppose that a ledger's last day is recorded and the ledger is
+removed. A replica with a slow clock may still be on that day, and may create the ledger again. The day then
+reaches the history twice, and the two amounts are added so that neither is lost. The day keeps its original
+owners, because bills and Corrections may already have relied on them.
 """
 
 from collections.abc import Mapping
@@ -94,7 +94,7 @@ class DayRecording:
     def _plan(self, books: Books) -> tuple[list[Day], date]:
         """Chooses the days that one transaction moves to the history.
 
-        Returns those days, and the date up to which the ledger's days can then be removed.
+        Returns those days and a date. The caller can then remove all days up to that date from the ledger.
         """
         yesterday = day_of(self._now_millis) - timedelta(1)
         days: list[Day] = []

@@ -1,4 +1,4 @@
-"""Limits the number of metric names in a ledger, which stores a sum for each name that is in use.
+"""Limits the number of metric names in a ledger. A ledger stores one sum for each name that is in use.
 
 Clients choose names freely, and a record must not grow until etcd refuses it. But if namespaces share a
 ledger, any one of them could use up that ledger's maximum. So these rules apply:
@@ -8,9 +8,9 @@ ledger, any one of them could use up that ledger's maximum. So these rules apply
 * Built-in names, such as `requests.cpu`, do not count. A name that is already in the ledger is never refused.
 * A name counts once for every 128 characters.
 
-Even many namespaces together can therefore only block a new name that the quota does not limit, and the
-quota's owner can fix that by setting a limit for it. Like quota limits, these maximums do not apply to exempt
-requests.
+Many namespaces together can still fill a shared quota's ledger. But that only blocks new names for which the
+quota has no limit. The quota's owner can unblock such a name by setting a limit for it. Like quota limits,
+these maximums do not apply to exempt requests.
 """
 
 from collections.abc import Collection, Iterable, Iterator

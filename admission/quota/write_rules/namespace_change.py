@@ -64,7 +64,7 @@ def _move(balances: Balances, ledger: NamespaceLedger, new: Selection) -> None:
 
 
 class NamespaceChange:
-    """A change that stores the list of quotas that select a namespace, as computed by the leader.
+    """A change that stores which quotas select a namespace. The leader has computed that list.
 
     Afterwards, `applied` tells whether it took effect. It is false if the list was already outdated.
     """

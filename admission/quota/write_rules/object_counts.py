@@ -1,18 +1,20 @@
 """Enforces object counts: the `count/<plural>.<group>` limits of core ResourceQuotas, and the server's own
 maximum.
 
-The count is not stored in any ledger, so it adds no cost to deletions, or to creates that no such quota
-applies to. Instead, every counted create writes a *marker* record, and a batch does the following:
+The count is not stored in any ledger. So deleting an object costs nothing extra, and neither does creating
+one if no count limit applies. If a limit does apply, a *marker* record is written together with the new
+object. The batch does the following:
 
 1. It reads the marker.
 2. It counts the stored objects with a linearizable read.
 3. It commits its objects and the marker, on condition that the marker's revision is unchanged.
 
-If the condition holds, no counted create has been committed since step 1. So there are at most as many
-objects as step 2 found.
+If the condition holds, nobody has created an object and written the marker since step 1. So there are at most
+as many objects as step 2 found.
 
-kube-apiserver reserves quota in `status.used` instead, which can be wrong in both directions: its controller
-erases the reservations of creates that are in progress, and a create that fails later stays charged.
+kube-apiserver reserves quota in `status.used` instead. That count can be too low, because the controller
+erases the reservations of requests that are still in progress. It can also be too high, because a request
+stays charged if it fails later.
 """
 
 import sys
@@ -59,8 +61,8 @@ def hard_count(quota: Object, resource: Resource) -> str | None:
     """Returns a ResourceQuota's `count/...` limit for a resource, as a quantity, or None if it has no such
     limit.
 
-    It also returns None for a ResourceQuota with scopes. As in kube-apiserver, scopes never match the objects
-    of a resource that is only counted.
+    It also returns None for a ResourceQuota with scopes. A ResourceQuota can do nothing but count the objects
+    of this resource, and scopes never match such objects. kube-apiserver behaves the same way.
     """
     spec = quota.get("spec", {})
     if spec.get("scopes") or spec.get("scopeSelector", {}).get("matchExpressions"):
@@ -107,7 +109,9 @@ class CountLimits:
 
 
 class CountedCreate:
-    """Wraps a create, so that it is only admitted if the number of objects stays within `limits`."""
+    """Wraps a change that creates an object. The change is only admitted if the number of objects stays
+    within `limits`.
+    """
 
     def __init__(self, create: ObjectChange, attributes: Attributes, limits: CountLimits) -> None:
         self.key = create.key
@@ -136,9 +140,10 @@ class CountedCreate:
 
 
 async def count_objects(changes: Iterable[Change]) -> dict[str, int]:
-    """Counts the existing objects for each create in the batch that is subject to a count limit.
+    """Counts the stored objects, so that the batch can check its count limits.
 
-    Returns the counts by key prefix.
+    Each `CountedCreate` in `changes` names a key prefix. Returns the number of objects under each of those
+    prefixes.
     """
     counts = {c.limits.prefix: c.limits.count for c in changes if isinstance(c, CountedCreate)}
     return {prefix: await count(prefix) for prefix, count in counts.items()}

@@ -1,9 +1,10 @@
-"""Keeps quotas and bindings for as long as they are in use, in the same way that Kubernetes keeps a
-PersistentVolumeClaim.
+"""Delays the removal of quotas and bindings until they are no longer in use.
 
-Deployment tools delete objects in any order, so a DELETE must succeed. But a charge needs its binding and its
-quotas until it is released. So an object that is in use becomes terminating, stays in effect, and is removed
-after its last *user*, which is an object that refers to it:
+Kubernetes protects a PersistentVolumeClaim in the same way.
+
+Deployment tools delete objects in any order, so a DELETE must succeed. But a binding and its quotas must
+exist until all their charges have been released. So an object that is in use becomes terminating, and stays
+in effect. Its *users* are the objects that refer to it. The object is removed after its last user is gone:
 
 1. A DELETE is first attempted without the finalizer `IN_USE` (`quotaapi.apiserver.registry.deletion`). If the
    object has no users, nothing more is needed.
@@ -19,8 +20,8 @@ object, or leaves it terminating without the finalizer, only succeeds if that le
 matter who sends the request (a person, a garbage collector, or a leader with a stale cache), or which replica
 handles it.
 
-A quota with a selector has no users. Neither its namespaces nor a binding that refers to it by mistake keep
-it alive. It is only terminating until the leader has ended its grants.
+A quota with a selector has no users. Its namespaces don't keep it alive, and neither does a binding that
+refers to it by mistake. The quota is only terminating until the leader has ended its grants.
 
 The terminating object itself records the work that remains. If the leader crashes or changes between the
 removal of the last user and step 4, the next leader finds the object.

@@ -1,5 +1,6 @@
-"""Handles changes to quotas, by updating their status and by keeping quotas that are in use
-(`protection.py`).
+"""Handles changes to quotas.
+
+It updates a quota's status, and prevents the removal of a quota that is in use (`protection.py`).
 
 A quota's balances do not depend on its limits. They cover all metrics and are stored in the header, while
 `status.used` shows only the metrics that the quota names. So limits can be added, renamed and removed freely.

@@ -107,8 +107,10 @@ def set_conditions(
 
 
 class ReadinessChange:
-    """A change that sets a quota's `Ready` and `Enforced` conditions, unless its spec has changed since
-    `seen` was read.
+    """A change that sets a quota's `Ready` and `Enforced` conditions.
+
+    `seen` is the quota as the caller read it. The change does nothing if the quota's spec has been modified
+    since.
     """
 
     goes_alone = True

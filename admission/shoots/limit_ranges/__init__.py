@@ -1,3 +1,4 @@
-"""Applies the defaults and limits of a namespace's ShootLimitRanges to shoots, with the semantics of
-Kubernetes' LimitRanger.
+"""Applies the defaults and limits of a namespace's ShootLimitRanges to shoots.
+
+The rules are the same as in Kubernetes' LimitRanger.
 """

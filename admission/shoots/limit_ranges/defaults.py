@@ -1,5 +1,6 @@
-"""Applies the defaults of ShootLimitRanges to a shoot, in the order of precedence that is documented for
-LimitRange.
+"""Applies the defaults of ShootLimitRanges to a shoot.
+
+The order of precedence is the one that Kubernetes documents for LimitRange:
 
     limit (autoScalerMax)      the shoot's value, else `default`, else `max`
     request (autoScalerMin)    the shoot's value, else the shoot's limit, else `defaultRequest`, else
@@ -10,8 +11,8 @@ The size of a volume is both a request and a limit, and its order is `default`, 
 among all ranges is used, because it satisfies every other bound of the same kind.
 
 Unlike a LimitRange, a ShootLimitRange is stored as it was written, and the defaults are derived for each
-Shoot. If `default` were copied from `max`, it would outlive its source, and lowering `max` later would be
-refused.
+Shoot. Suppose that `max` were copied into `default` instead. The copy would keep its old value, so a later
+attempt to lower `max` would be refused.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -33,8 +34,11 @@ Found = tuple[Any, str]
 def fill_in(shoot: Object, ranges: Iterable[LimitRange], class_of: ClassOf) -> Mapping[str, str]:
     """Fills in the missing fields of a shoot's worker groups, in place.
 
-    Returns a map from the path of each filled field to the name of the range that supplied its value. The
-    shoot has not been validated yet, and values of the wrong type are left for validation to refuse.
+    Returns a map that says where each default came from. Its keys are field paths, and its values are the
+    names of ShootLimitRanges.
+
+    The shoot has not been validated yet. Values of the wrong type are left unchanged, and validation refuses
+    them later.
     """
     ordered = by_name(ranges)
     cloud = dict_at(shoot, "spec", "cloud")
@@ -112,8 +116,8 @@ def _amounts(
 ) -> list[Found]:
     """Collects one setting, such as the `default` for a metric, from each ShootLimitRange that has it.
 
-    Returns (value, range name) pairs in the order of `ranges`. `whole` converts each amount, and returns None
-    to skip one that isn't valid for a worker group.
+    Returns (value, range name) pairs in the order of `ranges`. The function `whole` converts each amount. It
+    returns None if the amount isn't valid for a worker group, and that amount is then skipped.
     """
     amounts = ((item.amount(limit_type, name, metric), item.name) for item in ranges)
     return [

@@ -40,7 +40,9 @@ def violations(
     old: ShootUsage | None = None,
     old_workers: Sequence[int | None] = (),
 ) -> dict[str, LimitViolation]:
-    """Returns all of a shoot's violations of the ranges, keyed by an error message in Kubernetes' wording.
+    """Returns all ShootLimitRange limits that a shoot violates.
+
+    The keys of the result are error messages, worded as in Kubernetes.
 
     For an update, `old` is the previous usage, and `old_workers` gives the previous index of each worker
     group, or None for a new group.
@@ -58,7 +60,7 @@ def violations(
 
 
 def same_bounds(new: Object, old: Object) -> bool:
-    """Returns whether an update leaves everything unchanged that ShootLimitRanges check.
+    """Returns whether two versions of a shoot are the same as far as ShootLimitRanges are concerned.
 
     Both versions of the shoot must be valid. Changes in the profile's prices are not considered.
     """

@@ -1,5 +1,6 @@
-"""Computes the charge of a shoot at the maximum size that it may scale to, using the table in
-`metric_evaluators.py`.
+"""Computes the charge of a shoot, assuming that it scales to its maximum size.
+
+The table in `metric_evaluators.py` defines the metrics.
 
 All functions expect valid objects.
 """

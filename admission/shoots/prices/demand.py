@@ -1,5 +1,6 @@
-"""Extracts a shoot's *demand*, which is the worker pools and load balancers that it asks for, before any
-prices apply.
+"""Extracts a shoot's *demand*: the worker pools and load balancers that the shoot asks for.
+
+The demand does not depend on prices.
 
 A pool is identified by the resources that it asks for, so renaming a pool is the same as replacing it. Its
 autoScalerMin, labels, annotations and position do not matter to quotas.
@@ -49,7 +50,7 @@ class Demand:
 
 
 def demand_of(shoot: Object) -> Demand:
-    """Extracts the fields that determine the charge from a valid shoot."""
+    """Extracts the fields that determine a shoot's charge. The shoot must be valid."""
     cloud = shoot["spec"]["cloud"]
     provider = provider_of(cloud)
     workers = (cloud[provider] or {}).get("workers") or () if provider else ()
@@ -71,7 +72,7 @@ def demand_of(shoot: Object) -> Demand:
 
 
 def provider_of(cloud: Mapping[str, Any]) -> str:
-    """Returns the provider of a valid `spec.cloud`, which has exactly one."""
+    """Returns the provider in `spec.cloud`. A valid `spec.cloud` has exactly one provider."""
     for provider in PROVIDERS:
         if provider in cloud:
             return provider
@@ -98,9 +99,9 @@ def same_demand(new: Object, old: Object) -> bool:
 def is_reduction(new: Object, old: Object) -> bool:
     """Returns whether an update from `old` to `new` only shrinks a shoot or leaves its size unchanged.
 
-    This is the case if the number of machines of each machine type, the storage of each volume type and the
-    number of load balancers don't increase. The charge then can't increase either, whatever the prices are.
-    An update that adds a new type is never a reduction.
+    Three things must not increase: the number of machines of each machine type, the storage of each volume
+    type, and the number of load balancers. The charge then can't increase either, whatever the prices are. An
+    update that adds a new type is never a reduction.
     """
     a = demand_of(new)
     b = demand_of(old)
@@ -114,7 +115,7 @@ def is_reduction(new: Object, old: Object) -> bool:
 def forbidden_machine_types(
     shoot: Object, old: Object | None, allowed: Collection[str]
 ) -> list[FieldError]:
-    """Returns an error for each worker pool that uses a machine type that a quota doesn't allow.
+    """Returns an error for each worker pool whose machine type is not allowed by a quota.
 
     `allowed` is the quota's list of machine types. Only new and enlarged pools are checked. So an existing
     pool may keep its size or shrink, even if its type has since been removed from the list.

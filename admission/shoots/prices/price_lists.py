@@ -1,5 +1,6 @@
-"""Parses the price lists of CloudProfiles, which give each machine type's resources, each volume type's
-class, and their cost.
+"""Parses the price lists of CloudProfiles.
+
+A price list gives the resources and cost of each machine type, and the class and cost of each volume type.
 
 A shoot is charged according to its profile's list. The prices at which it was admitted are stored with it
 (`Header.prices`), and are used if the profile no longer lists a type:
@@ -138,9 +139,9 @@ def _precedence(price: VolumePrice) -> tuple[bool, bool, int]:
     """Returns the sort key that decides which volume type stands for its whole class. The type that sorts
     last wins.
 
-    A shoot may name a volume class instead of a type, and that must never be cheaper. So a class costs as
-    much as its most expensive usable type. If one of its usable types has no price, the class has none
-    either. A class is usable as long as one of its types is.
+    A shoot may name a volume class instead of a type. Naming the class must never be cheaper than naming the
+    type. So a class costs as much as its most expensive usable type. If one of its usable types has no price,
+    the class has none either. A class is usable as long as one of its types is.
     """
     return price.usable, price.per_gibi_hour is None, price.per_gibi_hour or 0
 

@@ -73,8 +73,9 @@ class Pricing:
 
     @property
     def used(self) -> dict[str, Any]:
-        """The entries of the price list that were used, in the form that is stored with the shoot. See
-        `price_lists`.
+        """The entries of the price list that were used.
+
+        They have the format in which prices are stored with a shoot. See `price_lists`.
         """
         used: dict[str, Any] = {}
         if self._used_machines:
