@@ -28,10 +28,12 @@ from quotaapi.console.names import namespace_and_name
 class DividedLimit:
     """A limit or a budget of one quota in a quota tree. Amounts are in nanos.
 
-    `period` is the period of a budget, and is empty for a limit. `limit` applies to all of the quota's
-    namespaces together. It includes the `granted` amount. `per_namespace` is None unless the quota has
-    `scope: project`. `used` is None if the usage is unknown. `given` is the amount given to child quotas, or
-    None if there are no children.
+    * `period` is the period of a budget. It is empty if this is not a budget.
+    * `limit` is the maximum for all of the quota's namespaces together.
+    * `granted` is the part of `limit` that comes from approved quota requests.
+    * `per_namespace` is None unless the quota has `scope: project`.
+    * `used` is None if the usage is unknown.
+    * `given` is the amount given to child quotas, or None if there are no children.
     """
 
     metric: str

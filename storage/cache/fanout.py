@@ -1,9 +1,9 @@
 """Distributes the watch cache's events to the open watches.
 
 A watcher joins at a certain version. The cache keeps a *window* of recent events, and the ones after that
-version become the watcher's backlog. New events go into the watcher's queue. Joining is one synchronous step.
-Applying and publishing a revision is another (see `storage.cache.reflector`). The two steps can't overlap, so
-no event is missed or repeated between the backlog and the queue.
+version become the watcher's backlog. New events go into the watcher's queue. No event is missed or repeated
+between the two. That is because joining is synchronous, and so is adding new events to the window and to the
+queues (see `storage.cache.reflector`).
 
 An event is offered to the watchers of its resource and to the watchers of its namespace. This takes two
 lookups, no matter how many other watchers there are. Selectors are applied before the event is queued, so a

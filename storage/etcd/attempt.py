@@ -311,9 +311,10 @@ class Attempt:
         The error doesn't prove that the Txn failed. etcd also returns it for the write that filled the
         database, and that write is applied.
 
-        Set `outstanding` if the Txn's own response was lost, and the error came from bumping the epoch
-        afterwards. In that case, the Txn could still be applied later. So unless the stored values show that
-        it was applied, its outcome is unknown.
+        The error may be the response to one of two requests. Usually it is the response to the Txn itself. If
+        that response was lost, the error comes from the later request that bumps the epoch, and `outstanding`
+        is true. An outstanding Txn could still be applied later, so its outcome is unknown unless the stored
+        values show that it was applied.
         """
         self._store.space_alarm.raised()
         try:

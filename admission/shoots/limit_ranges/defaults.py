@@ -10,9 +10,9 @@ The size of a volume is both a request and a limit, and its order is `default`, 
 `min`. If several ranges have a default, the first one by name wins. If none has one, the strictest bound
 among all ranges is used, because it satisfies every other bound of the same kind.
 
-Unlike a LimitRange, a ShootLimitRange is stored as it was written, and the defaults are derived for each
-Shoot. Suppose that `max` were copied into `default` instead. The copy would keep its old value, so a later
-attempt to lower `max` would be refused.
+Kubernetes copies `max` into a missing `default` when it stores a LimitRange. Lowering `max` later is then
+refused, because `default` may not exceed `max`. To avoid that, a ShootLimitRange is stored as it was written,
+and the defaults are derived for each Shoot.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -37,8 +37,9 @@ class Transactor(Protocol):
         ...
 
     def try_lock(self, exclusive: Collection[str], shared: Collection[str]) -> Lock | None:
-        """Locks all of the keys at once, without waiting. Returns None if any of them is locked or has
-        waiters.
+        """Locks all of the keys at once, without waiting.
+
+        Returns None if any key has a conflicting lock, or has waiters.
 
         A shared lock conflicts only with exclusive locks on the same key.
         """
