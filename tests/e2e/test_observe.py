@@ -249,8 +249,8 @@ async def test_what_may_not_be_read_is_left_out_or_refused(own_cluster: RealClus
     cluster.apply(role | {"apiVersion": "rbac.authorization.k8s.io/v1"})
     versions, (volumes, devices) = await look(a_viewer(cluster, "pods"))
     assert versions == {"pods": "v1"}
-    assert volumes.startswith("Not counted: volumes, since you may not list and watch")
-    assert devices.startswith("Not counted: DRA claims, since you may not list and watch")
+    assert volumes.startswith("Not counted: volumes, because you may not list and watch")
+    assert devices.startswith("Not counted: DRA claims, because you may not list and watch")
 
     with pytest.raises(ClusterAccessError, match="You need the ClusterRole view"):
         await look(cluster.kubeconfig("stranger", cluster.users.client("stranger")))
