@@ -188,7 +188,7 @@ def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
     browser.press("Unbind the quota")
     browser.press("Delete")
     browser.press("Delete the quota")
-    browser.sees("No quotas yet")
+    browser.sees("There are no quotas yet")
     browser.open(f"{site.url}/search?q={home}")
     browser.press(home)
     browser.sees("No quota applies here")
