@@ -105,7 +105,7 @@ def test_a_lower_limit_is_saved_only_as_it_was_confirmed(site, home, project) ->
     assert f"{project} (8 of 6)" in page.text()
     page.fill({"cpu": "4"})
     page.press("Save anyway")
-    assert "cpu 8 of 4" in page.text()
+    assert f"{project} (8 of 4)" in page.text()
     assert site.api("GET", f"namespaces/{home}/quotas/share").json()["metadata"]["generation"] == 1
 
     page.press("Save anyway")
