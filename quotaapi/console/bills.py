@@ -129,17 +129,24 @@ async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> l
         return bills
 
 
-async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
+async def read_quota_bills(
+    asker: Asker, query: BillQuery, *, past: bool = False, divisible: bool = True
+) -> list[Bill]:
     """Returns a separate bill for each quota that the user may read.
 
-    A quota is skipped if the bill of one of its ancestors already includes it.
+    A quota is skipped if the bill of one of its ancestors already includes it. `read_topmost_quotas` explains
+    `divisible`.
     """
     return await read_topmost_quotas(
-        asker, lambda quota: read_bill(asker, replace(query, quota=quota), past=past)
+        asker,
+        lambda quota: read_bill(asker, replace(query, quota=quota), past=past),
+        divisible=divisible,
     )
 
 
-async def read_topmost_quotas(asker: Asker, read: Callable[[QuotaKey], Awaitable[T]]) -> list[T]:
+async def read_topmost_quotas(
+    asker: Asker, read: Callable[[QuotaKey], Awaitable[T]], *, divisible: bool = True
+) -> list[T]:
     """Calls `read` for the top-most quotas that the user may read, and returns the results.
 
     The search goes down each quota tree. If `read` succeeds for a quota, that quota's descendants are
@@ -148,9 +155,13 @@ async def read_topmost_quotas(asker: Asker, read: Callable[[QuotaKey], Awaitable
     The search starts above the user's own quotas, at their parents. It also starts at any quota under which
     the user may create children. These starting points are needed for department admins, who may read the
     usage of their department's quota but can't list that quota.
+
+    If `divisible` is false, the search starts only from the user's own quotas. Use that when the user has asked
+    about one namespace, because an administrator may create children under every quota in the cluster.
     """
     parents = {namespace_and_name(quota): parent_of(quota) for quota in await own_quotas(asker)}
-    outside = {*filter(None, parents.values()), *await divisible_quotas(asker)} - parents.keys()
+    departments = await divisible_quotas(asker) if divisible else ()
+    outside = {*filter(None, parents.values()), *departments} - parents.keys()
     waiting = sorted({*outside, *(key for key, parent in parents.items() if not parent)})
     answers = []
     while waiting:

@@ -59,7 +59,7 @@ async def _bills_of_namespace(session: Session, query: BillQuery) -> list[Bill]:
     own = await if_allowed(read_bill(session, replace(query, namespace=session.namespace)))
     if own is not None and own.rows:
         return [own]
-    return await read_quota_bills(session, query) or ([own] if own else [])
+    return await read_quota_bills(session, query, divisible=False) or ([own] if own else [])
 
 
 def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:

@@ -85,7 +85,7 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
         return [await read_bill(session, replace(query, quota=key)) for key in top_most]
     if session.everywhere and (whole := await if_allowed(read_bill(session, query))):
         return [whole]
-    return await read_quota_bills(session, query)
+    return await read_quota_bills(session, query, divisible=session.everywhere)
 
 
 def warn_of_unread(quotas: Iterable[RawQuota], read: Container[QuotaKey]) -> None:
