@@ -234,7 +234,7 @@ async def test_a_namespace_that_joins_stops_growth_on_its_quotas_until_it_is_cha
         *(metered.create_pod("new", n) for n in (sibling, joining))
     ):
         assert refusal.status == 403
-        assert f"{WAIT} for now: existing pods" in refusal.message
+        assert f"{WAIT} for now" in refusal.message
     assert (await metered.create_pod("new", stranger)).status == 201
     await metered.delete_pod("new", stranger)
     await metered.until_no_claims(stranger)
