@@ -17,6 +17,7 @@ from admission.quota.views import QuotaView
 from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.divisiblequota import DIVISIBLE_QUOTA, MAX_CHECKED
 from apis.garden.v1beta1.quota import DIVIDE, MAX_DEPTH, QUOTA, Scope
+from apis.meta import errors
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.registry import interpret, selection
@@ -36,6 +37,8 @@ class DivisibleQuotaRest(ComputedRest):
         self._rights = rights
 
     async def list(self, namespace: str, query: ListQuery) -> Page:
+        if query.continue_token:
+            raise errors.bad_request("invalid continue token: this list has only one page")
         try:
             quotas = await self._reader.list(resource_prefix(QUOTA.plural), ListOptions())
         except interpret.LOWER_ERRORS as error:
