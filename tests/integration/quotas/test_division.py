@@ -76,6 +76,9 @@ class Department:
         choice = self.random.choice
         for _ in range(steps):
             self.labels = {n: {"site": choice("ab"), "team": choice(TEAMS)} for n in NAMESPACES}
+            # One namespace stays outside the quota. Otherwise the first claims could fill it for good,
+            # and no create would succeed.
+            self.labels[choice(NAMESPACES)]["site"] = self.site
             self._write_labels()
             self.site = "b" if self.site == "a" else "a"
             patch = {"spec": {"namespaceSelector": {"matchLabels": {"site": self.site}}}}
