@@ -172,14 +172,15 @@ def check_quotas(state: ClusterState) -> Iterator[Finding]:
     names = []
     for quota in state.quotas:
         enforced = find_condition(dict_at(quota, "status"), "Enforced") or {}
-        if enforced.get("status") == "False" and enforced.get("reason") != QUOTA_ONLY_WARNS:
+        is_in_doubt = enforced.get("status") in ("False", "Unknown")
+        if is_in_doubt and enforced.get("reason") != QUOTA_ONLY_WARNS:
             names.append(f"{text_at(quota, 'metadata', 'namespace')}/{quota['metadata']['name']}")
     if names:
         remedy = "The condition Enforced in `kubectl describe squota -n NAMESPACE NAME` gives the reason."
         yield Finding(
             Severity.WARNING,
             "NotEnforced",
-            f"These quotas aren't enforced: {some_names(names)}.",
+            f"These quotas may not be enforced: {some_names(names)}.",
             remedy,
         )
 

@@ -113,6 +113,7 @@ CIRCULAR = ["CircularDependency"]
             ["NotCoveredByPolicy"],
         ),
         ({"quotas": [a_quota() | status("Enforced", "False")]}, ["NotEnforced"]),
+        ({"quotas": [a_quota() | status("Enforced", "Unknown")]}, ["NotEnforced"]),
     ],
 )
 def test_each_problem_is_found(change: dict[str, Any], reasons: list[str]) -> None:
