@@ -10,7 +10,8 @@ the refusals of every quota that refused it.
 choose the names of quotas. Only a limited number of rows can name a workload. Once those are taken, a request
 is counted in a *remainder* row, which keeps only the action and the quotas. So a flood of invented names
 can't hide a refusal from the quota's owner. If the remainder also has too many combinations of quotas, only
-the action is kept.
+the action is kept. Such a row isn't listed under any quota. It has no uid either, so a namespace that is
+created again on the same day sees its count.
 
 **Records can be merged.** Each replica collects rows in memory in the same format, and adds them to the
 stored ones.
@@ -38,9 +39,7 @@ MAX_CAUSES: Final = 8
 """The maximum number of limits and budgets that a row names."""
 
 MAX_REMAINDER_ROWS: Final = 10
-"""The maximum number of summary rows that name quotas. A summary row counts the requests that got no row of
-their own.
-"""
+"""The maximum number of remainder rows that name quotas."""
 
 
 class QuotaIdentity(NamedTuple):
