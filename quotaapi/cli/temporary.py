@@ -19,11 +19,11 @@ from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.log_format import set_up_logging
-from quotaapi.cli.page_server import serving_page
 from quotaapi.cli.parser import CommandParser, non_negative
 from quotaapi.cli.serve.command import flatten, stop_signals
 from quotaapi.cli.serve.flags import parse
-from quotaapi.console.page.visitors import LocalLogin
+from quotaapi.cli.ui_server import serving_ui
+from quotaapi.console.web.visitors import LocalLogin
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
@@ -118,7 +118,7 @@ async def showing_page(
     """
     client = await KubeClient.connect(admin.kubeconfig, time.monotonic)
     login = LocalLogin(client, f"http://{HOST}:{listener.getsockname()[1]}", client.namespace)
-    async with serving_page(login, listener, notice=notice):
+    async with serving_ui(login, listener, notice=notice):
         yield (
             f"Open the web UI:\n  {login.address}\n\nOr use kubectl in another shell:\n  export "
             f"KUBECONFIG={shlex.quote(str(admin.kubeconfig))}\n  export "

@@ -24,7 +24,7 @@ _SHARED_FLAGS: Final = ("server", "certificate-authority")
 
 def run(arguments: Sequence[str]) -> int:
     options = _parse(arguments)
-    from quotaapi.cli.page_server import serve
+    from quotaapi.cli.ui_server import serve
 
     try:
         with bound_socket(*options.listen) as listener:

@@ -10,6 +10,6 @@ Both display the same model, which is defined in this package and does no I/O:
 * `grant_effects`: the effects of granting a quota request
 
 Both read the model from the API through `reader`, `usage_reports`, `object_reader`, `object_groups`, `bills`
-and `division` (trees of parent and child quotas). The subpackages `page` (the web UI) and `plugin` only
+and `division` (trees of parent and child quotas). The subpackages `web` (the web UI) and `plugin` only
 present the model, and send the user's changes to the API.
 """

@@ -10,9 +10,9 @@ from aiohttp import test_utils, web
 from apis.meta.encoding import codec
 from quotaapi.cli.kubectl_quota import main
 from quotaapi.console.calls import call, path_of
-from quotaapi.console.page.rendering import render
-from quotaapi.console.page.visit import Screen, Visit
-from quotaapi.console.page.visitors import Visitor
+from quotaapi.console.web.rendering import render
+from quotaapi.console.web.visit import Screen, Visit
+from quotaapi.console.web.visitors import Visitor
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError
 

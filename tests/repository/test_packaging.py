@@ -19,9 +19,9 @@ def test_packages_with_such_plain_names_are_those_of_this_repository(package: st
 
 def test_every_file_of_the_web_page_is_installed() -> None:
     config = configparser.ConfigParser()
-    folder = ROOT / "quotaapi" / "console" / "page"
+    folder = ROOT / "quotaapi" / "console" / "web"
     config.read(ROOT / "setup.cfg")
-    patterns = config["options.package_data"]["quotaapi.console.page"].split()
+    patterns = config["options.package_data"]["quotaapi.console.web"].split()
 
     assert {path for pattern in patterns for path in folder.glob(pattern)} == {
         path for path in folder.rglob("*.*") if not {".py", ".pyc"} & set(path.suffixes)

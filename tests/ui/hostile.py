@@ -4,7 +4,7 @@ _UNCHANGED = (
     "<script>alert(1)</script>",
     "<img src=x onerror=alert(1)>",
     "<svg onload=alert(1)>",
-    '"><script src=/static/page.js></script>',
+    '"><script src=/static/ui.js></script>',
     "' autofocus onfocus='alert(1)",
     '" autofocus onfocus="alert(1)',
     "</textarea></title><iframe srcdoc=x>",

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quotaapi.console.page.application import FORM_VIEWS, LIVE_VIEWS
+from quotaapi.console.web.application import FORM_VIEWS, LIVE_VIEWS
 from tests.builders import a_claim, a_meter, a_quota, a_request
 from tests.harness.api import Object
 from tests.ui.installation import ADMIN, Installation, fetch, installed

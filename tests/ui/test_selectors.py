@@ -10,8 +10,8 @@ import pytest
 from admission.quota.selection import MAX_QUOTAS
 from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from apis.garden.v1beta1.wire.quota import RawQuota
-from quotaapi.console.page.models.attention import Rank, unenforced_items
-from quotaapi.console.page.models.object_columns import enforcement
+from quotaapi.console.web.models.attention import Rank, unenforced_items
+from quotaapi.console.web.models.object_columns import enforcement
 from tests.builders import a_claim, a_meter, a_quota, a_request
 from tests.harness.api import Object
 from tests.ui.installation import ADMIN, OPERATOR, Installation

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import pytest
 import requests
 
-from quotaapi.console.page.sign_in import MAX_TOKEN_LENGTH
+from quotaapi.console.web.sign_in import MAX_TOKEN_LENGTH
 from tests.harness.ports import reserved_port
 from tests.ui.installation import Installation, fetch, running_ui
 

@@ -13,8 +13,8 @@ from uuid import uuid4
 
 import pytest
 
-from quotaapi.console.page.models.history import RANGES
-from quotaapi.console.page.readers.charts import MAX_NAMESPACE_DAYS
+from quotaapi.console.web.models.history import RANGES
+from quotaapi.console.web.readers.charts import MAX_NAMESPACE_DAYS
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock

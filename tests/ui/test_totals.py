@@ -12,8 +12,8 @@ from urllib.parse import parse_qsl, urljoin, urlsplit
 
 import pytest
 
-from quotaapi.console.page.application import LIVE_VIEWS
-from quotaapi.console.page.models.paging import LONG_PAGE
+from quotaapi.console.web.application import LIVE_VIEWS
+from quotaapi.console.web.models.paging import LONG_PAGE
 from tests.builders import a_claim, a_meter, a_quota, an_object
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock

@@ -17,8 +17,8 @@ import pytest
 from apis.meta.encoding.codec import decode_yaml, encode_yaml
 from apis.meta.types.times import format_rfc3339
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
-from quotaapi.console.page.application import FORM_VIEWS, LIVE_VIEWS
-from quotaapi.console.page.live import MAX_STREAMS_PER_VISITOR
+from quotaapi.console.web.application import FORM_VIEWS, LIVE_VIEWS
+from quotaapi.console.web.live import MAX_STREAMS_PER_VISITOR
 from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
 from tests.frontproxy.scene import kubeconfig
 from tests.ui.browser import Browser

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quotaapi.console.page.models.attention import (
+from quotaapi.console.web.models.attention import (
     SHORTLIST_SIZE,
     Item,
     Rank,

@@ -11,7 +11,7 @@ from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.limits import AppliedBudget
-from quotaapi.console.page.models.budget_chart import budget_chart
+from quotaapi.console.web.models.budget_chart import budget_chart
 
 AMOUNTS = st.integers(0, 10**7 * NANOS)
 

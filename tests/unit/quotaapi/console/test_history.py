@@ -10,8 +10,8 @@ from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.values import Object
 from quotaapi.console.bill_values import parse_bill
 from quotaapi.console.limits import applied_budgets, tightest_budgets
-from quotaapi.console.page.models.drawing import draw
-from quotaapi.console.page.models.history import History, chart
+from quotaapi.console.web.models.drawing import draw
+from quotaapi.console.web.models.history import History, chart
 
 NOW = datetime(2026, 12, 20, 6, tzinfo=UTC)
 

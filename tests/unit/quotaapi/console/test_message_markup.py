@@ -1,6 +1,6 @@
 """Tests how the web UI displays the commands in a condition's message."""
 
-from quotaapi.console.page.rendering import _TEMPLATES
+from quotaapi.console.web.rendering import _TEMPLATES
 
 
 def test_commands_become_code_and_all_text_stays_escaped() -> None:

@@ -8,9 +8,9 @@ from aiohttp.test_utils import make_mocked_request
 
 from apis.meta.values import Object
 from quotaapi.console import object_reader
-from quotaapi.console.page.readers import listings
-from quotaapi.console.page.visit import Visit
-from quotaapi.console.page.visitors import Visitor
+from quotaapi.console.web.readers import listings
+from quotaapi.console.web.visit import Visit
+from quotaapi.console.web.visitors import Visitor
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import error_of
 from quotaapi.kube.kube_api import KubeResponse

@@ -5,9 +5,9 @@ from typing import cast
 from aiohttp import web
 from aiohttp.test_utils import make_mocked_request
 
-from quotaapi.console.page.rendering import render
-from quotaapi.console.page.visit import Screen, Visit
-from quotaapi.console.page.visitors import Visitor
+from quotaapi.console.web.rendering import render
+from quotaapi.console.web.visit import Screen, Visit
+from quotaapi.console.web.visitors import Visitor
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.kube_api import KubeResponse
 

@@ -13,10 +13,10 @@ from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, path_of
 from quotaapi.console.display import relative_time
 from quotaapi.console.fullness import Fullness, of_quota
-from quotaapi.console.page.models.consequences import consequences
-from quotaapi.console.page.models.form_fields import metric_hints, quota_form, quota_spec
-from quotaapi.console.page.models.paging import excerpt
-from quotaapi.console.page.views.binding_forms import OwnedAccounts
+from quotaapi.console.web.models.consequences import consequences
+from quotaapi.console.web.models.form_fields import metric_hints, quota_form, quota_spec
+from quotaapi.console.web.models.paging import excerpt
+from quotaapi.console.web.views.binding_forms import OwnedAccounts
 from tests.builders import a_binding, a_quota
 
 SHARE = cast("RawQuota", a_quota(scope="project", metrics={"cpu": "20"}, days=14))

@@ -4,8 +4,8 @@ import pytest
 
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.meta.types.quantity import nanos_of
-from quotaapi.console.page.models.paging import PAGE_SIZE
-from quotaapi.console.page.models.tables import Cell, Table, TableColumn, table
+from quotaapi.console.web.models.paging import PAGE_SIZE
+from quotaapi.console.web.models.tables import Cell, Table, TableColumn, table
 
 Row = tuple[str, str]
 

@@ -6,9 +6,9 @@ from contextlib import asynccontextmanager
 from typing import cast
 
 from apis.meta.values import Object
-from quotaapi.console.page.visitors import Visitor
-from quotaapi.console.page.watched_reads import WatchedReads
 from quotaapi.console.reads import ListRead
+from quotaapi.console.web.visitors import Visitor
+from quotaapi.console.web.watched_reads import WatchedReads
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden
 from quotaapi.kube.kube_api import KubeResponse

@@ -1,0 +1,97 @@
+"""Serves the web UI on a socket. This module is used by `quotaapi ui`, and by the commands that start their
+own temporary server.
+"""
+
+import argparse
+import asyncio
+import signal
+import socket
+import time
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
+from pathlib import Path
+from typing import cast
+
+from aiohttp import web
+
+from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
+from quotaapi.console.web.application import application
+from quotaapi.console.web.sign_in import MAX_TOKEN_LENGTH, TokenLogin
+from quotaapi.console.web.visitors import LocalLogin, Login, ProxyLogin
+from quotaapi.console.web.watched_reads import MAX_READS, WatchedReads
+from quotaapi.https.connection import ServerConnection, mark_authenticated
+from quotaapi.https.unauthenticated import UnauthenticatedConnections
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.client_config import CONNECTIONS
+
+
+async def serve(options: argparse.Namespace, listener: socket.socket) -> None:
+    """Serves the web UI for `quotaapi ui` until a signal arrives. Raises ClusterAccessError and OSError."""
+    stop = asyncio.Event()
+    for signum in (signal.SIGINT, signal.SIGTERM):
+        asyncio.get_running_loop().add_signal_handler(signum, stop.set)
+    login = await _login(options, *listener.getsockname()[:2])
+    async with serving_ui(login, listener):
+        print(
+            f"The web UI for {login.client.server} is running. Open\n  {login.address}", flush=True
+        )
+        await stop.wait()
+
+
+@asynccontextmanager
+async def serving_ui(
+    login: Login, listener: socket.socket, *, notice: str = ""
+) -> AsyncIterator[None]:
+    """Serves the web UI for the duration of the `with` block, and then closes the login's client.
+
+    `notice` is shown at the top of every page.
+    """
+    # Each watch occupies a connection, and a client created from a kubeconfig has a limited number of them.
+    capacity = CONNECTIONS * 4 // 5 if isinstance(login, LocalLogin) else MAX_READS
+    async with AsyncExitStack() as stack:
+        stack.push_async_callback(login.client.close)
+        reads = WatchedReads(await stack.enter_async_context(asyncio.TaskGroup()), capacity)
+        stack.callback(reads.close)
+        app = application(login, reads, notice)
+        app.on_response_prepare.append(_mark_if_authenticated)
+        runner = web.AppRunner(app, handler_cancellation=True, shutdown_timeout=1)
+        await runner.setup()
+        stack.push_async_callback(runner.cleanup)
+        loop = asyncio.get_running_loop()
+        connection = partial(
+            ServerConnection,
+            cast("web.Server", runner.server),
+            UnauthenticatedConnections(),
+            loop=loop,
+            access_log=None,  # An access log would contain the token.
+            # Leave space for the token, plus other cookies from a proxy or from the same domain.
+            max_field_size=2 * MAX_TOKEN_LENGTH,
+            auto_decompress=False,
+        )
+        stack.callback((await loop.create_server(connection, sock=listener)).close)
+        yield
+
+
+async def _mark_if_authenticated(request: web.Request, response: web.StreamResponse) -> None:
+    """Marks a connection as authenticated once it has loaded a page that requires signing in.
+
+    From then on, it doesn't count towards the limit on unauthenticated connections.
+    """
+    is_page = response.status == 200 and response.content_type == "text/html"
+    if is_page and request.path != "/sign-in":
+        mark_authenticated(request)
+
+
+async def _login(options: argparse.Namespace, host: str, port: int) -> Login:
+    overrides = overrides_of(options)
+    if options.origin:
+        server = overrides.cluster["server"]
+        ca_file = overrides.cluster["certificate-authority"]
+        client = KubeClient.anonymous(server, Path(ca_file), time.monotonic)
+        if options.trusted_proxy:
+            return ProxyLogin(client, options.origin, options.trusted_proxy)
+        return TokenLogin(client, options.origin)
+    client = await KubeClient.connect(kubeconfig_of(options), time.monotonic, overrides=overrides)
+    origin = f"http://{f'[{host}]' if ':' in host else host}:{port}"
+    return LocalLogin(client, origin, client.namespace)

@@ -1,0 +1,14 @@
+"""The web UI (`quotaapi ui`). It calls the API with the credentials of the user who is viewing it.
+
+An HTTP request first passes through `visitors`, which identifies the user. `application` then wraps it in a
+`Visit` and hands it to one of the `views`. The view calls the API through the visit and chooses a template,
+which `rendering` fills in. API errors reach the template through `console.faults`. Forms submit each change
+as a dry run first, and `confirming` decides whether to go ahead with it.
+
+Views read usage through `console.reader`, as the plugin does. They share the `readers`, which fetch the data
+for charts and pickers, and the `models`, which compute what to display without calling the API.
+
+To stay up to date, an open page requests its own address again as a stream of server-sent events. `live` then
+reruns the view whenever any data that it read changes, and `static/ui.js` swaps in the result. The views
+therefore don't need to know about updates.
+"""

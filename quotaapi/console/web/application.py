@@ -1,0 +1,180 @@
+"""Routes requests to the views, and sets the headers of every response."""
+
+import asyncio
+from functools import partial
+from pathlib import Path
+from typing import Final
+from urllib.parse import parse_qsl
+
+from aiohttp import web
+
+from apis.meta.clock import Clock, utc_now
+from quotaapi.console.calls import ConsoleError
+from quotaapi.console.web.home import remember_home
+from quotaapi.console.web.live import EVENT_STREAM, StreamLimit, stream
+from quotaapi.console.web.models.tables import Table
+from quotaapi.console.web.rendering import NOTICE, render
+from quotaapi.console.web.views import (
+    bill,
+    binding_forms,
+    clusters,
+    corrections,
+    fit,
+    in_use,
+    meters,
+    quota_forms,
+    quotas,
+    requests,
+    search,
+    start,
+    usage,
+)
+from quotaapi.console.web.visit import Screen, ViewFunction, Visit, download
+from quotaapi.console.web.visitors import Login
+from quotaapi.console.web.watched_reads import WatchedReads
+
+_NAMESPACE: Final = "{namespace:[a-z0-9-]+}"
+_NAME: Final = "{name:[a-z0-9.-]+}"
+_OBJECT: Final = f"{_NAMESPACE}/{_NAME}"
+
+LIVE_VIEWS: Final[dict[str, ViewFunction]] = {
+    "/": start.start,
+    "/quotas": quotas.index,
+    f"/quotas/{_OBJECT}": usage.quota_detail,
+    "/meters": meters.index,
+    f"/meters/{_NAME}": meters.detail,
+    f"/namespaces/{_NAMESPACE}": usage.namespace_detail,
+    "/usage": in_use.breakdown,
+    "/bill": bill.breakdown,
+    f"/clusters/{_OBJECT}": clusters.detail,
+    "/requests": requests.index,
+    "/search": search.results,
+}
+FORM_VIEWS: Final[dict[str, ViewFunction]] = {
+    "/namespace": start.choose,
+    "/bill/correction": corrections.create,
+    f"/clusters/{_OBJECT}/extend": clusters.extend,
+    "/quotas/new": quota_forms.create,
+    "/quotas/new-for-account": quota_forms.create_for_account,
+    f"/meters/{_NAME}/prices": meters.prices,
+    f"/quotas/{_OBJECT}/edit": quota_forms.edit,
+    f"/quotas/{_OBJECT}/action": quota_forms.switch_action,
+    f"/quotas/{_OBJECT}/delete": quota_forms.delete,
+    f"/quotas/{_OBJECT}/bind": binding_forms.bind,
+    f"/quotas/{_OBJECT}/unbind": binding_forms.unbind,
+    f"/namespaces/{_NAMESPACE}/fit": fit.cluster,
+    f"/namespaces/{_NAMESPACE}/fit-amounts": fit.plain_amounts,
+    f"/namespaces/{_NAMESPACE}/end-access": binding_forms.end_access,
+    f"/namespaces/{_NAMESPACE}/ask": requests.ask,
+    f"/requests/{_OBJECT}": requests.decide,
+    f"/requests/{_OBJECT}/withdraw": requests.withdraw,
+}
+
+_MAX_FIELDS: Final = 10_000
+
+_HEADERS: Final = {
+    "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; "
+    "img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+    "Cross-Origin-Resource-Policy": "same-origin",
+    # With no-referrer, browsers would send forms with `Origin: null`.
+    "Referrer-Policy": "same-origin",
+    "X-Content-Type-Options": "nosniff",
+}
+
+
+def application(
+    login: Login, reads: WatchedReads, notice: str = "", clock: Clock = utc_now
+) -> web.Application:
+    """Creates the aiohttp application that serves the web UI. `notice` is shown at the top of every view."""
+    streams = StreamLimit()
+
+    async def handle(view: ViewFunction, request: web.Request, *, live: bool) -> web.StreamResponse:
+        visitor = login.admit(request)
+        if live and request.headers.get("Accept") == EVENT_STREAM:
+            with streams.slot(visitor):
+                return await stream(view, Visit(request, visitor, clock=clock, reads=reads))
+        visit = Visit(request, visitor, clock=clock)
+        if visit.posted:
+            view = partial(_with_form, view)
+        elif "export" in request.query:
+            view = partial(_export, view)
+        try:
+            page = await render(view, visit, live=live)
+        finally:
+            if visit.posted:
+                reads.forget(visitor)
+        if visit.status == 401:
+            login.on_unauthorized(request)
+        response = web.Response(text=page, status=visit.status, content_type="text/html")
+        remember_home(visit, response)
+        return response
+
+    app = web.Application()
+    app[NOTICE] = notice
+    for path, view in LIVE_VIEWS.items():
+        app.router.add_route("GET", path, partial(handle, view, live=True))
+    for path, view in FORM_VIEWS.items():
+        for method in ("GET", "POST"):
+            app.router.add_route(method, path, partial(handle, view, live=False))
+    login.add_routes(app.router)
+    app.router.add_static("/static", Path(__file__).with_name("static"))
+    app.router.add_get("/healthz", _healthz)
+    app.router.add_route("*", "/{path:.*}", partial(handle, _not_found, live=False))
+    app.on_response_prepare.append(_add_headers)
+    return app
+
+
+async def _export(view: ViewFunction, visit: Visit) -> Screen:
+    """Runs a view, and responds with one of its tables as a CSV download.
+
+    If the table is incomplete, the file name ends in `-incomplete.csv`.
+    """
+    for variable in (await view(visit)).variables.values():
+        if isinstance(variable, Table) and variable.part.key == visit.query["export"]:
+            name = f"{variable.part.key}{'-incomplete' if variable.cut_off else ''}.csv"
+            raise await download(name, variable.exported())
+    raise ConsoleError("There is no such table to export.", 404)
+
+
+async def _not_found(visit: Visit) -> Screen:
+    raise ConsoleError(f'There is no page "{visit.request.path}".', 404)
+
+
+async def _with_form(view: ViewFunction, visit: Visit) -> Screen:
+    """Reads the posted form, and then runs the view.
+
+    Parsing a form is expensive, so it must not be done for someone who has merely made up a token. For that
+    reason, `render` calls this only after the API server has accepted the user's token.
+    """
+    visit.form = await _form(visit.request)
+    return await view(visit)
+
+
+async def _form(request: web.Request) -> dict[str, str]:
+    """Returns the fields of a posted form. Multi-line values aren't stripped, so pasted YAML keeps its indentation."""
+    try:
+        text = (await request.read()).decode()
+        # Parsing a megabyte of percent escapes can take a second.
+        fields = await asyncio.to_thread(
+            parse_qsl, text, keep_blank_values=True, max_num_fields=_MAX_FIELDS
+        )
+    except web.HTTPRequestEntityTooLarge:
+        raise web.HTTPBadRequest(text="The form is too large. Go back and shorten it.") from None
+    except UnicodeDecodeError:
+        raise web.HTTPBadRequest(text="A form must be URL-encoded UTF-8.") from None
+    except ValueError:
+        raise web.HTTPBadRequest(text="The form has too many fields.") from None
+    return {
+        name: value.replace("\r\n", "\n") if "\n" in value else value.strip()
+        for name, value in fields
+    }
+
+
+async def _healthz(_request: web.Request) -> web.Response:
+    return web.Response(text="ok")
+
+
+async def _add_headers(request: web.Request, response: web.StreamResponse) -> None:
+    response.headers.update(_HEADERS)
+    is_static = request.path.startswith("/static/")
+    response.headers["Cache-Control"] = "no-cache" if is_static else "no-store"

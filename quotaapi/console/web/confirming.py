@@ -1,0 +1,68 @@
+"""Helpers for forms that submit a change as a dry run first, so that the user can confirm its effects and warnings."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Final
+
+from apis.meta.values import Object, ReadOnlyObject
+from quotaapi.console.calls import ConsoleError, path_of
+from quotaapi.console.web.visit import Visit, fingerprint
+from quotaapi.kube.kube_api import KubeResponse
+
+DRY_RUN: Final = {"dryRun": "All"}
+
+
+def version(obj: ReadOnlyObject) -> dict[str, str]:
+    """Returns a hidden form field that is used to detect concurrent edits. It contains a fingerprint of the
+    object's spec.
+    """
+    return {"version": fingerprint(obj["spec"])}
+
+
+def require_unchanged(visit: Visit, obj: ReadOnlyObject) -> None:
+    """Raises ConsoleError if the object's spec has changed since the submitted form was displayed."""
+    # The resourceVersion can't be used for this, because it changes whenever the usage does.
+    if visit.form.get("version") != version(obj)["version"]:
+        noun = "quota" if visit.namespace else "Meter"
+        raise ConsoleError(
+            f"Someone has changed this {noun} since you opened it. Cancel, and then try again.", 409
+        )
+
+
+def spec_writer(
+    visit: Visit, plural: str, old: ReadOnlyObject, new: ReadOnlyObject, *more: Object
+) -> Callable[..., Awaitable[KubeResponse]]:
+    """Returns a function that sets an object's spec to `new`. The object is the one named in the URL.
+
+    The update fails if the stored spec is no longer `old`. `more` are additional JSON patch operations.
+    """
+    patch = [
+        {"op": "test", "path": "/spec", "value": old},
+        {"op": "replace", "path": "/spec", "value": new},
+        *more,
+    ]
+    path = path_of(plural, visit.namespace, visit.name)
+    return partial(visit.call, "PATCH", path, patch, content_type="application/json-patch+json")
+
+
+def warnings(trial: KubeResponse) -> list[str]:
+    return [f"Warning: {warning}" for warning in trial.warnings]
+
+
+def goes_ahead(visit: Visit, effects: Sequence[str]) -> bool:
+    """Reports whether a submitted change should be applied now.
+
+    It isn't applied if the user only asked for a preview. If the change has `effects`, the user must also
+    have confirmed them.
+    """
+    confirmed = visit.form.get("confirm") == confirmation(visit)
+    return "preview" not in visit.form and (confirmed or not effects)
+
+
+def confirmation(visit: Visit) -> str:
+    """Returns the value of the confirm button. It is a fingerprint of the form's non-empty fields.
+
+    If the user edits the form afterwards, the fingerprint no longer matches, and they have to confirm again.
+    """
+    filled = ((name, text) for name, text in visit.form.items() if text)
+    return fingerprint({name: text for name, text in filled if name.startswith(("spec.", "more."))})

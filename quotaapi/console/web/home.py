@@ -1,0 +1,63 @@
+"""Finds a user's home namespace, and remembers it in a cookie. Only users without cluster-wide access need
+one.
+
+Kubernetes can't list the namespaces in which a user has permissions. Instead, this module tries a few
+candidates, and the web UI asks the user if none of them works. The cookie is only a hint. It grants no
+access, and is ignored unless the user has permissions in that namespace.
+"""
+
+from typing import Final
+
+from aiohttp import web
+
+from apis.meta.types.names import dns1123_label
+from quotaapi.console.web.visit import Visit
+
+_KEEP_SECONDS: Final = 365 * 86400
+
+
+async def find_home(visit: Visit) -> None:
+    """Determines where the user has access, and records it in `visit`.
+
+    If they may list quotas in all namespaces, `visit.everywhere` is set. Otherwise `visit.home` is set to a
+    namespace in which they have permissions, or to "" if none is found.
+    """
+    visit.everywhere = await visit.may("list", "quotas")
+    visit.home = ""
+    if visit.everywhere:
+        return
+    chosen = visit.query.get("namespace", "") if visit.request.path == "/" else ""
+    remembered = visit.request.cookies.get(_cookie(visit), "")
+    shown = visit.namespace or visit.query.get("namespace", "")
+    for name in (chosen, remembered, visit.visitor.namespace, shown):
+        if await has_rights(visit, name):
+            visit.home = name
+            return
+
+
+async def has_rights(visit: Visit, namespace: str) -> bool:
+    """Reports whether the user may list Quotas or AppliedQuotas in a namespace.
+
+    Returns false if `namespace` isn't a valid name.
+    """
+    return not dns1123_label(namespace) and (
+        await visit.may("list", "appliedquotas", namespace)
+        or await visit.may("list", "quotas", namespace)
+    )
+
+
+def remember_home(visit: Visit, response: web.StreamResponse) -> None:
+    if visit.home and visit.home != visit.request.cookies.get(_cookie(visit)):
+        response.set_cookie(
+            _cookie(visit), visit.home, max_age=_KEEP_SECONDS, httponly=True, samesite="Strict"
+        )
+
+
+def _cookie(visit: Visit) -> str:
+    """Returns the name of the cookie that remembers the home namespace.
+
+    The name includes the namespace of the kubeconfig context, so that after switching contexts the user
+    starts in the new context's namespace.
+    """
+    context = visit.visitor.namespace
+    return "quotaapi-ui-home" + ("" if dns1123_label(context) else f"-{context}")

@@ -1,0 +1,230 @@
+"""Defines the columns for tables of objects that count against quotas.
+
+The columns that show amounts, such as CPUs and memory, are also used by other tables.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Final, TypeVar
+
+from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
+from apis.garden.v1beta1.metric_names import COST, canonical_metric, counts_as, measured
+from apis.meta.types.quantity import NANOS
+from quotaapi.console.charged import CLUSTER, ChargedObject
+from quotaapi.console.object_reader import ChargedObjects
+from quotaapi.console.web.models.tables import Cell, TableColumn, summed_column
+
+T = TypeVar("T")
+
+_PENDING: Final = "pending:"
+_MAX_SHOWN_AMOUNTS: Final = 4
+_MAX_SHOWN_PENDING: Final = 2
+_MAX_USUAL_METRICS: Final = 7
+_MAX_EXPORTED_METRICS: Final = 64
+_COUNTS: Final = ("shoots", "quotaclaims", "pods", "services", "persistentvolumeclaims")
+
+
+@dataclass(frozen=True, slots=True)
+class _Measure:
+    """A resource, such as CPUs, for which Shoots and pods use different metric names. `key` is the name that
+    Shoots use.
+    """
+
+    key: str
+    title: str
+
+    def covers(self, metric: str) -> bool:
+        return counts_as(metric, self.key)
+
+    def of(self, amounts: Mapping[str, int]) -> int:
+        return measured(amounts, self.key)
+
+
+_GPUS: Final = _Measure("gpu", "GPUs")
+_MEASURES: Final = (
+    _Measure(COST, "Cost"),
+    _GPUS,
+    _Measure("cpu", "CPUs"),
+    _Measure("memory", "Memory"),
+    _Measure("requests.storage", "Storage"),
+)
+_BINDING: Final = TableColumn[ChargedObject](
+    "binding", "Binding", lambda row: Cell(row.binding), shown=False
+)
+
+
+def charged_columns(
+    rows: Sequence[ChargedObject], currency: str = "", *, show_namespace: bool = True
+) -> list[TableColumn[ChargedObject]]:
+    """Returns the columns for a table of objects that count against quotas.
+
+    The name of an object's cluster is only shown if the objects are spread over several clusters.
+    """
+    running = amount_columns(rows, lambda row: row.running, currency)
+    pending = pending_columns(rows, lambda row: row.pending)
+    amounts = [*running, *pending]
+    shown = {column.key.removeprefix(_PENDING) for column in amounts if column.shown}
+    typed = any(row.type != CLUSTER for row in rows)
+    several = len({row.in_cluster for row in rows if not row.shoot} - {""}) > 1
+
+    def name(row: ChargedObject) -> Cell:
+        place = row.place if several or row.shoot else row.place.removeprefix(row.in_cluster)
+        kind = f"{row.type} of {row.workload}" if row.workload else row.type
+        about = [f"{kind} in {place.lstrip('/')}" if place else kind] if typed else []
+        about += [row.not_running.lower()] if row.not_running else []
+        about += ["being deleted"] if row.terminating else []
+        if row.type != CLUSTER and not any(_is_shown(metric, shown) for metric in row.amounts):
+            about += [
+                _amount_text(metric, row.amounts[metric]) for metric in _own_metrics(row.amounts)
+            ]
+        return Cell(row.name, link=row.link, note=" · ".join(about))
+
+    return [
+        TableColumn("name", "Name", name),
+        TableColumn("type", "Type", lambda row: Cell(row.type), shown=False),
+        TableColumn(
+            "project", "Namespace", lambda row: namespace_cell(row.namespace), shown=show_namespace
+        ),
+        TableColumn("owner", "Owner", lambda row: Cell(row.owner)),
+        TableColumn("place", "In", lambda row: Cell(row.place), shown=False),
+        *([_BINDING] if not rows or any(row.binding for row in rows) else ()),
+        *amounts,
+        TableColumn("expires", "Expires", lambda row: Cell(row.expires), "expiry"),
+    ]
+
+
+def first_order(found: ChargedObjects) -> str:
+    """Returns the default sort order for a table of objects: by expiration for clusters, and by size for
+    anything else.
+    """
+    if all(row.type == CLUSTER or row.expires for row in found.objects):
+        return "expires"
+    # If the list was truncated, only the largest objects by the metric from `largest_by` are certain to be in
+    # it.
+    return f"-{_GPUS.key if found.cut else main_measure(row.running for row in found.objects)}"
+
+
+def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
+    """Chooses the metric by which to rank objects.
+
+    That is `cost` if any object has a cost. Otherwise it is `gpu` if any object uses GPUs, and `cpu` if none
+    does.
+    """
+    metrics = {metric for by_metric in amounts for metric, nanos in by_metric.items() if nanos}
+    return next(
+        (key for key in (COST, _GPUS.key) if any(counts_as(m, key) for m in metrics)), "cpu"
+    )
+
+
+def largest_by(query: Mapping[str, str], key: str) -> str:
+    """Returns the metric by which the server picks the largest objects, if there are too many to read them
+    all.
+
+    `key` identifies the table. If the user has sorted that table by a metric, that metric is returned. The
+    default is `gpu`, because few objects have GPUs. Picking by another metric could miss all of those
+    objects, and the table would lose its GPU column.
+    """
+    column = query.get(f"{key}-sort", "").removeprefix("-")
+    return canonical_metric(column.removeprefix(_PENDING)) or _GPUS.key
+
+
+def amount_columns(
+    rows: Sequence[T],
+    amounts: Callable[[T], Mapping[str, int]],
+    currency: str,
+    total: Mapping[str, int] | None = None,
+) -> list[TableColumn[T]]:
+    """Returns a table column for each metric that the rows use.
+
+    The standard resources, such as CPUs and memory, come first, followed by the most common other metrics.
+    Only the first few columns are displayed, and the rest appear only in the CSV export. If you pass the
+    `total` that the server computed, each column shows a total too.
+    """
+    by_row = {id(row): amounts(row) for row in rows}
+    metrics = Counter(metric for nanos in by_row.values() for metric in _own_metrics(nanos))
+    usual = [measure for measure in _MEASURES if any(map(measure.covers, metrics))]
+    others = [
+        _Measure(metric, metric_title(metric, metrics))
+        for metric, _ in metrics.most_common(_MAX_EXPORTED_METRICS)
+        if not any(measure.covers(metric) for measure in usual)
+    ]
+
+    def column(number: int, measure: _Measure) -> TableColumn[T]:
+        nanos = {key: measure.of(of_row) for key, of_row in by_row.items()}
+        unit = replace(_unit_of(measure.key, nanos.values()), currency=currency)
+        summed = None if total is None else measure.of(total)
+        found = summed_column(
+            measure.key, measure.title, unit, rows, lambda row: nanos[id(row)], summed
+        )
+        is_among_first = number < max(_MAX_SHOWN_AMOUNTS, len(usual))
+        return replace(found, shown=is_among_first and not measure.key.startswith("limits."))
+
+    others.sort(key=lambda measure: measure.key.startswith("limits."))
+    return [column(number, measure) for number, measure in enumerate((*usual, *others))]
+
+
+def pending_columns(
+    rows: Sequence[T],
+    amounts: Callable[[T], Mapping[str, int]],
+    total: Mapping[str, int] | None = None,
+) -> list[TableColumn[T]]:
+    """Returns the columns for the usage of pending objects, which count against quotas but aren't running
+    yet.
+
+    There is no cost column, because pending objects cost nothing.
+    """
+    usual = {measure.key for measure in _MEASURES}
+    columns = [column for column in amount_columns(rows, amounts, "", total) if column.key != COST]
+    return [
+        replace(
+            column,
+            key=_PENDING + column.key,
+            title=f"Pending {metric_noun(column.key)}",
+            shown=column.key in usual and number < _MAX_SHOWN_PENDING,
+            style="pending",
+        )
+        for number, column in enumerate(columns)
+    ]
+
+
+def main_metrics(metrics: Collection[str], restricted: Collection[str]) -> list[str]:
+    """Chooses the metrics that get a column in a table, in the same order as `amount_columns`.
+
+    The standard resources, such as CPUs and memory, always get a column. If that leaves space, it is filled
+    with metrics from `restricted`. These are the metrics that have a limit or a budget.
+    """
+    usual = [metric for measure in _MEASURES for metric in metrics if measure.covers(metric)]
+    others = [metric for metric in metrics if metric in restricted and metric not in usual]
+    wanted = [*usual, *others] or list(metrics)
+    return wanted[: max(_MAX_SHOWN_AMOUNTS, min(len(usual), _MAX_USUAL_METRICS))]
+
+
+def _own_metrics(amounts: Iterable[str]) -> list[str]:
+    """Returns the metric names, excluding metrics such as `pods` that only count the object itself."""
+    return [
+        metric for metric in amounts if metric not in _COUNTS and not metric.startswith("count/")
+    ]
+
+
+def _is_shown(metric: str, keys: set[str]) -> bool:
+    return metric in keys or any(
+        measure.key in keys and measure.covers(metric) for measure in _MEASURES
+    )
+
+
+def _amount_text(metric: str, nanos: int) -> str:
+    unit = _unit_of(metric, [nanos])
+    return f"{metric_title(metric)}: {unit.text(nanos)} {unit.name}".strip()
+
+
+def namespace_cell(name: str) -> Cell:
+    return Cell(name, link=f"/namespaces/{name}")
+
+
+def _unit_of(metric: str, amounts: Iterable[int]) -> PlainUnit:
+    """Returns the display unit of a metric. An unknown metric is treated as a size if all of its amounts are
+    whole MiB.
+    """
+    in_bytes = "/" in metric and all(nanos % (2**20 * NANOS) == 0 for nanos in amounts)
+    return PlainUnit.of(metric, in_bytes=in_bytes)

@@ -1,0 +1,62 @@
+"""Describes the effects of a change to a quota, so that an administrator can confirm them.
+
+Limits that are already exceeded and budgets that are already spent aren't mentioned here, because the server
+warns about those itself.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from apis.garden.v1beta1.budget import WhenSpent, period_of, when_spent_of
+from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota, RawQuotaSpec
+from apis.meta.unstructured import own_namespace
+from apis.meta.values import ReadOnlyObject
+from quotaapi.console.limits import when_spent_text
+from quotaapi.console.web.models.form_fields import selector_text
+
+
+def consequences(
+    old: RawQuota, new: RawQuota, usages: Sequence[RawAppliedQuota] | None
+) -> Iterator[str]:
+    """Yields a sentence for each way in which an edit makes a Quota stricter.
+
+    `old` is the Quota before the edit, and `new` is the Quota after it, which must be valid. `usages` are the
+    AppliedQuotas of the namespaces that use the quota, or None if the user may not read them.
+    """
+    before = selector_text(old["spec"])
+    after = selector_text(new["spec"])
+    if before != after:
+        yield (
+            f"The labels change from {before} to {after}. "
+            "The usage of newly selected namespaces counts immediately, even if it exceeds the limits."
+        )
+    if usages is None or usages:
+        yield from _for_clusters(old["spec"], new["spec"], usages)
+    if "budget" in old["spec"] and period_of(new, "spec") is Period.ONCE is not period_of(
+        old, "spec"
+    ):
+        yield "The budget will never renew, and the spending of earlier periods counts too."
+    yield from when_spent_consequences(old, new)
+
+
+def when_spent_consequences(old: ReadOnlyObject, new: RawQuota) -> Iterator[str]:
+    """Yields a warning if an edit lets the quota stop workloads once its budget is spent.
+
+    This can happen, for example, when the quota's action is switched to Deny.
+    """
+    if when_spent_of(new) not in (WhenSpent.REFUSE, when_spent_of(old)):
+        yield when_spent_text(new)
+
+
+def _for_clusters(
+    old: RawQuotaSpec, new: RawQuotaSpec, usages: Sequence[RawAppliedQuota] | None
+) -> Iterator[str]:
+    days = new.get("clusterLifetimeDays")
+    before = old.get("clusterLifetimeDays")
+    if days and (before is None or days < before):
+        where = ", ".join(map(own_namespace, usages)) if usages else "all bound namespaces"
+        yield f"Existing clusters will be deleted once they are {days} days old, in {where}."
+    types = new.get("machineTypes")
+    allowed = old.get("machineTypes")
+    if types is not None and (allowed is None or set(allowed) - set(types)):
+        yield f"Clusters can only add machines of these types: {', '.join(types)}."

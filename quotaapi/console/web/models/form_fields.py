@@ -1,0 +1,268 @@
+"""Converts between form fields and API objects.
+
+Each form field is named after its path in the object, such as `spec.metrics[cpu]`, so that the causes in an
+API error point directly at form fields.
+
+Most validation is left to the API. Names, amounts, numbers and dates are validated here, because the API's
+messages about them are hard to read: they quote regular expressions and type names.
+"""
+
+import secrets
+from collections.abc import Container, Iterable, Mapping
+from datetime import date
+from typing import Final
+
+from apis.garden.v1beta1.amounts import parsed_nanos, readable
+from apis.garden.v1beta1.budget import budget_metrics
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.metric_names import COST, METRICS, canonical_name
+from apis.meta.types.names import MAX_SUBDOMAIN, dns1123_subdomain
+from apis.meta.types.quantity import nanos_of
+from apis.meta.types.selectors import LabelSelector, label_selector_object
+from apis.meta.values import Object, ReadOnlyObject
+from quotaapi.console.calls import NAME_RULE, ConsoleError
+from quotaapi.console.web.models.budget_fields import budget_form, with_budget
+
+Form = Mapping[str, str]
+
+_QUOTA_NUMBERS: Final = ("clusterLifetimeDays", "warnAtPercent")
+_QUOTA_FIELDS: Final = ("scope", "metrics", "machineTypes", "contact", *_QUOTA_NUMBERS)
+_SELECTOR: Final = "spec.namespaceSelector"
+PARENT: Final = "spec.parentRef"
+_MACHINE_TYPES: Final = "spec.machineTypes"
+_ALL_NAMESPACES: Final = "*"
+"""Represents the empty selector, which matches all namespaces. An empty form field means that there is no selector."""
+_MAX_DIGITS: Final = 18
+MORE_METRICS: Final = tuple((f"more.{row}.metric", f"more.{row}.limit") for row in (1, 2, 3))
+"""Pairs of form fields (metric and limit) for entering limits that don't have a dedicated field."""
+TEAM_METRICS: Final = {
+    "requests.cpu": "The CPU requests of all pods.",
+    "requests.memory": "The memory requests of all pods, such as 200Gi.",
+    "requests.nvidia.com/gpu": "Requests for nvidia.com/gpu.",
+    "requests.storage": "The size of all volume claims, such as 1Ti.",
+    "pods": "Finished pods don't count.",
+    "services.loadbalancers": "Services of type LoadBalancer.",
+    COST: "The hourly cost of all workloads.",
+}
+"""The metrics that the form offers for a quota with a namespace selector, each with its help text."""
+
+
+def integer(text: str) -> int | str:
+    """Returns the text as a number if it is one, and otherwise unchanged."""
+    return int(text) if text.isdecimal() and len(text) <= _MAX_DIGITS else text
+
+
+def quota_spec(form: Form, stored: ReadOnlyObject) -> Object:
+    """Builds a quota's spec from a submitted form. Raises ConsoleError for invalid input.
+
+    `stored` is the quota's current spec. Any of its fields that aren't in the form are kept. Its namespace
+    selector is also kept as it is, unless the user edited it.
+    """
+    spec = {name: value for name, value in stored.items() if name not in _QUOTA_FIELDS}
+    spec |= {"scope": form.get("spec.scope", ""), "metrics": _quota_metrics(form)}
+    if _SELECTOR in form and form[_SELECTOR] != (selector_text(stored) or None):
+        spec["namespaceSelector"] = _selector(form[_SELECTOR])
+    if form.get(PARENT):
+        if (parent := parent_in(form)) is None:
+            raise ConsoleError.at(PARENT, "Enter a quota as namespace/name")
+        spec["parentRef"] = {"namespace": parent[0], "name": parent[1]}
+    for name in _QUOTA_NUMBERS:
+        if text := form.get(f"spec.{name}"):
+            spec[name] = _whole_number(f"spec.{name}", text)
+    if text := form.get("spec.contact"):
+        spec["contact"] = text
+    # Deny is the default, so the form adds it only to replace another action.
+    action = form.get("spec.action") or stored.get("action", "")
+    if action and (action != Action.DENY or "action" in stored):
+        spec["action"] = action
+    ticked = _indexed(form, _MACHINE_TYPES)
+    text = form.get(_MACHINE_TYPES, "")
+    if ticked or text:
+        types = {*ticked, *map(str.strip, text.split(","))} - {""}
+        unchanged = types == set(stored.get("machineTypes", [""]))
+        spec["machineTypes"] = stored["machineTypes"] if unchanged else sorted(types)
+    spec = with_budget(spec, form)
+    _check_amounts(spec["metrics"], "spec.metrics")
+    _check_amounts(budget_metrics(spec), "spec.budget.metrics")
+    return spec
+
+
+def parent_in(form: Form) -> tuple[str, str] | None:
+    """Returns the namespace and name of the parent quota in the form, or None unless the field contains both."""
+    namespace, _, name = form.get(PARENT, "").partition("/")
+    return None if dns1123_subdomain(namespace) or dns1123_subdomain(name) else (namespace, name)
+
+
+def selector_text(spec: ReadOnlyObject) -> str:
+    """Formats a quota's namespace selector in the syntax of `kubectl -l`. Returns "" if it has none."""
+    if "namespaceSelector" not in spec:
+        return ""
+    return str(LabelSelector.of_object(spec["namespaceSelector"])) or _ALL_NAMESPACES
+
+
+def _selector(text: str) -> Object:
+    if not text.strip():
+        raise ConsoleError.at(_SELECTOR, f"Enter a label, or {_ALL_NAMESPACES} for all namespaces")
+    try:
+        return {} if text == _ALL_NAMESPACES else label_selector_object(text)
+    except ValueError as error:
+        advice = "Write labels as team=blue, or as team in (blue,green), separated by commas"
+        raise ConsoleError.at(_SELECTOR, advice) from error
+
+
+def _quota_metrics(form: Form) -> dict[str, str]:
+    """Returns all limits in the form, from both the dedicated fields and the rows for other metrics."""
+    metrics = _indexed(form, "spec.metrics")
+    for name_field, limit_field in MORE_METRICS:
+        name = form.get(name_field, "")
+        limit = form.get(limit_field, "")
+        if name in metrics:
+            raise ConsoleError.at(name_field, f"{name} already has a limit")
+        if name and limit:
+            metrics[name] = limit
+        elif name or limit:
+            empty = limit_field if name else name_field
+            raise ConsoleError.at(empty, "Enter both a metric and its limit, or neither")
+    return metrics
+
+
+def quota_form(spec: ReadOnlyObject, offered: Container[str] = ()) -> dict[str, str]:
+    """Returns the form field values for a quota's spec.
+
+    `offered` contains the machine types that have a checkbox in the form. The quota's other machine types go
+    into a text field.
+    """
+    names = ("scope", "action", "contact", *_QUOTA_NUMBERS)
+    form = {f"spec.{name}": str(spec.get(name, "")) for name in names}
+    if (types := spec.get("machineTypes")) is not None:
+        form |= {f"{_MACHINE_TYPES}[{name}]": "on" for name in types if name in offered}
+        # An empty list allows no type, but an empty field allows all.
+        form[_MACHINE_TYPES] = (
+            ", ".join(name for name in types if name not in offered) if types else ","
+        )
+    if "namespaceSelector" in spec:
+        form[_SELECTOR] = selector_text(spec)
+    return form | _metric_fields(spec.get("metrics", {}), "spec.") | budget_form(spec)
+
+
+def name_in(form: Form, field: str) -> str:
+    """Returns the namespace or object name that was entered in a field. Raises ConsoleError if it's missing
+    or invalid.
+    """
+    name = form.get(field, "")
+    if dns1123_subdomain(name):
+        raise ConsoleError.at(
+            field, f'"{name[:MAX_SUBDOMAIN]}" {NAME_RULE}' if name else "This is required"
+        )
+    return name
+
+
+def day_in(text: str, field: str) -> date:
+    """Returns the date that was entered in a field. Raises ConsoleError."""
+    try:
+        return date.fromisoformat(text)
+    except ValueError:
+        raise ConsoleError.at(field, "Enter a date") from None
+
+
+def _whole_number(field: str, text: str) -> int:
+    if isinstance(number := integer(text), str):
+        raise ConsoleError.at(field, "Enter a whole number")
+    return number
+
+
+def _check_amounts(given: Mapping[str, str], path: str) -> None:
+    """Raises ConsoleError if any amount is negative or isn't a valid quantity. The error has a cause for each
+    such amount.
+    """
+    if causes := [
+        {"field": f"{path}[{name}]", "message": "Enter an amount such as 20, 0.5 or 200Gi"}
+        for name, text in given.items()
+        if (nanos := parsed_nanos(text)) is None or nanos < 0
+    ]:
+        raise ConsoleError("An amount is not valid.", 422, causes)
+
+
+def name_suffix() -> str:
+    """Returns a random suffix for the name of a new object.
+
+    The suffix is stored in the form. If the form is submitted twice, the name is the same both times, so only
+    one object is created. With `generateName`, there would be two.
+    """
+    return secrets.token_hex(3)
+
+
+def amounts(form: Form) -> dict[str, int]:
+    """Returns the amounts in the form's `metrics[NAME]` fields, in nanos. Raises ConsoleError if there are
+    none or one is invalid.
+    """
+    if not (given := _indexed(form, "metrics")):
+        raise ConsoleError("Enter at least one amount.", 422)
+    _check_amounts(given, "metrics")
+    return {name: nanos_of(text) for name, text in given.items()}
+
+
+def terms(form: Form, prefix: str = "") -> Object:
+    """Reads the terms of a quota request (amounts, budget, lifetime and end date) from a form.
+
+    `prefix` is "spec." in the form that creates a request, and empty in the form that grants one. Raises
+    ConsoleError for invalid input.
+    """
+    found: Object = {"metrics": _indexed(form, f"{prefix}metrics")}
+    if budget := _indexed(form, f"{prefix}budget.metrics"):
+        found["budget"] = {"metrics": budget}
+    if days := form.get(f"{prefix}additionalLifetimeDays"):
+        found["additionalLifetimeDays"] = _whole_number(f"{prefix}additionalLifetimeDays", days)
+    if day := form.get(f"{prefix}until"):
+        found["until"] = f"{day_in(day, f'{prefix}until')}T23:59:59Z"
+    _check_amounts(found["metrics"], f"{prefix}metrics")
+    _check_amounts(budget, f"{prefix}budget.metrics")
+    return found
+
+
+def terms_form(given: Object) -> dict[str, str]:
+    return _metric_fields(given.get("metrics", {}), "") | {
+        **{f"budget.metrics[{name}]": amount for name, amount in budget_metrics(given).items()},
+        "additionalLifetimeDays": str(given.get("additionalLifetimeDays", "")),
+        "until": given.get("until", "").partition("T")[0],
+    }
+
+
+def metric_hints(named: Iterable[str], volume_classes: Iterable[str]) -> dict[str, str]:
+    """Returns the metrics that a quota's form offers. Each metric maps to help text about its meaning and
+    unit.
+
+    `named` contains the metrics that the quota already uses. The form offers these, and all Shoot metrics. If
+    the quota uses an alias for a metric, so does the form.
+    """
+    names = {canonical_name(name): name for name in named}
+    stems = tuple(metric.name.removesuffix("<class>") for metric in METRICS if metric.classed)
+    of_volumes = (name for name in names if name.startswith(stems) and "/" not in name)
+    classes = sorted({*volume_classes, *(name.partition(".")[2] for name in of_volumes)} - {""})
+    hints = {}
+    for metric in sorted(METRICS, key=lambda metric: metric.classed):
+        example = ", such as 200Gi" if metric.format == "BinarySI" else ""
+        for volume_class in classes if metric.classed else [""]:
+            name = metric.name.replace("<class>", volume_class)
+            hints[names.get(name, name)] = (
+                "number of clusters" if name == "shoots" else metric.doc
+            ) + example
+    return {name: "" for name in sorted(names.values()) if name not in hints} | hints
+
+
+def _indexed(form: Form, path: str) -> dict[str, str]:
+    """Returns the values of the non-empty form fields named `path[KEY]`, by key."""
+    start = f"{path}["
+    return {
+        name[len(start) : -1]: text
+        for name, text in form.items()
+        if name.startswith(start) and text
+    }
+
+
+def _metric_fields(metrics: Mapping[str, str], prefix: str) -> dict[str, str]:
+    fields = {}
+    for name, amount in metrics.items():
+        text = readable(name, amount)
+        fields[f"{prefix}metrics[{name}]"] = amount if text.startswith("~") else text
+    return fields

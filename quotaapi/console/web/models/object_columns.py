@@ -1,0 +1,99 @@
+"""Defines the columns for tables of quota requests and bindings."""
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from apis.garden.v1beta1.common import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition
+from apis.garden.v1beta1.secretbindings import secret_of
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.meta.unstructured import own_namespace, text_at
+from apis.meta.values import Object, ReadOnlyObject
+from quotaapi.console.display import with_end
+from quotaapi.console.grant_effects import more_text
+from quotaapi.console.names import full_name, quota_name_of
+from quotaapi.console.web.models.columns import namespace_cell
+from quotaapi.console.web.models.tables import Cell, TableColumn
+
+_PHASE_LEVELS: Final = {"Pending": "near", "Granted": "ok", "Denied": "over"}
+_ENFORCEMENT: Final = {
+    "True": Cell("Enforced", level="ok"),
+    "False": Cell("Not enforced", level="over"),
+    "Unknown": Cell("May not be enforced", level="near"),
+}
+
+
+def _request_name(request: RawQuotaRequest) -> Cell:
+    name = full_name(request)
+    return Cell(name, link=f"/requests/{name}", note=request["status"].get("requestedBy", ""))
+
+
+def _terms(terms: ReadOnlyObject, currency: str) -> str:
+    return with_end(more_text(terms, currency), terms)
+
+
+def _decision(request: RawQuotaRequest, currency: str) -> Cell:
+    phase = request["status"]["phase"]
+    granted = request["status"].get("granted", {})
+    return Cell(phase, note=_terms(granted, currency), level=_PHASE_LEVELS.get(phase, ""))
+
+
+def _binding_name(binding: Object) -> Cell:
+    ended = "deletionTimestamp" in binding["metadata"]
+    return Cell(binding["metadata"]["name"], note="Access ended" if ended else "")
+
+
+def _exported(title: str, *path: str) -> TableColumn[Any]:
+    """Returns a column that only appears in the CSV export.
+
+    Use it for a field that the web UI shows as a note inside another cell, because notes aren't exported.
+    """
+    return TableColumn(path[-1], title, lambda row: Cell(text_at(row, *path)), shown=False)
+
+
+def enforcement(quota: RawAnyQuota) -> Cell:
+    """Returns the badge for the condition `Enforced`. It is empty for a quota without a selector."""
+    condition = enforced_condition(quota)
+    if condition and condition.get("reason") == NO_LIMITS:
+        return Cell("Only counts")
+    if condition and condition.get("reason") == QUOTA_ONLY_WARNS:
+        return Cell("Only warns")
+    if condition and condition.get("reason") == CANNOT_EVICT:
+        return Cell("Cannot evict", level="near")
+    return _ENFORCEMENT[condition["status"]] if condition else Cell()
+
+
+def request_columns(currency: str) -> Sequence[TableColumn[RawQuotaRequest]]:
+    return (
+        TableColumn("name", "Request", _request_name),
+        _exported("Requested by", "status", "requestedBy"),
+        TableColumn(
+            "created",
+            "Created",
+            lambda request: Cell(request["metadata"]["creationTimestamp"]),
+            "time",
+        ),
+        TableColumn("quota", "Quota", lambda request: Cell(quota_name_of(request)), shown=False),
+        TableColumn(
+            "terms",
+            "Requested",
+            lambda request: Cell(_terms(request["spec"], currency), note=quota_name_of(request)),
+        ),
+        TableColumn("reason", "Reason", lambda request: Cell(request["spec"]["reason"]), "prose"),
+        TableColumn("phase", "Decision", lambda request: _decision(request, currency)),
+        TableColumn(
+            "granted",
+            "Granted",
+            lambda request: Cell(_decision(request, currency).note),
+            shown=False,
+        ),
+        _exported("Decided by", "status", "decidedBy"),
+    )
+
+
+BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
+    TableColumn("project", "Namespace", lambda binding: namespace_cell(own_namespace(binding))),
+    TableColumn("name", "Binding", _binding_name),
+    TableColumn("account", "Account", lambda binding: Cell("/".join(secret_of(binding)))),
+    _exported("Access ended", "metadata", "deletionTimestamp"),
+)

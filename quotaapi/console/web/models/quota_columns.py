@@ -1,0 +1,113 @@
+"""Defines the columns for the list of quotas. The amounts include pending pods, because those count against
+the limits too.
+"""
+
+from collections.abc import Sequence
+from decimal import Decimal
+from functools import partial
+
+from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
+from apis.garden.v1beta1.bill_outlook import MEASURES
+from apis.garden.v1beta1.metric_names import counts_as
+from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
+from apis.garden.v1beta1.wire.quota import RawQuota
+from quotaapi.console.fullness import Fullness
+from quotaapi.console.limits import is_shared
+from quotaapi.console.names import namespace_and_name
+from quotaapi.console.reader import QuotaKey
+from quotaapi.console.web.models.form_fields import selector_text
+from quotaapi.console.web.models.object_columns import enforcement
+from quotaapi.console.web.models.tables import Cell, Gauge, TableColumn, budget_cell, budget_column
+
+
+def _name(row: Fullness) -> Cell:
+    return Cell(row.name, link=f"/quotas/{row.name}", note=_applies_to(row))
+
+
+def _applies_to(row: Fullness) -> str:
+    labels = selector_text(row.source["spec"])
+    text = {"": "its bound namespaces", "*": "all namespaces"}.get(labels, labels)
+    if parent := parent_of(row.source):
+        text = f"{text} within {'/'.join(parent)}"
+    return text if is_shared(row.source) else f"{text}, each separately"
+
+
+def _measure_cell(measure: str, row: Fullness) -> Cell:
+    limits = [limit for limit in row.limits if counts_as(limit.metric, measure)]
+    if not limits:
+        return Cell()
+    limit = max(limits, key=lambda limit: limit.percent)
+    unit = PlainUnit.of(measure)
+    hard = unit.text(limit.limit.nanos)
+    if not row.measured:
+        return Cell(f"up to {hard}", Decimal(0))
+    level = limit.level if limit.used_nanos else "ok"
+    gauge = Gauge(limit.percent, level, hard)
+    return Cell(unit.text(limit.used_nanos), unit.number(limit.used_nanos), gauge=gauge)
+
+
+def _other_cell(row: Fullness) -> Cell:
+    """Returns the cell in the "Other limits" column, which covers the limits that have no column of their
+    own.
+
+    The cell shows whichever of those limits has the highest usage. The column is sorted by percentage,
+    because the limits have different units.
+    """
+    others = [
+        limit
+        for limit in row.limits
+        if not any(counts_as(limit.metric, measure) for measure in MEASURES)
+    ]
+    if not others:
+        return Cell()
+    limit = max(others, key=lambda limit: limit.percent)
+    note = metric_noun(limit.name)
+    if not row.measured:
+        return Cell(f"up to {limit.hard}", Decimal(0), note=note)
+    gauge = Gauge(limit.percent, limit.level, limit.hard)
+    return Cell(limit.used, Decimal(limit.percent), note=note, gauge=gauge)
+
+
+def _budget(row: Fullness) -> Cell:
+    if not (row.budgets and row.measured):
+        return Cell()
+    budget = min(row.budgets, key=lambda budget: budget.urgency())
+    level = "near" if budget.falls_short and budget.level == "ok" else budget.level
+    return budget_cell(budget.use, budget.period, level)
+
+
+def _measure_column(measure: str) -> TableColumn[Fullness]:
+    unit = PlainUnit.of(measure).name
+    cell = partial(_measure_cell, measure)
+    return TableColumn(measure, metric_title(measure), cell, "number", unit, style="gauged")
+
+
+def quota_columns(currency: str) -> list[TableColumn[Fullness]]:
+    """Returns the columns of the list of quotas."""
+
+    def contact(row: Fullness) -> Cell:
+        return Cell(row.source["spec"].get("contact", ""))
+
+    return [
+        TableColumn("name", "Quota", _name),
+        TableColumn("selects", "Applies to", lambda row: Cell(_applies_to(row)), shown=False),
+        *map(_measure_column, MEASURES),
+        TableColumn("other", "Other limits", _other_cell, "number", style="gauged"),
+        budget_column(_budget, currency),
+        TableColumn("enforced", "Enforcement", lambda row: enforcement(row.source)),
+        TableColumn("contact", "Contact", contact, shown=False),
+    ]
+
+
+def in_tree_order(quotas: Sequence[RawQuota]) -> list[RawQuota]:
+    """Sorts Quotas by name, with each parent quota followed by its descendants."""
+    parents = {namespace_and_name(quota): parent_of(quota) for quota in quotas}
+
+    def path(quota: RawQuota) -> list[QuotaKey]:
+        keys = [namespace_and_name(quota)]
+        # Parent references aren't validated, so they can form a cycle.
+        while len(keys) < MAX_DEPTH and (parent := parents.get(keys[0])):
+            keys.insert(0, parent)
+        return keys
+
+    return sorted(quotas, key=path)

@@ -1,0 +1,45 @@
+"""Reads the daily spending that budget charts display."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from datetime import timedelta
+
+from admission.quota.history import KEPT_DAYS
+from apis.garden.v1beta1.common import quota_of
+from quotaapi.console.bills import BillQuery, read_bill
+from quotaapi.console.calls import if_readable
+from quotaapi.console.limits import AppliedBudget
+from quotaapi.console.names import namespace_and_name
+from quotaapi.console.periods import DayRange
+from quotaapi.console.web.models.budget_chart import BudgetChart, budget_chart
+from quotaapi.console.web.visit import Visit
+
+
+async def of_budgets(
+    visit: Visit, budgets: Iterable[AppliedBudget], namespace: str = ""
+) -> list[BudgetChart]:
+    """Returns a chart for each budget.
+
+    If the user may not read a quota's whole bill, the chart only shows the spending of `namespace`.
+    """
+    return [await _chart(visit, budget, namespace) for budget in budgets]
+
+
+async def _chart(visit: Visit, budget: AppliedBudget, namespace: str) -> BudgetChart:
+    today = budget.now.date()
+    period = budget.period.around(today)
+    # A shared budget is read from the Quota itself, unless one of its AppliedQuotas is more recent.
+    is_applied = "quotaRef" in budget.quota["spec"]
+    query = BillQuery(
+        DayRange(period[0] if period else today - timedelta(KEPT_DAYS), today),
+        quota=quota_of(budget.quota) if is_applied else namespace_and_name(budget.quota),
+        namespace=budget.namespace,
+        metrics=(budget.metric,),
+    )
+    bill = await if_readable(read_bill(visit, query, past=True))
+    if namespace and (bill is None or bill.namespace not in ("", namespace)):
+        bill = await if_readable(read_bill(visit, replace(query, namespace=namespace), past=True))
+    if bill is None:
+        return budget_chart(budget, None)
+    days = {day: amounts.get(budget.metric, 0) for day, amounts in bill.days.items()}
+    return budget_chart(budget, days, bill.namespace if budget.shared else "")

@@ -1,0 +1,47 @@
+"""Reads the effects of quota enforcement on workloads: recent refusals and upcoming evictions."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
+from quotaapi.console.calls import if_readable
+from quotaapi.console.evictions import MAX_PODS, Eviction, read_evictions
+from quotaapi.console.refusals import Refusal, RefusalQuery, read_refusals
+from quotaapi.console.web.models.detail_columns import eviction_columns, refusal_columns
+from quotaapi.console.web.models.tables import Table, table
+from quotaapi.console.web.visit import Visit
+
+_MAX_REFUSALS: Final = 1000
+
+
+async def refusals(visit: Visit, query: RefusalQuery) -> Table[Refusal] | None:
+    """Returns a table of the refusals in the last seven days, newest first, or None if the user may not read them."""
+    rows = await if_readable(read_refusals(visit, query, limit=_MAX_REFUSALS + 1))
+    if rows is None:
+        return None
+    cut_off = f"Only the latest {_MAX_REFUSALS:,} rows are shown. To list all of them, run kubectl quota refusals."
+    return table(
+        "refusals",
+        refusal_columns(visit.clock().date(), namespace=not query.namespace),
+        rows[:_MAX_REFUSALS],
+        visit.query,
+        order="-last",
+        cut_off=cut_off if len(rows) > _MAX_REFUSALS else "",
+    )
+
+
+async def evictions(
+    visit: Visit, quotas: Iterable[RawAnyQuota], *, namespace: bool
+) -> Table[Eviction]:
+    """Returns a table of the pods that the given Quotas or AppliedQuotas will evict, earliest first.
+
+    The table has a namespace column if `namespace` is true.
+    """
+    found = await read_evictions(visit, quotas)
+    cut_off = (
+        ""
+        if found.complete
+        else f"More pods will be evicted. Only {MAX_PODS} are shown for each quota."
+    )
+    columns = eviction_columns(namespace=namespace)
+    return table("evictions", columns, found.pods, visit.query, order="time", cut_off=cut_off)

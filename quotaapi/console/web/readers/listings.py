@@ -1,0 +1,42 @@
+"""Lists of objects that are shared by several views."""
+
+from collections.abc import Container, Sequence
+
+from apis.garden.v1beta1.quotarequest_conditions import PENDING
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from quotaapi.console.object_reader import CLUSTERS, ObjectQuery, listing
+from quotaapi.console.web.models.object_columns import request_columns
+from quotaapi.console.web.models.tables import Table, table
+from quotaapi.console.web.visit import Visit
+
+
+async def users_of_bindings(
+    visit: Visit, namespace: str, names: Container[str]
+) -> tuple[int, int] | None:
+    """Counts the clusters and the claims that use the named bindings.
+
+    Returns None if the user may not list them, or if there are too many to read.
+
+    The cap on the number of objects protects the form that ends a team's access. Without the cap, the team
+    could create so many objects that the form would time out.
+    """
+    bound = ObjectQuery("claims", "quotaclaims", ("secretBindingRef.name!=",))
+    shoots, claims = [await listing(visit, query, namespace) for query in (CLUSTERS, bound)]
+    if not (shoots and claims and shoots.complete and claims.complete):
+        return None
+    clusters, others = (
+        sum(item.get("binding") in names for item in result.items) for result in (shoots, claims)
+    )
+    return clusters, others
+
+
+def table_of_requests(visit: Visit, requests: Sequence[RawQuotaRequest]) -> Table[RawQuotaRequest]:
+    """Returns a table of QuotaRequests. By default, pending requests come first, and each group is sorted
+    newest first.
+    """
+
+    def order(request: RawQuotaRequest) -> tuple[bool, str]:
+        return request["status"]["phase"] == PENDING, request["metadata"]["creationTimestamp"]
+
+    rows = sorted(requests, key=order, reverse=True)
+    return table("requests", request_columns(visit.currency), rows, visit.query)

@@ -1,0 +1,211 @@
+"""Renders views as HTML. The templates escape every value, and replace invisible characters with visible codes."""
+
+import logging
+import shlex
+from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from typing import Final, TypeVar, cast
+
+from aiohttp import web
+from jinja2 import Environment, PackageLoader, StrictUndefined
+
+from admission.quota.usage import encode
+from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
+from apis.garden.v1beta1.budget import unit_of
+from apis.garden.v1beta1.common import enforced_condition, some_names
+from apis.garden.v1beta1.meter_status import ready_condition
+from apis.garden.v1beta1.metric_names import COST, canonical_metric, canonical_name
+from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.secretbindings import secret_of
+from apis.garden.v1beta1.wire.quota import RawQuota
+from apis.garden.v1beta1.workers import MAX_MACHINES
+from apis.meta.types.times import parse_rfc3339
+from quotaapi.console import reader
+from quotaapi.console.bill_values import InUse
+from quotaapi.console.bills import PRESENT, BillQuery, read_bill
+from quotaapi.console.calls import ConsoleError, WriteUnconfirmed, if_allowed, if_readable
+from quotaapi.console.display import (
+    amounts_words,
+    day_text,
+    relative_time,
+    visible,
+    why_not_enforced,
+)
+from quotaapi.console.faults import faults
+from quotaapi.console.grant_effects import more_text
+from quotaapi.console.limits import (
+    applied_budgets,
+    declared_budgets,
+    is_requestable,
+    tightest_budgets,
+    when_spent_text,
+)
+from quotaapi.console.names import full_name, quota_name_of
+from quotaapi.console.reads import ListRead
+from quotaapi.console.web.home import find_home
+from quotaapi.console.web.models.detail_columns import state_badge
+from quotaapi.console.web.models.fitting import machine_facts
+from quotaapi.console.web.models.form_fields import selector_text
+from quotaapi.console.web.models.object_columns import enforcement
+from quotaapi.console.web.models.price_fields import labels_text
+from quotaapi.console.web.models.selections import MAX_NAMED
+from quotaapi.console.web.visit import Screen, ViewFunction, Visit
+from quotaapi.kube.errors import KubeError
+
+T = TypeVar("T")
+
+NOTICE: Final = web.AppKey("notice", str)
+
+_LOG: Final = logging.getLogger(__name__)
+
+
+async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
+    """Runs a view and returns its HTML, or an error page if the view fails."""
+    user = ""
+    try:
+        user = await visit.user()
+        await find_home(visit)
+        visit.sees_meters = await visit.may("list", "meters")
+        visit.sees_quotas = visit.everywhere or await visit.may("create", "quotas", visit.home)
+        visit.has_profiles = await reader.has_profiles(visit)
+        visit.currency = await _currency(visit)
+        # Rendering can fail too, because templates draw the charts and compute the cells of tables.
+        return screen_html(await view(visit), visit, user, live=live)
+    except KubeError as error:
+        # A failed read must not hide the warning that a change may have been stored.
+        if not isinstance(visit.error, WriteUnconfirmed):
+            visit.error = error
+    except web.HTTPException:
+        raise
+    except Exception:  # noqa: BLE001 -- a bug must not leave the user with a bare 500
+        _LOG.exception("Cannot show %s", visit.request.rel_url.raw_path)
+        visit.error = ConsoleError(
+            "An internal error occurred. The web UI's log has the details.", 500
+        )
+    return screen_html(Screen("error"), visit, user, live=live)
+
+
+async def _currency(visit: Visit) -> str:
+    """Returns the installation's currency, or "" if it is unknown.
+
+    The API reports the currency as part of every bill and UsageReport, so this function requests one that is
+    cheap to compute.
+    """
+    one = ListRead(visit.visitor, "quotas", visit.home, limit=1, watched=False)
+    found = await if_allowed(visit.fetch(one))
+    if found and found.items:
+        return await reader.currency(visit, quotas=cast("list[RawQuota]", found.items))
+    if not (visit.everywhere or visit.home):
+        return ""
+    query = BillQuery(PRESENT, namespace=visit.home or "default")
+    bill = await if_readable(read_bill(visit, query, past=True))
+    return bill.currency if bill else await reader.currency(visit)
+
+
+def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
+    """Renders a view's result as a complete HTML document. `user` is the name to show in the header."""
+    return _TEMPLATES.get_template(f"{screen.template}.html").render(
+        screen.variables,
+        visit=visit,
+        faults=faults(visit.error, visit.visitor.client.server, visit.form) if visit.error else [],
+        user=user,
+        live=live,
+        site_notice=visit.request.app.get(NOTICE, ""),
+        now=visit.clock(),
+    )
+
+
+def urgency(text: str, now: datetime) -> str:
+    """Returns the warning level for an RFC 3339 deadline: `over` if it's within a day, `near` if within a
+    week, and otherwise "".
+    """
+    try:
+        left = parse_rfc3339(text) - now
+    except ValueError:
+        return ""
+    return "over" if left < timedelta(days=1) else "near" if left < timedelta(weeks=1) else ""
+
+
+def approver_command(user: str) -> str:
+    """Returns the kubectl command that gives an administrator the role for deciding quota requests."""
+    binding = (
+        "clusterrolebinding",
+        f"approver:{user.replace('/', '-').replace('%', '-') or 'USER'}",
+    )
+    options = ("--clusterrole=quotaapi:approver", f"--user={user or 'USER'}")
+    return shlex.join(("kubectl", "create", *binding, *options))
+
+
+def usual_first(items: Iterable[T], attribute: str = "") -> list[T]:
+    """Sorts the items so that well-known metrics come first. A metric is well-known if it has a display name.
+
+    The items are either metric names, or objects that have a metric name in `attribute`.
+    """
+    named = ((getattr(item, attribute) if attribute else str(item), item) for item in items)
+    return [item for _, item in sorted(named, key=lambda pair: metric_title(pair[0]) == pair[0])]
+
+
+def highest_usage(rows: Iterable[InUse], metric: str) -> InUse | None:
+    """Returns the row with the highest usage of a metric, or None if there are no rows."""
+    return max(rows, key=lambda row: row.charged.get(canonical_name(metric), 0), default=None)
+
+
+def only_metrics(usage: Mapping[str, int], names: Iterable[str]) -> dict[str, str]:
+    """Returns the usage of the named metrics as Kubernetes quantities, leaving out amounts that are zero."""
+    return encode({metric: usage.get(metric, 0) for metric in map(canonical_name, names)})
+
+
+def _finalize(value: object) -> object:
+    """Makes invisible characters in a template value visible. HTML from macros (a subclass of str) is left
+    unchanged.
+    """
+    return visible(value) if type(value) is str else value
+
+
+_TEMPLATES: Final = Environment(
+    loader=PackageLoader("quotaapi.console.web"),
+    autoescape=True,
+    finalize=_finalize,
+    undefined=StrictUndefined,
+    auto_reload=False,
+    trim_blocks=True,
+    lstrip_blocks=True,
+)
+_TEMPLATES.filters.update(
+    amounts=amounts_words,
+    budgets=lambda quotas, now: tightest_budgets(applied_budgets(quotas, now)),
+    budget_unit=unit_of,
+    canonical_name=canonical_name,
+    day=day_text,
+    declared_budgets=declared_budgets,
+    approver_command=approver_command,
+    highest_usage=highest_usage,
+    machine_facts=machine_facts,
+    minute=lambda text: f"{parse_rfc3339(text).astimezone(UTC):%Y-%m-%d %H:%M} UTC",
+    money=PlainUnit.of(COST).text,
+    node_labels=labels_text,
+    noun=metric_noun,
+    only=only_metrics,
+    plain_unit=PlainUnit.of,
+    qualified=full_name,
+    quota=quota_name_of,
+    ready_condition=ready_condition,
+    relative_to=relative_time,
+    secret=lambda binding: "/".join(secret_of(binding)),
+    selector=selector_text,
+    some_names=partial(some_names, most=MAX_NAMED),
+    state_badge=state_badge,
+    terms=more_text,
+    titled=metric_title,
+    urgency=urgency,
+    usual_first=usual_first,
+    when_spent=when_spent_text,
+    why_not_enforced=why_not_enforced,
+    enforced_condition=enforced_condition,
+    enforcement=enforcement,
+)
+_TEMPLATES.tests.update(
+    metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable
+)
+_TEMPLATES.globals.update(MAX_MACHINES=MAX_MACHINES, budget_periods=tuple(Period))

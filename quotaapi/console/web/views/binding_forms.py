@@ -1,0 +1,270 @@
+"""Forms for bindings: giving a namespace access to a cloud account under a quota, detaching the quota, and
+ending the access.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import cast
+
+from aiohttp import web
+
+from apis.garden.v1beta1.quota import Scope
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of, secret_of
+from apis.garden.v1beta1.wire.quota import RawQuota
+from apis.meta.types.names import dns1123_subdomain
+from apis.meta.unstructured import own_namespace
+from apis.meta.values import Object, ReadOnlyObject
+from quotaapi.console import reader
+from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
+from quotaapi.console.names import full_name, namespace_and_name
+from quotaapi.console.web.models.form_fields import name_in, name_suffix
+from quotaapi.console.web.readers import listings, pickers
+from quotaapi.console.web.visit import Screen, Visit, fingerprint
+from quotaapi.kube.api_client import MERGE_PATCH
+
+
+@dataclass(frozen=True, slots=True)
+class OwnedAccounts:
+    """The cloud accounts in an administrator's namespace. Each account is represented by a Secret.
+
+    * `secrets` contains the names of the Secrets, and is empty if the user may not list them.
+    * `bindings` are the bindings, in any namespace, that refer to one of the accounts.
+    * `totals` are the quotas with `scope: secret`, keyed by name. Each of them limits the total usage of an
+      account. Quotas that are being deleted are left out, because they accept no new bindings.
+    """
+
+    secrets: Sequence[str]
+    bindings: Sequence[Object]
+    totals: dict[str, RawQuota]
+
+    @property
+    def in_use(self) -> list[str]:
+        return sorted({secret_of(binding)[1] for binding in self.bindings})
+
+    @property
+    def spare_total(self) -> RawQuota | None:
+        """The only quota with `scope: secret` that no binding refers to yet.
+
+        It is presumably meant for the next account. The result is None if there is no such quota, or if there
+        are several.
+        """
+        unused = set(self.totals).difference(*map(self.totals_in, self.bindings))
+        return self.totals[unused.pop()] if len(unused) == 1 else None
+
+    def total_of(self, secret: str) -> RawQuota | None:
+        """Returns the quota with `scope: secret` that most of the account's bindings refer to, or None if
+        there is none.
+        """
+        own = (binding for binding in self.bindings if secret_of(binding)[1] == secret)
+        named = Counter(name for binding in own for name in self.totals_in(binding))
+        return self.totals[named.most_common(1)[0][0]] if named else None
+
+    def totals_in(self, binding: Object) -> list[str]:
+        own = set(map(namespace_and_name, self.totals.values()))
+        return [key[1] for key in quotas_of(binding) if key in own]
+
+
+async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
+    bindings = await if_allowed(reader.listed_bindings(visit)) or ()
+    bindings = [binding for binding in bindings if secret_of(binding)[0] == namespace]
+    quotas: list[RawQuota] = []
+    if namespace and not dns1123_subdomain(namespace):
+        quotas = (
+            cast(
+                "list[RawQuota] | None",
+                await if_allowed(visit.items("quotas", namespace, f"spec.scope={Scope.SECRET}")),
+            )
+            or []
+        )
+    totals = {quota["metadata"]["name"]: quota for quota in quotas if not _is_terminating(quota)}
+    return OwnedAccounts(await pickers.secrets(visit, namespace), bindings, totals)
+
+
+async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
+    """Shows and handles the form that binds a quota to a namespace.
+
+    The form for a new quota can also bind it. In that case it calls this view, and passes the new quota as
+    `created`.
+    """
+    await visit.require("create", "secretbindings")
+    quota = created or cast("RawQuota", await visit.named("quotas"))
+    effects = None
+    known = await accounts(visit, own_namespace(quota))
+    if visit.posted:
+        with visit.attempt():
+            effects = await _bind(visit, quota, known)
+    else:
+        usual = Counter(
+            secret_of(binding)[1]
+            for binding in known.bindings
+            if namespace_and_name(quota) in quotas_of(binding)
+        )
+        visit.form = {
+            "total": "on",
+            "project": visit.query.get("project", ""),
+            "secretRef.name": visit.query.get("account")
+            or max(usual, key=usual.__getitem__, default=""),
+        }
+    return Screen(
+        "bind",
+        quota=quota,
+        created=created,
+        accounts=known,
+        namespaces=sorted(await pickers.namespaces(visit) or ()),
+        effects=effects,
+        confirmation=_confirmation(visit),
+    )
+
+
+async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str]:
+    """Binds the quota and redirects, or returns the effects that the user must confirm first.
+
+    If the namespace already has bindings for the account, the quota is added to those. Creating another
+    binding wouldn't limit anything, because the team could keep using the old ones.
+    """
+    target_namespace = name_in(visit.form, "project")
+    secret = name_in(visit.form, "secretRef.name")
+    namespace, name = namespace_and_name(quota)
+    wants_total = visit.form.get("total") and quota["spec"]["scope"] != Scope.SECRET
+    # The form for a new quota couldn't show the spare total, because it didn't know the namespace yet.
+    spare = known.spare_total if visit.name and secret not in known.in_use else None
+    total = (known.total_of(secret) or spare) if wants_total else None
+
+    def lacking(binding: Object) -> list[RawQuota]:
+        wanted = [quota, total] if total and not known.totals_in(binding) else [quota]
+        return [
+            candidate
+            for candidate in wanted
+            if namespace_and_name(candidate) not in quotas_of(binding)
+        ]
+
+    found = await reader.listed_bindings(visit, target_namespace)
+    existing = [
+        binding
+        for binding in found
+        if secret_of(binding) == (namespace, secret) and not _is_terminating(binding)
+    ]
+    changes = [(binding, added) for binding in existing if (added := lacking(binding))]
+    if changes and visit.form.get("confirm") != _confirmation(visit):
+        return [text for binding, added in changes for text in _effects(binding, added)]
+    for binding, added in changes:
+        await _set_quotas(visit, binding, [*quotas_of(binding), *map(namespace_and_name, added)])
+    if not existing:
+        taken = any(other["metadata"]["name"] == secret for other in found)
+        binding = new_object(
+            "SecretBinding",
+            name=f"{secret}-{name_suffix()}" if taken else secret,
+            secretRef={"namespace": namespace, "name": secret},
+            quotas=[
+                {"namespace": namespace, "name": namespace_and_name(wanted_quota)[1]}
+                for wanted_quota in lacking({})
+            ],
+        )
+        await visit.call("POST", path_of("secretbindings", target_namespace), binding)
+    raise web.HTTPSeeOther(f"/quotas/{namespace}/{name}?done=bound")
+
+
+def _confirmation(visit: Visit) -> str:
+    return fingerprint([visit.form.get(name) for name in ("project", "secretRef.name", "total")])
+
+
+def _effects(binding: Object, quotas: Sequence[RawQuota]) -> Iterator[str]:
+    name = full_name(binding)
+    added = " and ".join(full_name(quota) for quota in quotas)
+    yield f"The binding {name} uses this account. Its clusters and claims will count against {added}."
+    lifetimes = (quota["spec"].get("clusterLifetimeDays") for quota in quotas)
+    if days := min(filter(None, lifetimes), default=None):
+        yield f"These clusters will be deleted once they are {days} days old."
+
+
+def _is_terminating(obj: ReadOnlyObject) -> bool:
+    return "deletionTimestamp" in obj["metadata"]
+
+
+async def end_access(visit: Visit) -> Screen:
+    """Shows and handles the form that deletes all of a namespace's bindings to a cloud account.
+
+    A binding that is in use remains until the last cluster or claim that uses it is gone.
+    """
+    namespace = visit.namespace
+    account = visit.query.get("account", "")
+    found = [
+        binding
+        for binding in await reader.listed_bindings(visit, namespace)
+        if "/".join(secret_of(binding)) == account
+    ]
+    if not (bindings := [binding for binding in found if not _is_terminating(binding)]):
+        raise ConsoleError(
+            f"The namespace {namespace} has no access to the account {account}.", 404
+        )
+    for binding in bindings:
+        await visit.require(
+            "delete", BINDING_PLURALS[binding["kind"]], *namespace_and_name(binding)
+        )
+    confirmation = fingerprint([binding["metadata"]["uid"] for binding in bindings])
+    if visit.form.get("confirm") == confirmation:
+        with visit.attempt():
+            for ending in bindings:
+                options = {"preconditions": {"uid": ending["metadata"]["uid"]}}
+                await visit.call(
+                    "DELETE",
+                    path_of(BINDING_PLURALS[ending["kind"]], *namespace_and_name(ending)),
+                    options,
+                )
+            raise web.HTTPSeeOther(f"/namespaces/{namespace}?done=ended")
+    elif visit.posted:
+        visit.error = ConsoleError(
+            "The namespace's bindings have changed in the meantime. Review them and try again.", 409
+        )
+    names = {binding["metadata"]["name"] for binding in bindings}
+    return Screen(
+        "end_access",
+        account=account,
+        names=sorted(names),
+        users=await listings.users_of_bindings(visit, namespace, names),
+        confirmation=confirmation,
+    )
+
+
+async def unbind(visit: Visit) -> Screen:
+    namespace, kind, name = (
+        visit.query.get(parameter, "") for parameter in ("project", "kind", "binding")
+    )
+    quota = visit.namespace, visit.name
+    found = [
+        candidate
+        for candidate in await reader.listed_bindings(visit, namespace)
+        if quota in quotas_of(candidate)
+    ]
+    by_name = {
+        (own_namespace(candidate), candidate["kind"], candidate["metadata"]["name"]): candidate
+        for candidate in found
+    }
+    if (binding := by_name.get((namespace, kind, name))) is None:
+        raise ConsoleError(
+            f"There is no binding {namespace}/{name} that refers to this quota.", 404
+        )
+    await visit.require("patch", BINDING_PLURALS[kind], namespace, name)
+    rest = [other for other in quotas_of(binding) if other != quota]
+    if visit.form.get("confirm") == fingerprint(rest):
+        with visit.attempt():
+            await _set_quotas(visit, binding, rest)
+            raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done=unbound")
+    return Screen(
+        "unbind",
+        binding=binding,
+        rest=rest,
+        users=await listings.users_of_bindings(visit, namespace, {name}),
+        confirmation=fingerprint(rest),
+    )
+
+
+async def _set_quotas(visit: Visit, binding: Object, quotas: Iterable[tuple[str, str]]) -> None:
+    metadata = binding["metadata"]
+    patch = {
+        "metadata": {"resourceVersion": metadata["resourceVersion"]},
+        "quotas": [{"namespace": namespace, "name": name} for namespace, name in quotas],
+    }
+    path = path_of(BINDING_PLURALS[binding["kind"]], metadata["namespace"], metadata["name"])
+    await visit.call("PATCH", path, patch, content_type=MERGE_PATCH)

@@ -1,0 +1,204 @@
+"""The detail view of a Shoot cluster, and the form that extends its lifetime."""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from typing import Final, cast
+
+from aiohttp import web
+
+from admission.shoots.budget_expiration import annotations_of, expires_by_budget
+from admission.shoots.lifetimes import end_of_life, expiration_of
+from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.garden.v1beta1.workers import workers_of
+from apis.meta.types.quantity import NANOS
+from apis.meta.types.times import format_rfc3339
+from apis.meta.values import Object
+from quotaapi.console import object_reader, reader
+from quotaapi.console.calls import ConsoleError, if_allowed, path_of
+from quotaapi.console.charged import NODE, SERVICE, VOLUME, ChargedObject
+from quotaapi.console.extension import Bound, bounds_of, expiration_on
+from quotaapi.console.headroom import headroom_of
+from quotaapi.console.web.models.columns import charged_columns, largest_by
+from quotaapi.console.web.models.form_fields import day_in
+from quotaapi.console.web.models.tables import table
+from quotaapi.console.web.visit import Screen, Visit
+from quotaapi.kube.api_client import MERGE_PATCH
+
+_USUAL_DAYS: Final = 7
+_COMPARED: Final = (
+    # Each entry has a title, the Shoot's metric, and the type and metric of the objects that actually run.
+    ("Machines", "machines", NODE, "count/nodes"),
+    ("CPUs", "cpu", NODE, "nodes.cpu"),
+    ("GPUs", "gpu", NODE, "nodes.gpu"),
+    ("Memory", "memory", NODE, "nodes.memory"),
+    ("Load balancers", "loadbalancer", SERVICE, "services.loadbalancers"),
+    ("Machine disks", "storage.", "", ""),
+    ("Volumes", "", VOLUME, "requests.storage"),
+    ("Cost", "cost", "", ""),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """One row in the table that compares a cluster's worst-case usage with its actual usage.
+
+    Quotas charge the cluster for the worst case. `worst` and `real` are formatted in the same unit, and are
+    empty if unknown.
+    """
+
+    title: str
+    worst: str
+    real: str
+    percent: int | None
+
+
+async def detail(visit: Visit) -> Screen:
+    namespace = visit.namespace
+    name = visit.name
+    applied = (await reader.quotas_of_namespace(visit, namespace)).applied
+    selections = (
+        object_reader.CLUSTERS.having("metadata.name", name),
+        *(query.having("shootRef.name", name) for query in object_reader.CLAIMS),
+    )
+    found = await object_reader.charged(
+        visit, selections, namespace=namespace, largest_by=largest_by(visit.query, "objects")
+    )
+    if (cluster := next((obj for obj in found.objects if not obj.shoot), None)) is None:
+        raise ConsoleError(f"There is no cluster {namespace}/{name}.", 404)
+    inside = [obj for obj in found.objects if obj.shoot]
+    shoot = await if_allowed(visit.named("shoots"))
+    rows = list(map(_seen_from_inside, inside))
+    columns = [
+        column
+        for column in charged_columns(rows, visit.currency, show_namespace=False)
+        if column.key != "expires"
+    ]
+    quotas = headroom_of(applied, cluster.binding).quotas
+    return Screen(
+        "cluster",
+        cluster=cluster,
+        shoot=shoot,
+        workers=[worker for _, worker in workers_of(shoot or {})],
+        by_budget=shoot is not None and expires_by_budget(annotations_of(shoot)),
+        comparisons=compared(cluster, inside, visit.currency),
+        objects=table("objects", columns, rows, visit.query, order="type", cut_off=found.cut_off),
+        quotas=quotas,
+        readable=[
+            key for key in map(quota_of, quotas) if await visit.may("list", "quotas", key[0])
+        ],
+        may_extend=await visit.may("patch", "shoots", namespace, name),
+    )
+
+
+def _seen_from_inside(obj: ChargedObject) -> ChargedObject:
+    """Adapts an object for the table in its cluster's detail view.
+
+    The owner and the cluster's name are removed, because the view already shows them. A node's metrics are
+    renamed, for example from `nodes.cpu` to `cpu`, so that they appear in the standard columns.
+    """
+    amounts = {metric.removeprefix("nodes."): nanos for metric, nanos in obj.amounts.items()}
+    return replace(obj, amounts=amounts, owner="", shoot="", place=obj.place.partition("/")[2])
+
+
+def compared(
+    cluster: ChargedObject, inside: Sequence[ChargedObject], currency: str = ""
+) -> list[Comparison]:
+    """Compares the amounts that quotas charge for a cluster with its actual usage.
+
+    `inside` are the objects, such as nodes and volumes, that a meter has found in the cluster.
+    """
+    types = Counter(obj.type for obj in inside)
+    real = Counter[str]()
+    for metered in inside:
+        real.update(metered.amounts)
+    real["count/nodes"] = types[NODE] * NANOS
+    found = []
+    for title, own, source, metric in _COMPARED:
+        worst = sum(
+            nanos
+            for name, nanos in cluster.amounts.items()
+            if name == own or (own.endswith(".") and name.startswith(own))
+        )
+        if worst or real[metric]:
+            unit = "requests.storage" if own.endswith(".") else metric or own
+            runs = _text(unit, real[metric], currency) if types[source] else ""
+            percent = real[metric] * 100 // worst if runs and worst else None
+            found.append(
+                Comparison(title, _text(unit, worst, currency) if own else "", runs, percent)
+            )
+    return found
+
+
+def _text(metric: str, nanos: int, currency: str) -> str:
+    unit = PlainUnit.of(metric, currency=currency)
+    return f"{unit.text(nanos)} {unit.name}".strip()
+
+
+async def extend(visit: Visit) -> Screen:
+    here = visit.namespace, visit.name
+    await visit.require("patch", "shoots", *here)
+    shoot = await visit.named("shoots")
+    applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", here[0]))
+    expires = expiration_of(shoot)
+    bounds = bounds_of(shoot, applied)
+    binding = [
+        candidate
+        for candidate in bounds
+        if not await visit.may("update", "quotas", *candidate.quota)
+    ]
+    bound = next(iter(binding), None)
+    possible = (
+        expires is not None
+        and "deletionTimestamp" not in shoot["metadata"]
+        and (bound is None or bound.latest > expires)
+    )
+    if expires is not None and possible and visit.posted:
+        with visit.attempt():
+            await _extend(visit, shoot, _asked(visit.form.get("until", ""), expires, bound))
+    elif expires is not None:
+        usual = end_of_life(expires, _USUAL_DAYS).astimezone(UTC)
+        visit.form = {"until": min(usual, bound.latest if bound else usual).date().isoformat()}
+    return Screen(
+        "extend",
+        shoot=shoot,
+        expires=expires and format_rfc3339(expires),
+        possible=possible,
+        bound=bound,
+        waived=bounds[0] if bounds and bounds[0] != bound else None,
+        quota=next((quota for quota in applied if bound and quota_of(quota) == bound.quota), None),
+        may_ask=await visit.may("create", "quotarequests", visit.namespace),
+    )
+
+
+def _asked(text: str, expires: datetime, bound: Bound | None) -> datetime:
+    """Returns the new expiration time for the date that the user entered. Raises KubeError if it's invalid or
+    out of range.
+    """
+    asked = expiration_on(day_in(text, "until"), expires, bound)
+    if asked <= expires:
+        raise ConsoleError.at("until", f"Enter a day after {expires.astimezone(UTC):%Y-%m-%d}")
+    if bound is not None and asked > bound.latest:
+        raise ConsoleError.at("until", f"The last possible day is {bound.latest:%Y-%m-%d}")
+    return asked
+
+
+async def _extend(visit: Visit, shoot: Object, until: datetime) -> None:
+    """Stores the new expiration time and redirects. Fails if the cluster has been replaced since the user
+    opened the form.
+    """
+    if visit.form.get("uid") != shoot["metadata"]["uid"]:
+        raise ConsoleError(
+            "The cluster was replaced by a new one with the same name. Check its expiration above.",
+            409,
+        )
+    # Without the precondition, this could undo a longer extension that was stored since the read.
+    unchanged = {"resourceVersion": shoot["metadata"]["resourceVersion"]}
+    patch = {"metadata": unchanged | {"annotations": {EXPIRATION: format_rfc3339(until)}}}
+    path = path_of("shoots", visit.namespace, visit.name)
+    await visit.call("PATCH", path, patch, content_type=MERGE_PATCH)
+    raise web.HTTPSeeOther(f"/clusters/{visit.namespace}/{visit.name}?done=extended")

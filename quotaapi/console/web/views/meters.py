@@ -1,0 +1,124 @@
+"""The list and detail views for Meters, and the form that edits their prices."""
+
+from collections.abc import Sequence
+from typing import cast
+
+from aiohttp import web
+
+from apis.garden.v1beta1.meter_prices import MAX_PRICES
+from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION, confirmed_entries
+from apis.garden.v1beta1.wire.meter import RawMeter
+from apis.meta.unstructured import dict_at, list_at
+from apis.meta.values import Object
+from quotaapi.console.calls import path_of
+from quotaapi.console.web import confirming
+from quotaapi.console.web.models.price_fields import (
+    PriceRow,
+    confirmation_of,
+    cost_change_text,
+    increase_text,
+    posted_rows,
+    price_form,
+    prices_of,
+    stored_rows,
+    unconfirmed_prices,
+)
+from quotaapi.console.web.readers import pickers, price_changes
+from quotaapi.console.web.readers.price_changes import CostEstimate
+from quotaapi.console.web.visit import Screen, Visit
+from quotaapi.kube.api_client import MERGE_PATCH
+from quotaapi.kube.errors import Invalid
+
+
+async def index(visit: Visit) -> Screen:
+    meters = await visit.items("meters")
+    return Screen("meters", meters=meters, may_edit=await visit.may("patch", "meters"))
+
+
+async def detail(visit: Visit) -> Screen:
+    return Screen(
+        "meter",
+        meter=await visit.named("meters"),
+        may_edit=await visit.may("patch", "meters", name=visit.name),
+    )
+
+
+async def prices(visit: Visit) -> Screen:
+    await visit.require("patch", "meters", name=visit.name)
+    meter = cast("RawMeter", await visit.named("meters"))
+    effects = None
+    cost = None
+    rows = posted_rows(visit.form) if visit.posted else stored_rows(meter)
+    shown = sum(name.endswith("].metric") for name in visit.form) if "add" in visit.form else 0
+    # Renumber the rows, so that the field paths in an API error match the form's fields.
+    rest = {name: text for name, text in visit.form.items() if not name.startswith("spec.")}
+    visit.form = price_form(rows) | (rest if visit.posted else confirming.version(meter))
+    if visit.posted and "add" not in visit.form:
+        with visit.attempt():
+            effects, cost = await _save(visit, meter, rows)
+    if cost is None and not visit.error:
+        cost = await price_changes.estimate(visit, visit.name, list_at(meter, "spec", "prices"))
+    return Screen(
+        "prices",
+        rows=min(max(len(rows), shown) + 1, MAX_PRICES),
+        metrics=await pickers.metrics(visit),
+        may_create=await visit.may("create", "quotas"),
+        effects=effects,
+        cost=cost,
+        has_prices=bool(meter["spec"].get("prices")),
+        confirmation=confirming.confirmation(visit),
+    )
+
+
+async def _save(
+    visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]
+) -> tuple[list[str], CostEstimate | None]:
+    """Saves the prices and redirects.
+
+    If the user must confirm the change first, nothing is saved, and the warnings and the estimated cost are
+    returned instead.
+    """
+    confirming.require_unchanged(visit, meter)
+    spec = {name: value for name, value in meter["spec"].items() if name != "prices"}
+    if listed := prices_of(rows):
+        spec["prices"] = listed
+    write = confirming.spec_writer(visit, "meters", meter["spec"], spec)
+    steep: list[Object] = []
+    try:
+        trial = await write(query=confirming.DRY_RUN)
+    except Invalid as error:
+        if not (steep := unconfirmed_prices(listed, error.causes)):
+            raise
+        annotate = await _confirming_operation(visit, meter, steep)
+        write = confirming.spec_writer(visit, "meters", meter["spec"], spec, annotate)
+        trial = await write(query=confirming.DRY_RUN)
+    effects = [increase_text(price, visit.currency) for price in steep]
+    effects += confirming.warnings(trial)
+    cost = await price_changes.estimate(visit, visit.name, listed)
+    # A Meter's first prices need no confirmation, because there is no earlier cost to compare with.
+    if cost and cost.after != cost.before and meter["spec"].get("prices"):
+        effects.insert(0, cost_change_text(cost.before, cost.after, visit.currency))
+    if confirming.goes_ahead(visit, effects):
+        await write()
+        page = "/quotas/new" if "budget" in visit.form else f"/meters/{visit.name}"
+        raise web.HTTPSeeOther(f"{page}?done=priced")
+    return effects, cost
+
+
+async def _confirming_operation(visit: Visit, meter: RawMeter, steep: Sequence[Object]) -> Object:
+    """Returns a JSON patch operation that annotates the Meter to confirm steep price increases.
+
+    The server only accepts a confirmation if it is new. The Meter may still have an old confirmation for one
+    of these prices. In that case, this function first sends a patch that removes it.
+    """
+    annotations = dict_at(meter, "metadata", "annotations")
+    entries = sorted({confirmation_of(price) for price in steep})
+    if not confirmed_entries(meter).isdisjoint(entries):
+        removal = {"metadata": {"annotations": {PRICE_CONFIRMATION: None}}}
+        path = path_of("meters", name=visit.name)
+        await visit.call("PATCH", path, removal, content_type=MERGE_PATCH)
+    value = ",".join(entries)
+    if annotations.keys() - {PRICE_CONFIRMATION}:
+        path = "/metadata/annotations/" + PRICE_CONFIRMATION.replace("/", "~1")
+        return {"op": "add", "path": path, "value": value}
+    return {"op": "add", "path": "/metadata/annotations", "value": {PRICE_CONFIRMATION: value}}

@@ -1,0 +1,253 @@
+"""The forms that create, edit and delete a quota.
+
+The user must confirm a change if it selects different namespaces, if it lets the quota stop running
+workloads, or if the server warns about it.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from functools import partial
+from typing import cast
+
+from aiohttp import web
+
+from apis.garden.v1beta1.budget import DEFAULT_GRACE_PERIOD, EVICT
+from apis.garden.v1beta1.common import Action, action_of
+from apis.garden.v1beta1.quota import Scope, parent_of, selector_of
+from apis.garden.v1beta1.wire.quota import RawQuota
+from apis.meta.unstructured import own_namespace
+from apis.meta.values import Object, ReadOnlyObject
+from quotaapi.console import reader
+from quotaapi.console.calls import new_object, path_of
+from quotaapi.console.division import read_tree
+from quotaapi.console.fullness import in_use, of_quota
+from quotaapi.console.limits import AppliedBudget
+from quotaapi.console.names import namespace_and_name
+from quotaapi.console.web import confirming
+from quotaapi.console.web.models import selections
+from quotaapi.console.web.models.budget_fields import OTHER_BUDGET, budget_hints
+from quotaapi.console.web.models.consequences import (
+    consequences,
+    when_spent_consequences,
+)
+from quotaapi.console.web.models.form_fields import (
+    MORE_METRICS,
+    PARENT,
+    TEAM_METRICS,
+    metric_hints,
+    name_in,
+    parent_in,
+    quota_form,
+    quota_spec,
+)
+from quotaapi.console.web.readers import pickers, present_usage
+from quotaapi.console.web.views import binding_forms
+from quotaapi.console.web.visit import Screen, Visit
+
+
+async def create(visit: Visit) -> Screen:
+    """Shows and handles the form for a new quota with a namespace selector.
+
+    Department admins use the same form to create child quotas, for which they need no cluster-wide
+    permission.
+    """
+    visit.form.setdefault("spec.scope", "shared")
+    if not visit.posted:
+        quotas = [
+            quota for quota in await reader.own_quotas(visit) if selector_of(quota) is not None
+        ]
+        parents = {"/".join(key) for quota in quotas if (key := parent_of(quota))}
+        parents = parents or set(map("/".join, await reader.divisible_quotas(visit)))
+        is_department_admin = len(parents) == 1 and not await visit.may("update", "quotas")
+        parent = visit.form[PARENT] = visit.query.get(
+            "parent", min(parents) if is_department_admin else ""
+        )
+        siblings = (quota for quota in quotas if "/".join(parent_of(quota) or ()) == parent)
+        usual = Counter(map(own_namespace, siblings))
+        visit.form["metadata.namespace"] = max(usual, key=usual.__getitem__, default="")
+    return await _create(visit, selects=True)
+
+
+async def create_for_account(visit: Visit) -> Screen:
+    """Shows and handles the form for a new quota that applies through bindings. The same form can also bind
+    it to a namespace.
+    """
+    visit.form.setdefault("spec.scope", "project")
+    return await _create(visit, selects=False)
+
+
+async def _create(visit: Visit, *, selects: bool) -> Screen:
+    form = visit.form
+    effects = None
+    home = visit.query.get("namespace") or visit.home
+    await visit.require("create", "quotas", home)
+    if not visit.posted:
+        form["metadata.namespace"] = home or form.get("metadata.namespace", "")
+        form |= {"spec.contact": await visit.user(), "total": "on"}
+        return await _screen(visit, {}, None, selects=selects)
+    with visit.attempt():
+        namespace = name_in(form, "metadata.namespace")
+        name = name_in(form, "metadata.name")
+        quota = new_object("Quota", name=name, spec=quota_spec(form, {}))
+        write = partial(visit.call, "POST", path_of("quotas", namespace), quota)
+        trial = await write(query=confirming.DRY_RUN)
+        effects = [
+            *await _selection(visit, {}, trial.body),
+            *when_spent_consequences({"spec": {}}, trial.body),
+            *confirming.warnings(trial),
+        ]
+        if confirming.goes_ahead(visit, effects):
+            created = (await write()).body
+            if form.get("project") or form.get("secretRef.name"):
+                return await binding_forms.bind(visit, created)
+            done = "selecting" if selector_of(created) is not None else "created"
+            raise web.HTTPSeeOther(f"/quotas/{namespace}/{name}?done={done}")
+    return await _screen(visit, {}, effects, selects=selects)
+
+
+async def edit(visit: Visit) -> Screen:
+    await visit.require("patch", "quotas", visit.namespace, visit.name)
+    quota = cast("RawQuota", await visit.named("quotas"))
+    effects = None
+    if visit.posted:
+        with visit.attempt():
+            effects = await _change(visit, quota)
+    else:
+        offered = _machine_types(await pickers.offers(visit))
+        visit.form = quota_form(quota["spec"], offered) | confirming.version(quota)
+    return await _screen(visit, quota["spec"], effects, selects=selector_of(quota) is not None)
+
+
+async def _change(visit: Visit, quota: RawQuota) -> list[str]:
+    """Saves the quota and redirects, or returns the effects that must be confirmed first."""
+    confirming.require_unchanged(visit, quota)
+    spec = quota_spec(visit.form, quota["spec"])
+    write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
+    trial = await write(query=confirming.DRY_RUN)
+    in_namespaces = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
+    usages = in_namespaces and in_use(in_namespaces)
+    effects = [
+        *await _selection(visit, quota, trial.body),
+        *consequences(quota, trial.body, usages),
+        *confirming.warnings(trial),
+    ]
+    if confirming.goes_ahead(visit, effects):
+        await write()
+        raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done=saved")
+    return effects
+
+
+async def _selection(visit: Visit, old: ReadOnlyObject, new: RawQuota) -> list[str]:
+    """Returns sentences that tell the user which namespaces the quota would select.
+
+    The list is empty unless the selector has changed or the user asked for a preview.
+    """
+    selector = selector_of(new)
+    before = selector_of(old)
+    if selector is None or (selector == before and "preview" not in visit.form):
+        return []
+    if parent := parent_of(new):
+        return [f"It only applies to namespaces that its parent {'/'.join(parent)} also selects."]
+    return selections.preview(selector, before, await pickers.namespaces(visit))
+
+
+async def _screen(
+    visit: Visit, stored: ReadOnlyObject, effects: list[str] | None, *, selects: bool
+) -> Screen:
+    offers = await pickers.offers(visit)
+    namespaces = await pickers.namespaces(visit) or {}
+    classes = {volume["class"] for offer in offers.values() for volume in offer["volumeTypes"]}
+    hints = metric_hints(stored.get("metrics", ()), classes or {"standard", "premium"})
+    parent = parent_of({"spec": stored}) or parent_in(visit.form)
+    tree = await read_tree(visit, parent) if parent else None
+    parent_limits = tree.root.limits if tree else ()
+    if selects:
+        named = {
+            *stored.get("metrics", ()),
+            *(limit.metric for limit in parent_limits if not limit.period),
+        }
+        hints = {
+            metric: "" for metric in sorted(named) if metric not in TEAM_METRICS
+        } | TEAM_METRICS
+    may_bind = not (visit.name or selects) and await visit.may("create", "secretbindings")
+    namespace = visit.form.get("metadata.namespace", "")
+    quotas = await reader.own_quotas(visit)
+    parents = {*filter(None, map(parent_of, quotas)), *await reader.divisible_quotas(visit)}
+    parents.update(
+        namespace_and_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SHARED
+    )
+    return Screen(
+        "quota_form",
+        selects=selects,
+        hints=hints,
+        more_metrics=MORE_METRICS,
+        budget_hints=budget_hints(stored, selects=selects),
+        other_budget=OTHER_BUDGET,
+        currency=tree.currency
+        if tree
+        else visit.currency or await reader.currency(visit, "", quotas),
+        metrics=[name for name in await pickers.metrics(visit) if name not in hints],
+        machine_types=_machine_types(offers),
+        namespaces=sorted(namespaces),
+        labels=selections.common_labels(namespaces),
+        parents=sorted(map("/".join, parents)),
+        parent_limits=parent_limits,
+        accounts=await binding_forms.accounts(visit, namespace) if may_bind else None,
+        may_select=await visit.may("update", "quotas"),
+        spending=await _spending(visit) if visit.name else (),
+        usage=await present_usage.for_form(visit),
+        may_evict=await visit.may(EVICT, "quotas", visit.namespace or namespace, visit.name),
+        default_grace_period=DEFAULT_GRACE_PERIOD,
+        effects=effects,
+        confirmation=confirming.confirmation(visit),
+    )
+
+
+async def _spending(visit: Visit) -> Sequence[AppliedBudget]:
+    """Returns the budgets of the quota named in the URL, with their spending so far."""
+    quota = cast("RawQuota", await visit.named("quotas"))
+    usages = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
+    return of_quota(quota, usages, visit.clock(), visit.currency).budgets
+
+
+def _machine_types(offers: dict[str, Object]) -> dict[str, Object]:
+    return {
+        machine["name"]: machine for offer in offers.values() for machine in offer["machineTypes"]
+    }
+
+
+async def switch_action(visit: Visit) -> Screen:
+    """Shows the server's warnings from a dry run, and switches the quota between Warn and Deny once the user
+    confirms.
+    """
+    await visit.require("patch", "quotas", visit.namespace, visit.name)
+    quota = cast("RawQuota", await visit.named("quotas"))
+    action = Action.DENY if action_of(quota) is Action.WARN else Action.WARN
+    spec = quota["spec"] | {"action": action.value}
+    write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
+    effects: list[str] = []
+    with visit.attempt():
+        if visit.posted:
+            confirming.require_unchanged(visit, quota)
+            await write()
+            done = "warning" if action is Action.WARN else "denying"
+            raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done={done}")
+        trial = await write(query=confirming.DRY_RUN)
+        effects = [*when_spent_consequences(quota, trial.body), *confirming.warnings(trial)]
+    return Screen("quota_action", action=action.value, effects=effects, **confirming.version(quota))
+
+
+async def delete(visit: Visit) -> Screen:
+    """Shows the server's warnings from a dry run, and deletes the quota once the user confirms."""
+    await visit.require("delete", "quotas", visit.namespace, visit.name)
+    quota = cast("RawQuota", await visit.named("quotas"))
+    path = path_of("quotas", visit.namespace, visit.name)
+    warnings: list[str] = []
+    with visit.attempt():
+        if visit.posted:
+            options = {"preconditions": {"uid": visit.form.get("uid", "")}}
+            stays = (await visit.call("DELETE", path, options)).body["kind"] != "Status"
+            done = "deleting" if stays else "deleted"
+            raise web.HTTPSeeOther(f"/?namespace={visit.namespace}&done={done}")
+        warnings = confirming.warnings(await visit.call("DELETE", path, query=confirming.DRY_RUN))
+    return Screen("quota_delete", quota=quota, warnings=warnings)

@@ -1,0 +1,263 @@
+"""The views that list, create, decide and withdraw QuotaRequests."""
+
+import re
+from functools import partial
+from typing import Final, cast
+
+from aiohttp import web
+
+from apis.garden.v1beta1.budget import budget_metrics
+from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.quotadecision import GRANT
+from apis.garden.v1beta1.quotarequest import is_granted, terms_text
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
+from quotaapi.console import reader
+from quotaapi.console.calls import ConsoleError, new_object, path_of
+from quotaapi.console.grant_effects import companions, halved, increases, more_text
+from quotaapi.console.limits import applied_budgets, applied_limits, is_shared
+from quotaapi.console.names import metric_word, quota_name_of
+from quotaapi.console.web import confirming
+from quotaapi.console.web.models.fitting import lacking
+from quotaapi.console.web.models.form_fields import Form, name_suffix, terms, terms_form
+from quotaapi.console.web.readers import listings
+from quotaapi.console.web.views import start
+from quotaapi.console.web.visit import Screen, Visit, fingerprint
+from quotaapi.kube.errors import AlreadyExists, Forbidden, Refused
+
+_HALF: Final = "Half"
+"""The value of the button that grants half of the requested amounts."""
+
+
+async def index(visit: Visit) -> Screen:
+    if not (visit.home or await visit.may("list", "quotarequests")):
+        return await start.choose(visit)
+    return Screen(
+        "requests", requests=listings.table_of_requests(visit, await reader.requests(visit))
+    )
+
+
+async def ask(visit: Visit) -> Screen:
+    await visit.require("create", "quotarequests", visit.namespace)
+    name = visit.query.get("quota", "")
+    form = visit.form
+    applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", visit.namespace))
+    if (
+        quota := next(
+            (candidate for candidate in applied if quota_name_of(candidate) == name), None
+        )
+    ) is None:
+        raise ConsoleError(f"The quota {name} does not apply in {visit.namespace}.", 404)
+    form.setdefault("suffix", name_suffix())
+    effects = None
+    if visit.posted:
+        with visit.attempt():
+            effects = await _send(visit, _request(visit, quota))
+    else:
+        form |= {
+            f"spec.{name}": text for name, text in terms_form(lacking(quota, visit.clock())).items()
+        }
+    return Screen(
+        "ask",
+        quota=quota,
+        limits=applied_limits([quota]),
+        budgets=applied_budgets([quota], visit.clock()),
+        others=applied_limits(companions(quota, applied)),
+        effects=effects,
+        confirmation=confirming.confirmation(visit),
+    )
+
+
+def _request(visit: Visit, quota: RawAppliedQuota) -> Object:
+    """Returns the QuotaRequest that the form describes. Raises ConsoleError."""
+    asked = terms(form := visit.form, "spec.")
+    if not form.get("spec.reason"):
+        raise ConsoleError.at("spec.reason", "This is required")
+    if not any(asked[term] for term in asked if term != "until"):
+        raise ConsoleError("Enter how much more you need.", 422)
+    if "until" in asked and parse_rfc3339(asked["until"]) <= visit.clock():
+        raise ConsoleError.at("spec.until", "This date is in the past")
+    spec = {"quotaRef": quota["spec"]["quotaRef"], "reason": form["spec.reason"]}
+    return new_object("QuotaRequest", name=f"{_topic(asked)}-{form['suffix']}", spec=spec | asked)
+
+
+async def _send(visit: Visit, request: Object) -> list[str]:
+    """Creates the QuotaRequest and redirects, or returns the warnings that the user must confirm first."""
+    write = partial(visit.call, "POST", path_of("quotarequests", visit.namespace), request)
+    try:
+        effects = confirming.warnings(await write(query=confirming.DRY_RUN))
+        if not confirming.goes_ahead(visit, effects):
+            return effects
+        await write()
+    except AlreadyExists as error:
+        # The name's random suffix is a hidden field of the form, so the user must have submitted this form
+        # before.
+        name = request["metadata"]["name"]
+        advice = "To change it, withdraw it and send a new request."
+        raise ConsoleError(
+            f"You have already sent this request as {name}. {advice}", 409
+        ) from error
+    raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=asked")
+
+
+def _topic(asked: Object) -> str:
+    """Returns a prefix for the name of a new QuotaRequest.
+
+    If the request is for a single metric, the prefix is the last word of that metric, such as "gpu".
+    Otherwise it is "more".
+    """
+    metrics = [*asked["metrics"], *budget_metrics(asked)]
+    words = re.findall("[a-z]+", metric_word(metrics[0]).lower()) if len(metrics) == 1 else []
+    return words[-1] if words else "more"
+
+
+async def decide(visit: Visit) -> Screen:
+    request = await _readable_request(visit)
+    effects = None
+    here = visit.namespace, visit.name
+    # The resourceVersion isn't used as a precondition, because a team could then keep its grant forever by
+    # constantly changing the request.
+    version = fingerprint(request["status"])
+    decision = {}
+    if visit.posted:
+        with visit.attempt():
+            decision = _decision(visit.form, request)
+            effects = await _decide(visit, request, decision, version)
+    else:
+        visit.form = terms_form(_offered(request))
+    quotas = await reader.quotas_for_decision(visit, request)
+    is_quota_owner = await visit.may("approve", "quotas", *quota_of(request))
+    may_decide = is_quota_owner and await visit.may("update", "quotarequests/approval", *here)
+    warnings = await _warnings_as_requested(visit, request) if may_decide else []
+    asked = request["spec"]
+    half = halved(request["spec"])
+    is_relied_on = is_granted(request) and any(
+        is_shared(applied) for applied in quotas.applied if quota_of(applied) == quota_of(request)
+    )
+    return Screen(
+        "request",
+        request=request,
+        version=version,
+        quotas=quotas,
+        increases=increases(request, _offered(request), quotas.applied),
+        half=half if terms_text(half) != terms_text(asked) else None,
+        half_increases=increases(request, half, quotas.applied),
+        effects=effects,
+        confirmation=fingerprint(decision),
+        is_quota_owner=is_quota_owner,
+        may_decide=may_decide,
+        warnings=warnings,
+        warnings_shown=fingerprint(warnings),
+        may_withdraw=(is_quota_owner or not is_relied_on)
+        and await visit.may("delete", "quotarequests", *here),
+    )
+
+
+async def _decide(
+    visit: Visit, request: RawQuotaRequest, decision: Object, version: str
+) -> list[str]:
+    """Stores the decision and redirects, or returns the effects that must be confirmed first."""
+    if "decidedBy" in request["status"] and visit.form.get("version") != version:
+        raise ConsoleError(
+            "Someone has changed the decision in the meantime. Review it above, and then try again.",
+            409,
+        )
+    path = _approval_path(visit)
+    if visit.form.get("confirm") != fingerprint(decision):
+        warnings = confirming.warnings(
+            await visit.call("PUT", path, decision, query=confirming.DRY_RUN)
+        )
+        effects = [] if fingerprint(warnings) == visit.form.get("warningsShown") else warnings
+        if is_granted(request):
+            action = "replaces" if decision["decision"] == GRANT else "takes back"
+            effects += [
+                f"This {action} what {visit.namespace} was granted: {more_text(_offered(request))}.",
+                "Existing workloads keep running, but new ones must fit the lower limit.",
+            ]
+        if effects:
+            return effects
+    await visit.call("PUT", path, decision)
+    raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
+
+
+async def _warnings_as_requested(visit: Visit, request: RawQuotaRequest) -> list[str]:
+    """Does a dry run of granting a quota request in full, and returns the server's warnings."""
+    if is_granted(request):
+        return []
+    decision = {"metadata": {"uid": request["metadata"]["uid"]}, "decision": GRANT}
+    try:
+        trial = await visit.call("PUT", _approval_path(visit), decision, query=confirming.DRY_RUN)
+    except Refused:
+        # The user may want to grant different terms. If not, they will see this error when they submit the
+        # form.
+        return []
+    return confirming.warnings(trial)
+
+
+def _approval_path(visit: Visit) -> str:
+    return f"{path_of('quotarequests', visit.namespace, visit.name)}/approval"
+
+
+async def _readable_request(visit: Visit) -> RawQuotaRequest:
+    """Returns the QuotaRequest named in the URL.
+
+    If the user may not read QuotaRequests, it is looked up in the UsageReports of the user's quotas.
+    """
+    try:
+        return cast("RawQuotaRequest", await visit.named("quotarequests"))
+    except Forbidden:
+        for request in await reader.requests(visit, visit.namespace):
+            if request["metadata"]["name"] == visit.name:
+                return request
+        raise
+
+
+def _offered(request: RawQuotaRequest) -> Object:
+    """Returns the terms that prefill the decision form, using the same metric names as the quota request."""
+    found = request["status"]["granted"] if is_granted(request) else request["spec"]
+
+    def renamed(*path: str) -> Object:
+        names = {canonical_metric(name): name for name in dict_at(request, "spec", *path)}
+        amounts = dict_at(found, *path).items()
+        return {names.get(canonical_metric(name), name): amount for name, amount in amounts}
+
+    budget = {"metrics": renamed("budget", "metrics")}
+    return {**found, "metrics": renamed("metrics"), "budget": budget}
+
+
+def _decision(form: Form, request: RawQuotaRequest) -> Object:
+    """Builds the decision on a quota request from the submitted form.
+
+    The decision includes the UID of the request that the user reviewed, so it can't apply to a new request
+    with the same name.
+    """
+    chosen = form.get("decision", form.get("chosen", ""))
+    decision: Object = {
+        "metadata": {"uid": form.get("uid", "")},
+        "decision": GRANT if chosen == _HALF else chosen,
+        "message": form.get("message", ""),
+    }
+    if decision["decision"] == GRANT:
+        decision |= {"additionalLifetimeDays": 0, "budget": {"metrics": {}}} | terms(form)
+        if chosen == _HALF:
+            decision |= halved(request["spec"])
+        offered = _offered(request)
+        if "until" in decision and form["until"] == terms_form(offered)["until"]:
+            decision["until"] = offered["until"]  # the field does not show the time of day
+    return decision
+
+
+async def withdraw(visit: Visit) -> Screen:
+    here = visit.namespace, visit.name
+    await visit.require("delete", "quotarequests", *here)
+    request = await visit.named("quotarequests")
+    if visit.posted:
+        with visit.attempt():
+            options = {"preconditions": {"uid": visit.form.get("uid", "")}}
+            await visit.call("DELETE", path_of("quotarequests", *here), options)
+            raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=withdrawn")
+    return Screen("withdraw", request=request)

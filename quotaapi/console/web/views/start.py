@@ -1,0 +1,114 @@
+"""The start page, and the form for choosing a namespace.
+
+Administrators get the overview as their start page, and team members get their own namespace.
+"""
+
+from collections.abc import Sequence
+from typing import Final, cast
+
+from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.meter import PODS
+from apis.garden.v1beta1.quota import selector_of
+from apis.garden.v1beta1.wire.meter import RawMeter
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
+from quotaapi.console import reader
+from quotaapi.console.calls import if_allowed
+from quotaapi.console.web.home import has_rights
+from quotaapi.console.web.readers import attention, consumers, pickers
+from quotaapi.console.web.readers.first_steps import read_first_steps
+from quotaapi.console.web.readers.teams import read_teams
+from quotaapi.console.web.views import usage
+from quotaapi.console.web.views.quotas import quota_table, read_departments
+from quotaapi.console.web.visit import Screen, Visit
+
+_MAX_TRIED: Final = 40
+"""The maximum number of namespaces in which to check the user's permissions. Each takes up to two API requests."""
+
+
+async def start(visit: Visit) -> Screen:
+    """Shows the start page, which begins with the issues that need attention.
+
+    Administrators see the overview, and team members see their own namespace.
+    """
+    chosen = visit.query.get("namespace", "")
+    if not visit.everywhere:
+        if not visit.home and not chosen and len(found := await _own_namespaces(visit)) == 1:
+            visit.home = found[0]
+        if not visit.home or chosen not in ("", visit.home):
+            return await choose(visit)
+    namespace = visit.home or chosen
+    quotas = await reader.own_quotas(visit, namespace)
+    may_create = await visit.may("create", "quotas", namespace)
+    if not visit.everywhere and not may_create:
+        applied = cast(
+            "list[RawAppliedQuota] | None",
+            await if_allowed(visit.items("appliedquotas", namespace)),
+        )
+        if applied or (applied is not None and not quotas):
+            return await _for_user(visit, applied)
+    return await _overview(visit, namespace, quotas, may_create=may_create)
+
+
+async def _overview(
+    visit: Visit, namespace: str, quotas: Sequence[RawQuota], *, may_create: bool
+) -> Screen:
+    """Shows the overview of all quotas, or of the quotas that are stored in `namespace`."""
+    # Don't show the whole company's bill here, where it would be mistaken for the bill of one namespace's
+    # quotas.
+    found = None if visit.everywhere and namespace else await read_teams(visit, quotas)
+    has_teams = found is not None and not found.table.part.empty
+    is_new = not namespace and all(map(_only_counts, quotas))
+    return Screen(
+        "overview",
+        namespace=namespace,
+        attention=await attention.for_administrator(visit, quotas, everything=not namespace),
+        steps=await read_first_steps(visit, has_usage=has_teams) if is_new else None,
+        found=found,
+        teams=found.table if found and has_teams else None,
+        quotas=await quota_table(visit, quotas) if quotas and not has_teams else None,
+        departments=await read_departments(visit, quotas),
+        may_create=may_create,
+        may_price=await _may_price(visit),
+    )
+
+
+def _only_counts(quota: RawQuota) -> bool:
+    return selector_of(quota) is not None and not limited_metrics(quota["spec"])
+
+
+async def _may_price(visit: Visit) -> bool:
+    if not await visit.may("patch", "meters", name=PODS):
+        return False
+    meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters"))) or ()
+    return any(meter["metadata"]["name"] == PODS for meter in meters)
+
+
+async def _for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Screen:
+    found = await attention.for_user(visit, applied)
+    detail = await usage.namespace_detail(visit, visit.home)
+    summary = await consumers.summary(visit, await consumers.this_month(visit, visit.home))
+    return Screen("namespace_start", attention=found, summary=summary, **detail.variables)
+
+
+async def choose(visit: Visit) -> Screen:
+    """Asks the user to choose a namespace, and suggests the ones in which they are known to have permissions."""
+    refused = visit.query.get("namespace", "")
+    visit.form = {"namespace": refused}
+    return Screen("choose", found=await _own_namespaces(visit), refused=refused)
+
+
+async def _own_namespaces(visit: Visit) -> list[str]:
+    """Searches for namespaces in which the user has permissions.
+
+    Kubernetes can't answer this directly, so a limited number of candidates are checked one by one. The first
+    candidates come from the `spec.quotaRef.namespace` of QuotaRequests. All other namespaces follow, if the
+    user may list them.
+    """
+    requests = await if_allowed(visit.items("quotarequests")) or ()
+    names = [
+        *(quota_of(request)[0] for request in requests),
+        *(await pickers.namespaces(visit) or ()),
+    ]
+    tried = list(dict.fromkeys(names))[:_MAX_TRIED]
+    return sorted([name for name in tried if await has_rights(visit, name)])

@@ -1,0 +1,209 @@
+"""Defines the input and the output of a view.
+
+A view receives a `Visit`, which wraps an HTTP request and the user's access to the API. It returns a
+`Screen`, which is a template to render.
+"""
+
+import asyncio
+import hashlib
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from aiohttp import web
+from cachetools import TTLCache
+
+from apis.garden.v1beta1.register import BY_PLURAL
+from apis.group import GROUP
+from apis.meta.clock import Clock, utc_now
+from apis.meta.encoding import codec
+from apis.meta.unstructured import at, text_at
+from apis.meta.values import Object
+from quotaapi.console.calls import ConsoleError, call, if_readable
+from quotaapi.console.csv_export import csv_text
+from quotaapi.console.reads import Listing, ListRead, Read
+from quotaapi.console.web.visitors import Visitor
+from quotaapi.console.web.watched_reads import KEEP_SECONDS, WatchedReads
+from quotaapi.kube.errors import KubeError, KubeUnavailable, Unauthorized
+from quotaapi.kube.kube_api import KubeResponse
+
+_MAX_REVIEWS: Final = 100
+_NOUNS: Final = {"shoots": "cluster", "quotarequests": "request", "meters": "Meter"}
+
+
+class Screen:
+    """The result of a view: a template and its variables."""
+
+    def __init__(self, template: str, **variables: object) -> None:
+        self.template = template
+        self.variables = variables
+
+
+@dataclass(slots=True)
+class Visit:
+    """One HTTP request to a view, with access to the API as the requesting user.
+
+    Methods that call the API raise KubeError.
+
+    * `form` contains the posted fields, or a form's initial values.
+    * `error` says why the view or its form failed.
+    * `reads` is only set during live updates. `outdated` then contains a task for each list that was read.
+      Each task finishes when its list changes.
+    * `everywhere` is true if the user may list quotas in all namespaces. Otherwise, `home` is the namespace
+      in which they work, if that is known.
+    * `has_profiles` is true if the installation has CloudProfiles. Without them, the web UI doesn't mention
+      clusters, bindings, cloud accounts or lifetimes.
+    * `currency` is the installation's currency, if it has one.
+    * `sees_quotas` and `sees_meters` say whether the navigation links to those lists.
+    """
+
+    request: web.Request
+    visitor: Visitor
+    form: dict[str, str] = field(default_factory=dict)
+    clock: Clock = utc_now
+    reads: WatchedReads | None = None
+    outdated: set[asyncio.Task[None]] = field(default_factory=set)
+    error: KubeError | None = None
+    everywhere: bool = False
+    home: str = ""
+    has_profiles: bool = False
+    currency: str = ""
+    sees_quotas: bool = False
+    sees_meters: bool = False
+    _reviews: TTLCache[bytes, Object] = field(
+        default_factory=lambda: TTLCache(_MAX_REVIEWS, KEEP_SECONDS)
+    )
+
+    @property
+    def namespace(self) -> str:
+        return self.request.match_info.get("namespace", "")
+
+    @property
+    def name(self) -> str:
+        return self.request.match_info.get("name", "")
+
+    @property
+    def query(self) -> Mapping[str, str]:
+        return self.request.query
+
+    @property
+    def posted(self) -> bool:
+        return self.request.method == "POST"
+
+    @property
+    def status(self) -> int:
+        """The HTTP status code of the response. Any outage of the API server is reported as 503."""
+        if isinstance(self.error, KubeUnavailable) and not isinstance(self.error, Unauthorized):
+            return 503
+        return 200 if self.error is None else self.error.status
+
+    def exports(self, name: str) -> bool:
+        """Reports whether the user asked for the CSV export with this name instead of HTML."""
+        return self.reads is None and self.query.get("export") == name
+
+    def has_input(self, prefix: str) -> bool:
+        """Reports whether a field whose name has this prefix is filled in."""
+        return any(text for name, text in self.form.items() if name.startswith(prefix))
+
+    @contextmanager
+    def attempt(self) -> Iterator[None]:
+        """Catches a KubeError in the `with` block, and stores it in `error`.
+
+        The view can then show its form again, together with the error message.
+        """
+        try:
+            yield
+        except KubeError as error:
+            self.error = error
+
+    async def call(
+        self, method: str, path: str, body: object = None, **options: Any
+    ) -> KubeResponse:
+        return await call(self.visitor.client, method, path, body, **options)
+
+    async def items(self, plural: str, namespace: str = "", selector: str = "") -> list[Object]:
+        """Lists objects. The caller must not modify the result, because it may be cached and shared with
+        other views.
+        """
+        return (await self.fetch(ListRead(self.visitor, plural, namespace, selector))).items
+
+    async def fetch(self, read: Read) -> Listing:
+        """Performs a read, using the cache during live updates. The caller must not modify the result."""
+        if self.reads is None:
+            return await read.send()
+        kept = await self.reads.get(read)
+        self.outdated.add(kept.outdated)
+        return kept.listing
+
+    async def named(self, plural: str) -> Object:
+        """Returns the object that the URL names. Raises ConsoleError if it doesn't exist.
+
+        It is read with a list request rather than a get, so that live updates can start a watch from the
+        list's resourceVersion.
+        """
+        found = await self.items(plural, self.namespace, f"metadata.name={self.name}")
+        if not found:
+            kind = _NOUNS.get(plural) or BY_PLURAL[plural].kind.lower()
+            name = f"{self.namespace}/{self.name}".lstrip("/")
+            raise ConsoleError(f"There is no {kind} {name}.", 404)
+        return found[0]
+
+    async def may(self, verb: str, resource: str, namespace: str = "", name: str = "") -> bool:
+        """Reports whether the user has a permission, like `kubectl auth can-i`.
+
+        The result only determines which actions the web UI offers.
+        """
+        plural, _, subresource = resource.partition("/")
+        what = {"group": GROUP, "resource": plural, "subresource": subresource}
+        spec = {"resourceAttributes": {"verb": verb, "namespace": namespace, "name": name, **what}}
+        review = await self._review("authorization.k8s.io", "SelfSubjectAccessReview", spec=spec)
+        return at(review, "status", "allowed") is True
+
+    async def require(self, verb: str, resource: str, namespace: str = "", name: str = "") -> None:
+        """Raises ConsoleError if the user lacks a permission that a form needs.
+
+        This avoids showing a form that the user couldn't submit. It does nothing when the form is posted,
+        because the API then checks the permission itself.
+        """
+        if not self.posted and not await self.may(verb, resource, namespace, name):
+            place = f"the namespace {namespace}" if namespace else "all namespaces"
+            raise ConsoleError(f"You need permission to {verb} {resource} in {place}.", 403)
+
+    async def user(self) -> str:
+        """Returns the user's name, like `kubectl auth whoami`. It is empty before Kubernetes 1.28."""
+        review = await if_readable(self._review("authentication.k8s.io", "SelfSubjectReview"))
+        return text_at(review, "status", "userInfo", "username")
+
+    async def _review(self, group: str, kind: str, **fields: object) -> Object:
+        body = {"apiVersion": f"{group}/v1", "kind": kind, **fields}
+        key = codec.encode(body)
+        if (known := self._reviews.get(key)) is not None:
+            return known
+        review: Object = (await self.call("POST", f"/apis/{group}/v1/{kind.lower()}s", body)).body
+        self._reviews[key] = review
+        return review
+
+
+ViewFunction = Callable[[Visit], Awaitable[Screen]]
+
+
+async def download(name: str, rows: Iterable[Iterable[object]]) -> web.HTTPOk:
+    """Returns an HTTP response that downloads `rows` as a CSV file.
+
+    To send it, the view must raise it as an exception.
+    """
+    return web.HTTPOk(
+        text=await asyncio.to_thread(csv_text, rows),
+        content_type="text/csv",
+        headers={"Content-Disposition": f'attachment; filename="{name}"'},
+    )
+
+
+def fingerprint(change: object) -> str:
+    """Returns a hash of a change, for use as the value of a confirm button.
+
+    If the user edits the form before they click the button, the hash no longer matches. They therefore can't
+    confirm a change whose effects they haven't seen.
+    """
+    return hashlib.sha256(codec.encode_sorted(change)).hexdigest()

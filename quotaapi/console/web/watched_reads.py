@@ -1,0 +1,130 @@
+"""Caches the lists that open browser tabs have read, until those lists change.
+
+Each cached list has a task that finishes when the list is out of date. The task watches the list, starting at
+its resourceVersion. It finishes when the first event arrives, when the watch fails, or after a minute. The
+list is then dropped, and the views that were waiting for the task read it again. This way, watch events never
+have to be interpreted, and searching or paging doesn't read a long list again.
+
+Lists that can't be watched are polled. This applies to AppliedQuotas, and to any list that the user has no
+permission to watch. Bills, UsageReports and lists of pods are too expensive to poll, so they are only
+refreshed at longer intervals. Cached lists are never shared between users.
+"""
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import aclosing, suppress
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from apis.garden.v1beta1.budget import budget_metrics
+from apis.garden.v1beta1.register import BY_PLURAL
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
+from quotaapi.console.reads import CORE, Listing, ListRead, Read
+from quotaapi.console.web.visitors import Visitor
+from quotaapi.kube.errors import Forbidden, KubeError
+from quotaapi.kube.kube_api import METADATA_ONLY
+
+MAX_READS: Final = 500
+KEEP_SECONDS: Final = 60
+"""The maximum lifetime of a cached list. This is also how long an open tab can keep showing data after access
+is revoked.
+"""
+POLL_SECONDS: Final = 0.7
+REFRESH_SECONDS: Final = 15
+"""How long to cache a bill or UsageReport about current usage, or a list that isn't watched."""
+
+
+@dataclass(frozen=True, slots=True)
+class KeptList:
+    listing: Listing
+    outdated: asyncio.Task[None]
+
+
+class WatchedReads:
+    """A cache of at most `capacity` lists. When it's full, the oldest list is dropped as if it were out of date."""
+
+    def __init__(self, tasks: asyncio.TaskGroup, capacity: int) -> None:
+        self._tasks = tasks
+        self._capacity = capacity
+        self._kept: dict[Read, KeptList] = {}
+
+    async def get(self, read: Read) -> KeptList:
+        """Returns the cached list, and reads it first if needed. Raises KubeError."""
+        if read not in self._kept:
+            listing = await read.send()
+            if read not in self._kept:  # another tab may have cached it in the meantime
+                if len(self._kept) == self._capacity:
+                    self._kept.pop(next(iter(self._kept))).outdated.cancel()
+                task = self._tasks.create_task(self._keep(read, listing))
+                self._kept[read] = KeptList(listing, task)
+        return self._kept[read]
+
+    def forget(self, visitor: Visitor) -> None:
+        """Drops a user's cached lists.
+
+        This is called after the user makes a change, so that they see the result immediately even if a watch
+        is lagging.
+        """
+        for read in [cached for cached in self._kept if cached.visitor == visitor]:
+            self._kept.pop(read).outdated.cancel()
+
+    def close(self) -> None:
+        for kept in self._kept.values():
+            kept.outdated.cancel()
+
+    async def _keep(self, read: Read, listing: Listing) -> None:
+        # An error here must not end the process. The views will read the list again, and report the error if
+        # it persists.
+        with suppress(Exception):
+            async with asyncio.timeout(KEEP_SECONDS):
+                if not isinstance(read, ListRead) and read.past:
+                    await asyncio.sleep(KEEP_SECONDS)
+                elif not (isinstance(read, ListRead) and read.watched):
+                    await asyncio.sleep(REFRESH_SECONDS)
+                elif not await _watch(read, listing.version):
+                    await _poll(read, listing.items)
+        self._kept.pop(read, None)
+
+
+async def _watch(read: ListRead, version: str) -> bool:
+    """Waits for an event or the end of the watch. Returns False if the list cannot be watched."""
+    read = replace(read, plural=read.follows or read.plural)
+    if read.plural not in CORE and "watch" not in BY_PLURAL[read.plural].verbs:
+        return False
+    events = read.visitor.client.watch(
+        read.path,
+        query={"fieldSelector": read.field_selector, "resourceVersion": version},
+        accept=METADATA_ONLY,
+        seconds=KEEP_SECONDS,
+    )
+    try:
+        async with aclosing(events):
+            await anext(events, None)
+    except KubeError as error:
+        return not isinstance(error, Forbidden)
+    return True
+
+
+async def _poll(read: ListRead, items: list[Object]) -> None:
+    latest = items
+    while _content(latest) == _content(items):
+        await asyncio.sleep(POLL_SECONDS)
+        latest = (await read.send()).items
+
+
+def _content(items: list[Object]) -> list[Object]:
+    """Returns the objects without their constantly changing fields. Examples are the resourceVersion and a
+    budget's spending.
+    """
+    return [item | {"metadata": None, "status": _steady(dict_at(item, "status"))} for item in items]
+
+
+def _steady(status: Mapping[str, Any]) -> Object:
+    budgets = budget_metrics(status).items()
+    return {
+        **status,
+        "budget": {
+            name: (budget["state"], budget["hard"], budget["rate"]) for name, budget in budgets
+        },
+    }
