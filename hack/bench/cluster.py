@@ -25,7 +25,7 @@ from tests.harness.ports import reserved_port
 _CONTROLLERS = "clusterrole-aggregation,garbagecollector,resourcequota"
 """The last two controllers watch all pods and all claims, so their work is part of the cost of those objects."""
 
-_HOLD = "5s"
+_RESERVATION_TIMEOUT = "5s"
 """The duration of a reservation. It's shorter than the default, because a Meter only becomes Ready after this time."""
 
 _WAIT_SECONDS = 60
@@ -152,7 +152,12 @@ class Installation(Cluster):
 
     def start_meter(self, port: int) -> Process:
         command = [
-            *(self._program, "meter", self._account("quotaapi-meter"), f"--hold={_HOLD}"),
+            *(
+                self._program,
+                "meter",
+                self._account("quotaapi-meter"),
+                f"--reservation-timeout={_RESERVATION_TIMEOUT}",
+            ),
             *(f"--listen=127.0.0.1:{port}", f"--url=https://127.0.0.1:{self._meter_front}"),
             *("--namespace=quotaapi", "--owner=quotaapi:meter-installation"),
         ]

@@ -145,7 +145,7 @@ def quotaapi_on(
 
 
 def verify_command(program: str, store: Etcd) -> Sequence[str]:
-    return (program, "verify", "--growth", f"--etcd-servers={store.url}")
+    return (program, "verify", "--check-limits", f"--etcd-servers={store.url}")
 
 
 @contextmanager

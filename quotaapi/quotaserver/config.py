@@ -53,7 +53,7 @@ class QuotaConfig(Config):
     max_objects_per_namespace: int = 500
     max_claims_per_namespace: int = 5000
     protected_finalizers: Sequence[str] = ("gardener",)
-    metrics_per_project: int = 100
+    namespace_metrics_max_quotas: int = 100
     currency: str = ""
     billing_labels: Sequence[str] = ("team", "department", "cost-center")
 

@@ -103,19 +103,19 @@ _OMITTING = metrics.sampled(
 )
 _LEFT_OUT = metrics.sampled(
     "quotaapi_quotas_left_out",
-    "Number of quotas of scope `project` that are omitted because of `--metrics-per-project`.",
+    "Number of quotas of scope `project` that are omitted because of `--namespace-metrics-max-quotas`.",
 )
 
 
 def quota_metrics(
-    reader: Reader, max_project_quotas: int, clock: Callable[[], datetime]
+    reader: Reader, max_quotas: int, clock: Callable[[], datetime]
 ) -> Iterator[Metric]:
     """Returns the Prometheus metrics for the quotas that are currently cached.
 
     The iterator decodes the quotas lazily, and may be consumed in another thread.
 
     A quota with `scope: project` has separate series for every namespace. To limit the number of series,
-    these quotas are sorted by namespace and name, and only the first `max_project_quotas` report their usage.
+    these quotas are sorted by namespace and name, and only the first `max_quotas` report their usage.
     """
     quotas = reader.cached(resource_prefix(QUOTA.plural)) or ()
     usages = reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ()
@@ -129,7 +129,7 @@ def quota_metrics(
         name: reader.by_index(QUOTA_CLAIM.plural, EVICTION_INDEX, "/".join(name)) for name in names
     }
     return chain(
-        _families(quotas, usages, max_project_quotas, clock()),
+        _families(quotas, usages, max_quotas, clock()),
         _omitting(quotas, bindings),
         _pending(requests, evictions),
     )
@@ -159,13 +159,13 @@ def _omitting(quotas: Sequence[Record], bindings: Sequence[Sequence[Record]]) ->
 
 
 def _families(
-    quotas: Sequence[Record], usages: Sequence[Record], max_project_quotas: int, now: datetime
+    quotas: Sequence[Record], usages: Sequence[Record], max_quotas: int, now: datetime
 ) -> Iterator[Metric]:
     statuses: dict[tuple[str, str, str], Object] = {}
     ratios = {}
     ready = {}
     enforced = {}
-    per_project = []
+    per_namespace = []
     infos = {}
     periods = {}
     for record in quotas:
@@ -182,10 +182,10 @@ def _families(
             if condition.get("reason") != NO_LIMITS and action_of(obj) is Action.DENY:
                 enforced[quota] = int(condition.get("status") == "True")
         if obj["spec"].get("scope") == Scope.PROJECT:
-            per_project.append(quota)
+            per_namespace.append(quota)
         else:
             statuses[*quota, ""] = obj.get("status") or {}
-    reported = {usage_name(*quota): quota for quota in per_project[:max_project_quotas]}
+    reported = {usage_name(*quota): quota for quota in per_namespace[:max_quotas]}
     for record in usages:
         if (name := record.key.rpartition("/")[2]) in reported:
             obj = record.object()
@@ -204,7 +204,7 @@ def _families(
     yield _WARN_RATIO.by(ratios)
     yield _READY.by(ready)
     yield _ENFORCED.by(enforced)
-    yield _LEFT_OUT.of(len(per_project) - len(reported))
+    yield _LEFT_OUT.of(len(per_namespace) - len(reported))
 
 
 def _budgets(statuses: Mapping[tuple[str, str, str], Object], now: datetime) -> Iterator[Metric]:

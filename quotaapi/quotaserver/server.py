@@ -166,7 +166,8 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator)],
         slow_metrics=lambda: chain(
-            quota_metrics(reader, config.metrics_per_project, server.clock), recorder.metrics()
+            quota_metrics(reader, config.namespace_metrics_max_quotas, server.clock),
+            recorder.metrics(),
         ),
     )
 

@@ -170,7 +170,7 @@ class Metering:
         """Applies Meters, and waits until their webhook is active in the given number of clusters.
 
         The Meters only become Ready after the lifetime of a reservation, and existing objects may not be
-        charged before then. If that matters, start the meter with a short `--hold`, and call `wait_ready`.
+        charged before then. If that matters, start the meter with a short `--reservation-timeout`, and call `wait_ready`.
         """
         self._home.apply(*meters)
         for meter in meters:

@@ -138,7 +138,7 @@ def test_a_custom_resource_is_priced_from_its_reference_through_every_door(
 ) -> None:
     team = metering.team({SEATS: "10"})
     (namespace,) = team.namespaces
-    metering.start("--hold=2s")
+    metering.start("--reservation-timeout=2s")
     metering.enforce(herd_meter(team))
     assert ready_condition(entry(cluster, HERDS))["reason"] == "Skipped"
     cluster.apply(herds)

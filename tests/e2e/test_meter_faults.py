@@ -208,7 +208,7 @@ async def test_no_crash_or_pause_lets_more_pods_exist_than_the_limit(
     stage: Stage, size: Size
 ) -> None:
     team = stage.metering.team({"pods": str(LIMIT)}, namespaces=3)
-    meters = stage.metering.start(f"--hold={size.hold}s", replicas=2)
+    meters = stage.metering.start(f"--reservation-timeout={size.hold}s", replicas=2)
     stage.metering.enforce(team.meter())
 
     async with stage.cluster.session() as session:

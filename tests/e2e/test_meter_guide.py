@@ -55,7 +55,7 @@ def test_the_guide_leads_from_warning_to_enforcing_and_uninstalling(
     (tmp_path / "hack").symlink_to(ROOT / "hack")
     environment = os.environ | {"HOME": str(tmp_path), "KUBECONFIG": str(cluster.admin)}
 
-    (replica,) = metering.start("--hold=1s")
+    (replica,) = metering.start("--reservation-timeout=1s")
     follow("warn", tmp_path, environment)
     follow("deny", tmp_path, environment)
     replica.stop()

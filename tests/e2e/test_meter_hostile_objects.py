@@ -71,7 +71,7 @@ async def test_a_meter_starts_among_hostile_objects_and_frees_room(cluster, mete
             await store(widgets, a_large_widget(f"large-{number}"))
         assert (await create_pod(api, a_pod("web", other))).status == 201
 
-        (meter,) = metering.start("--hold=2s")
+        (meter,) = metering.start("--reservation-timeout=2s")
         metering.enforce(team.meter(), team.meter(f"{WIDGETS}.example.com"))
         await team.until_used(api, {"pods": "34"})
         metering.wait_ready(f"{WIDGETS}.example.com")

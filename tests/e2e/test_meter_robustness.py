@@ -48,7 +48,7 @@ async def test_a_deployment_that_a_resource_quota_refuses_leaves_room_for_its_si
     stuck, sibling = team.namespaces
     cluster.apply(a_core("ResourceQuota", "none", stuck, spec={"hard": {"pods": "0"}}))
     cluster.wait(lambda: cluster.get("resourcequota", "none", "-n", stuck)["status"].get("hard"))
-    replicas = metering.start("--hold=1h", replicas=2)
+    replicas = metering.start("--reservation-timeout=1h", replicas=2)
     metering.enforce(team.meter())
     deployment = a_deployment("train", stuck, replicas=1)
     with_gpu(deployment["spec"]["template"]["spec"])
@@ -100,7 +100,7 @@ async def test_a_namespace_that_joins_with_many_pods_takes_no_quota_over_its_lim
     team = metering.team({"pods": "310"}, namespaces=2)
     sibling, joining = team.namespaces
     assert {answer.status for answer in await create_pods(api, joining, "old", 300)} == {201}
-    metering.start("--hold=5s")
+    metering.start("--reservation-timeout=5s")
     cluster.kubectl("label", "namespace", sibling, f"metered={team.name}")
     cluster.apply(a_meter(namespaceSelector={"matchLabels": {"metered": team.name}}))
     metering.wait_ready("pods")
@@ -132,7 +132,7 @@ async def test_a_full_quota_admits_nothing_after_a_restore_of_the_servers_etcd(
     ):
         team = metering.team({"pods": "20"})
         (here,) = team.namespaces
-        metering.start("--hold=5s")
+        metering.start("--reservation-timeout=5s")
         cluster.apply(team.meter())
         metering.wait_ready("pods")
         backup = Backup(server_etcd)

@@ -17,7 +17,7 @@ from tests.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
-ENDLESS_RESERVATION = "--hold=1h"
+ENDLESS_RESERVATION = "--reservation-timeout=1h"
 """With such long reservations, no test can pass just by waiting for one to expire."""
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
@@ -79,7 +79,7 @@ async def test_writes_that_never_land_hold_room_once_and_give_it_back(
     if not real_hold:  # No write is under way, so a short hold is safe from here on.
         for meter in meters:
             meter.kill9()
-        meters[0].arguments[-1] = "--hold=1s"
+        meters[0].arguments[-1] = "--reservation-timeout=1s"
         meters[0].start()
     await team.until_used(api, {"pods": "2", "requests.cpu": "3"}, 60 if real_hold else 120)
     assert (await create_pod(api, a_pod("next", here))).status == 201

@@ -32,7 +32,7 @@ def test_a_stand_alone_server_limits_the_objects_of_a_cluster(
     with ServerProcess(tmp_path / "data") as server:
         config = server.data_dir / "admin.kubeconfig"
         have(server.request, quota, meter)
-        metering.start(f"--quota-kubeconfig={config}", "--hold=1s")
+        metering.start(f"--quota-kubeconfig={config}", "--reservation-timeout=1s")
         cluster.kubectl(*READY, config=config)
 
         cluster.apply(a_template("first", namespace))

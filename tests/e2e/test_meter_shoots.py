@@ -72,7 +72,7 @@ def meter_as_shoot(
     config = member(garden, project, "quotaapi:meter", user)
     garden.kubectl("create", "clusterrolebinding", user, role, f"--user={user}")
     wait_allowed(garden, config, "patch", "meters", "--subresource=status")
-    flags = (f"--quota-kubeconfig={config}", f"--shoot={project}/shoot", "--hold=2s")
+    flags = (f"--quota-kubeconfig={config}", f"--shoot={project}/shoot", "--reservation-timeout=2s")
     metering.start(*flags, kubeconfig=inside.admin)
 
 

@@ -102,7 +102,7 @@ def own_cluster(kube_bin: Path, tmp_path: Path) -> Iterator[RealCluster]:
     ):
         meter = MeterProcess(tmp_path / "meter.log")
         address = f"--url=https://127.0.0.1:{meter.port}"
-        meter.arguments = [f"--kubeconfig={cluster.admin}", address, "--hold=2s"]
+        meter.arguments = [f"--kubeconfig={cluster.admin}", address, "--reservation-timeout=2s"]
         meter.launch()
         try:
             add_teams(cluster)

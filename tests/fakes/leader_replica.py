@@ -82,11 +82,13 @@ class LeaderReplica:
         record = seen[key].record
         return dict(record.header.charge or {}) if record is not None else {}
 
-    async def violations(self, *, first: int = 0, growth: bool = False) -> list[LedgerViolation]:
+    async def violations(
+        self, *, first: int = 0, check_limits: bool = False
+    ) -> list[LedgerViolation]:
         """Verifies all revisions since `first`, or only the newest by default, and returns the violations found."""
         found: list[LedgerViolation] = []
         span = RevisionRange(first or self.backend.revision, self.backend.revision)
-        await verify(self.backend, span, Verifier(growth=growth), found.append)
+        await verify(self.backend, span, Verifier(check_limits=check_limits), found.append)
         return found
 
 

@@ -136,7 +136,7 @@ def assert_exact(
     etcd_url: str, *arguments: str, run: Callable[..., tuple[int, str]] = run_verify
 ) -> dict[str, int]:
     """Asserts that `quotaapi verify` accepts etcd's history (all of it by default), and returns the statistics."""
-    code, printed = run("--etcd-servers", etcd_url, "--growth", "--json", *arguments)
+    code, printed = run("--etcd-servers", etcd_url, "--check-limits", "--json", *arguments)
     assert code == 0, printed[:4000]
     found: dict[str, int] = decode_json(printed.splitlines()[-1].encode()).value
     return found

@@ -85,7 +85,7 @@ async def _serve(
         options.shoot,
         options.observe,
         installation.exempt,
-        options.hold,
+        options.reservation_timeout,
     )
     service = MeterService(cluster, server, settings, lambda: reconciler.enqueue())
     # Health checks need a certificate before the shared one has been loaded. With --observe, this is the only

@@ -144,7 +144,7 @@ def _add_webhook(parser: CommandParser) -> None:
         "namespace of its pod, or kube-system if it runs outside the cluster)",
     )  # fmt: skip
     add(
-        "--hold", type=interval, default=RESERVATION_SECONDS, metavar="DURATION",
+        "--reservation-timeout", type=interval, default=RESERVATION_SECONDS, metavar="DURATION",
         help="how long to reserve quota for an admitted object that has not appeared in the "
         f"cluster yet (default {RESERVATION_SECONDS:g}s). With a shorter time, a slow API request can "
         "exceed a quota",

@@ -171,7 +171,7 @@ def _add_quota_flags(add: _Add) -> None:
         f"every day (default team,department,cost-center; at most {_MAX_BILLING_LABELS})",
     )  # fmt: skip
     add(
-        "--metrics-per-project", type=non_negative, metavar="N",
+        "--namespace-metrics-max-quotas", type=non_negative, metavar="N",
         help="maximum number of quotas of scope project for which /metrics reports the usage of "
         "each namespace (default 100)",
     )  # fmt: skip

@@ -225,7 +225,7 @@ def _check_shown(key: str, expected: Sums, shown: Mapping[str, str], findings: F
         findings.add(key, "status.used", text_of_sums(wanted), text_of_sums(found))
 
 
-def check_growth(state: VerifiedState, affected: Affected, findings: Findings) -> None:
+def check_increases(state: VerifiedState, affected: Affected, findings: Findings) -> None:
     """Checks that a revision doesn't raise any usage above its limit. Quotas with `action: Warn` are skipped.
 
     Some changes are exempt from limits, such as a price change (see `Affected`). One revision can contain

@@ -58,7 +58,7 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
         help="last revision to check (default: the newest)",
     )  # fmt: skip
     add(
-        "--growth", action="store_true",
+        "--check-limits", action="store_true",
         help="also report revisions in which usage rose above a limit, unless the cause was a "
         "price change, a claim's observed amounts, or a namespace joining a quota",
     )  # fmt: skip
@@ -80,7 +80,7 @@ async def _run(options: argparse.Namespace) -> int:
             first = await load_checkpoint(store) if options.continued else options.from_revision
             wanted = RevisionRange(first, options.to_revision)
             span, verifier, violations = await _verify(
-                store, wanted, growth=options.growth, with_history=options.history
+                store, wanted, check_limits=options.check_limits, with_history=options.history
             )
             if options.continued:
                 await save_checkpoint(store, span.last)
@@ -99,13 +99,13 @@ async def verify_whole_store(store: EtcdStore, revision: int) -> int:
     Raises Unreadable, StorageError and Unavailable.
     """
     wanted = RevisionRange(revision, revision)
-    span, verifier, violations = await _verify(store, wanted, growth=False, with_history=True)
+    span, verifier, violations = await _verify(store, wanted, check_limits=False, with_history=True)
     _print(span, verifier, violations, as_json=False)
     return 1 if violations else 0
 
 
 async def _verify(
-    store: EtcdStore, wanted: RevisionRange, *, growth: bool, with_history: bool
+    store: EtcdStore, wanted: RevisionRange, *, check_limits: bool, with_history: bool
 ) -> tuple[RevisionRange, Verifier, list[LedgerViolation]]:
     """Runs a verification, and returns three things: the range of checked revisions, the verifier, and the
     first violations.
@@ -113,7 +113,7 @@ async def _verify(
     The verifier contains the statistics.
     """
     now = datetime.now(UTC)
-    verifier = Verifier(growth=growth, now_seconds=int(now.timestamp()))
+    verifier = Verifier(check_limits=check_limits, now_seconds=int(now.timestamp()))
     violations: list[LedgerViolation] = []
 
     def report(violation: LedgerViolation) -> None:

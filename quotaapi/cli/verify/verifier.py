@@ -19,7 +19,7 @@ from admission.quota.history import KEPT_DAYS
 from apis.meta.storage.keys import UNCACHED
 from apis.meta.storage.record import Record
 from quotaapi.cli.verify import books_checks, correction_checks, spending_checks
-from quotaapi.cli.verify.checks import Findings, check, check_growth
+from quotaapi.cli.verify.checks import Findings, check, check_increases
 from quotaapi.cli.verify.history_checks import HistoryCheck
 from quotaapi.cli.verify.state import VerifiedState
 from quotaapi.cli.verify.step import CORRECTIONS, FOLLOWED, Step
@@ -44,7 +44,7 @@ class Verifier:
     """Checks a sequence of etcd revisions.
 
     Call `load` once, and then `apply` for each revision. Both return the violations that they find. If
-    `growth` is set, it is also a violation to raise a usage above its limit. That doesn't apply if the usage
+    `check_limits` is set, it is also a violation to raise a usage above its limit. That doesn't apply if the usage
     rose because a price changed, or because a namespace joined a quota.
 
     A day may only be deleted from the history once it is old enough. To calculate its age, the verifier needs
@@ -52,12 +52,12 @@ class Verifier:
     later.
     """
 
-    def __init__(self, *, growth: bool = False, now_seconds: int = 0) -> None:
+    def __init__(self, *, check_limits: bool = False, now_seconds: int = 0) -> None:
         self.statistics = Statistics()
         self.state = VerifiedState()
         self.versions: dict[str, int] = {}
         """Maps each stored key to its mod_revision, except for the keys in the history of spending."""
-        self._growth = growth
+        self._check_limits = check_limits
         self._now_millis = now_seconds * 1000
         self._followed: dict[str, Record] = {}
 
@@ -119,8 +119,8 @@ class Verifier:
             self._follow(key, record)
         affected = self.state.take_affected()
         check(self.state, affected, findings)
-        if self._growth:
-            check_growth(self.state, affected, findings)
+        if self._check_limits:
+            check_increases(self.state, affected, findings)
         self.statistics.revisions += 1
         return self.counted(findings)
 

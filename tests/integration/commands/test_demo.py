@@ -115,6 +115,6 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
     assert on_weekends < min(hours for weekday, hours in cpu_hours if weekday < 5)
 
     verify = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "quotaapi", "verify", "--growth", f"--data-dir={tmp_path}"
+        sys.executable, "-m", "quotaapi", "verify", "--check-limits", f"--data-dir={tmp_path}"
     )
     assert await verify.wait() == 0

@@ -80,7 +80,7 @@ async def create_vetoed(metered: MeteredCluster, *pods: Object) -> None:
 class TestBilling:
     async def test_only_what_was_seen_to_run_spends(self, metered: MeteredCluster) -> None:
         team = await metered.namespace({"pods": "10"})
-        await metered.start_meter("--hold=1h")
+        await metered.start_meter("--reservation-timeout=1h")
         await metered.enforce()
         await metered.enforce("persistentvolumeclaims")
         size = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}

@@ -172,7 +172,7 @@ async def test_a_spent_budget_refuses_a_pod_whose_name_is_still_charged(
     metered: MeteredCluster,
 ) -> None:
     team = await metered.namespace({"pods": "10"})
-    await metered.start_meter("--hold=1h")
+    await metered.start_meter("--reservation-timeout=1h")
     await metered.enforce()
     assert (await create(metered, pod("web-0", team))).status == 201
     await start(metered, team, "web-0")

@@ -54,7 +54,7 @@ class TestMetering:
         team = await metered.namespace({"pods": "2", "requests.cpu": "10"})
         for name in ("done", "deleted", "missed"):
             assert (await metered.create_pod(name, team)).status == 201
-        meter = await metered.start_meter("--hold=1s")
+        meter = await metered.start_meter("--reservation-timeout=1s")
         await metered.enforce()
 
         # What exists is charged, even beyond the limit.
@@ -78,7 +78,7 @@ class TestMetering:
         self, metered: MeteredCluster
     ) -> None:
         team = await metered.namespace({"pods": "1"})
-        await metered.start_meter("--hold=1s")
+        await metered.start_meter("--reservation-timeout=1s")
         await metered.enforce()
         path = f"{CONFIGURATIONS}/{NAME}"
         unreachable = (await metered.kube.request("GET", path)).body["webhooks"][0] | {
@@ -105,7 +105,7 @@ class TestMetering:
         self, metered: MeteredCluster
     ) -> None:
         team = await metered.namespace({"pods": "1"})
-        await metered.start_meter("--hold=1s")
+        await metered.start_meter("--reservation-timeout=1s")
         await metered.enforce()
         assert (await metered.create_pod("web", team)).status == 201
         (claim,) = await metered.api.items("QuotaClaim", team)

@@ -292,7 +292,7 @@ async def test_an_edit_of_a_meter_does_not_disturb_the_condition_enforced(
         return bool((await condition())["reason"] == reason)
 
     team = await metered.namespace({"pods": "2"})
-    await metered.start_meter("--hold=2s")
+    await metered.start_meter("--reservation-timeout=2s")
     await metered.enforce()
     await until(lambda: has_reason("Metered"))
     before = (await api.get("Quota", team, "quota")).body

@@ -222,7 +222,7 @@ async def test_a_namespace_that_joins_stops_growth_on_its_quotas_until_it_is_cha
     await metered.kube.request("PATCH", path, unlabelled, headers=MERGE)
     for number in range(20):
         await metered.create_pod(f"old-{number}", joining)
-    await metered.start_meter("--hold=1s")
+    await metered.start_meter("--reservation-timeout=1s")
     await metered.enforce(**READING)
     await metered.until_reason("Charged")
 
@@ -295,7 +295,7 @@ async def test_after_a_restore_of_the_server_a_full_quota_admits_nothing(
     metered: MeteredCluster, fake: SlowCluster, server: ServerProcess, module_etcd: EtcdProcess
 ) -> None:
     team = await metered.namespace({"pods": "3"})
-    await metered.start_meter("--hold=1s")
+    await metered.start_meter("--reservation-timeout=1s")
     await metered.enforce(**READING)
     await metered.until_reason("Charged")
     backup = await asyncio.to_thread(Backup, module_etcd)

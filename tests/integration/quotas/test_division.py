@@ -1,7 +1,7 @@
 """Two children of 40 under a parent of 64, on two replicas, while labels and the parent's selector change.
 
 A namespace that joins a quota is counted whatever the limit, so a sum may then be higher. What must never happen is that
-a *write* takes it there. `quotaapi verify --growth` checks this at every revision.
+a *write* takes it there. `quotaapi verify --check-limits` checks this at every revision.
 """
 
 import asyncio

@@ -38,7 +38,7 @@ class SelectionMachine(BalancesMachine):
         self.uids = (f"uid-{number}" for number in count())
         self.resolved: dict[str, tuple[str, set[str]]] = {}
         """The uid of each namespace that has a ledger, and the uids of its quotas."""
-        self.verifier = Verifier(growth=True)
+        self.verifier = Verifier(check_limits=True)
         self.verified: dict[str, Record] = {}
         return self.pure
 

@@ -100,7 +100,7 @@ def test_a_binding_can_move_to_a_quota_that_only_warns(simulator: QuotaSimulator
 def test_verify_accepts_growth_beyond_a_limit_that_only_warns(simulator: QuotaSimulator) -> None:
     simulator.put(team_quota("team", "4", "Warn"))
     simulator.put(cpus(1))
-    verifier = Verifier(growth=True)
+    verifier = Verifier(check_limits=True)
     verifier.load(simulator.revision, simulator.records.values())
     before = dict(simulator.records)
 

@@ -89,7 +89,7 @@ async def platform() -> AsyncIterator[Platform]:
         first = leader.backend.revision
         leader.namespaces.put("garden-dev", BLUE)
         yield Platform(leader)
-        assert await leader.violations(first=first, growth=True) == []
+        assert await leader.violations(first=first, check_limits=True) == []
 
 
 async def test_first_writes_use_the_labels_of_the_cluster_not_of_the_cache(

@@ -136,7 +136,7 @@ async def test_an_update_and_the_following_repricing_are_separate_changes(
     await sweep(leader)
 
     assert (await leader.charge(QUOTA))["cpu"] == "4M"
-    assert await leader.violations(first=first, growth=True) == []
+    assert await leader.violations(first=first, check_limits=True) == []
 
 
 async def test_clients_can_write_shoots_during_repricing(leader: LeaderReplica, counted) -> None:

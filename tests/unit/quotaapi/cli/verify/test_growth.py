@@ -78,8 +78,8 @@ def at(revision: int, *, limit: int, used: int, machines: int = 0, more: int = 0
     ]
 
 
-def verdict(*states: list[Change], growth: bool = True) -> list[LedgerViolation]:
-    verifier = Verifier(growth=growth)
+def verdict(*states: list[Change], check_limits: bool = True) -> list[LedgerViolation]:
+    verifier = Verifier(check_limits=check_limits)
     found = verifier.load(1, [record for _, record in states[0] if record is not None])
     for revision, changes in enumerate(states[1:], start=2):
         found += verifier.apply(revision, changes)
@@ -95,7 +95,7 @@ def test_growth_beyond_the_limit_is_reported() -> None:
 
 
 def test_growth_is_reported_only_if_requested() -> None:
-    assert verdict(at(1, limit=4, used=2), at(2, limit=4, used=6), growth=False) == []
+    assert verdict(at(1, limit=4, used=2), at(2, limit=4, used=6), check_limits=False) == []
 
 
 @pytest.mark.parametrize(
