@@ -7,7 +7,7 @@ one record per account and day, except for days without spending. It also has an
 accounts:
 
     ~days/{date}/{account}                    the amounts and the owners of that day
-    ~members/{month}/{quota}/{account}        the account has a day in that month that belongs to the quota
+    ~index/{month}/{quota}/{account}          the account has a day in that month that belongs to the quota
     ~corrected/{date}/{namespace}             the sum of the Corrections for that day
 
 **The cost of a read depends on the size of its result.** The whole company's bill takes one range read per

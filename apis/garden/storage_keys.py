@@ -9,7 +9,7 @@ current usage of a namespace or a binding. The internal records have these keys:
     .spending/idle/{namespace}/{usage}                a namespace's spending under a quota, while it has no QuotaUsage
     ~spending/{namespace}/{usage}                     the same, once the quota no longer selects the namespace
     ~days/{date}/{account}                            the spending of one day (`admission.quota.history`)
-    ~members/{month}/{namespace}/{name}/{account}     an index of the accounts that have spent under a quota
+    ~index/{month}/{namespace}/{name}/{account}       an index of the accounts that have spent under a quota
     ~corrected/{date}/{namespace}                     the sum of the Corrections for one day
     ~refusals/{date}/{namespace}                      the refusals on one day (`admission.quota.refusal_records`)
     .internal/selectors                               written whenever a quota's selector changes
@@ -32,7 +32,7 @@ PENDING_LIFETIMES = f"{INTERNAL}lifetimes/"
 IDLE_SPENDING = ".spending/idle/"
 RETIRED_SPENDING = f"{UNCACHED}spending/"
 DAYS = f"{UNCACHED}days/"
-MEMBERS = f"{UNCACHED}members/"
+ACCOUNT_INDEX = f"{UNCACHED}index/"
 CORRECTED = f"{UNCACHED}corrected/"
 REFUSALS = f"{UNCACHED}refusals/"
 
@@ -109,7 +109,7 @@ def parse_day_key(key: str) -> tuple[date, str]:
     return date.fromisoformat(day), account
 
 
-def members_prefix(day: date, quota: str = "") -> str:
+def account_index_prefix(day: date, quota: str = "") -> str:
     """Returns a key prefix in the index of who has spent under a quota.
 
     The index is divided by month, and `day` selects the month. It has one entry for each account that spent
@@ -118,7 +118,7 @@ def members_prefix(day: date, quota: str = "") -> str:
 
     `quota` is given as `namespace/name`. If `quota` is empty, the prefix covers all quotas.
     """
-    month = f"{MEMBERS}{day:%Y-%m}/"
+    month = f"{ACCOUNT_INDEX}{day:%Y-%m}/"
     return f"{month}{quota}/" if quota else month
 
 

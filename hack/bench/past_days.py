@@ -13,7 +13,7 @@ from itertools import islice
 
 from admission.quota.books import Day, Owners, OwningQuota
 from admission.quota.history import encode_day
-from apis.garden.storage_keys import day_key, members_prefix
+from apis.garden.storage_keys import account_index_prefix, day_key
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.types.quantity import nanos_of
 from hack.bench import clients
@@ -56,7 +56,7 @@ def _records(
             yield day_key(day, namespace), encode_day(Day(day, spent, owner))
             if day.day == 1 or day == dates[0]:
                 for quota in owner.quotas:
-                    yield members_prefix(day, quota.name) + namespace, b"{}"
+                    yield account_index_prefix(day, quota.name) + namespace, b"{}"
 
 
 def _owners(member: Member, uids: Mapping[str, str]) -> Owners:

@@ -20,13 +20,13 @@ from typing import Final
 from admission.quota.history import KEPT_DAYS
 from admission.quota.spending import day_of, millis_of, spending_of
 from apis.garden.storage_keys import (
+    ACCOUNT_INDEX,
     DAYS,
-    MEMBERS,
     REFUSALS,
     RETIRED_SPENDING,
+    account_index_prefix,
     corrected_key,
     days_prefix,
-    members_prefix,
     parse_day_key,
     refusals_key,
 )
@@ -80,7 +80,7 @@ class _HistoryPruning:
                 break
             await self._remove_date(oldest)
             self._dates_left -= 1
-        await self._remove_members_before(first_kept)
+        await self._remove_index_before(first_kept)
         await self._remove_retired_before(first_kept)
 
     async def _oldest_date(self) -> date | None:
@@ -99,12 +99,12 @@ class _HistoryPruning:
         await self._remove_all(corrected_key(day))
         await self._remove_all(days_prefix(day))
 
-    async def _remove_members_before(self, first_kept: date) -> None:
-        while page := (await self._context.backend.range(MEMBERS, limit=1)).records:
-            if page[0].key >= members_prefix(first_kept):
+    async def _remove_index_before(self, first_kept: date) -> None:
+        while page := (await self._context.backend.range(ACCOUNT_INDEX, limit=1)).records:
+            if page[0].key >= account_index_prefix(first_kept):
                 return
-            month = page[0].key.removeprefix(MEMBERS).partition("/")[0]
-            await self._remove_all(f"{MEMBERS}{month}/")
+            month = page[0].key.removeprefix(ACCOUNT_INDEX).partition("/")[0]
+            await self._remove_all(f"{ACCOUNT_INDEX}{month}/")
 
     async def _remove_retired_before(self, first_kept: date) -> None:
         revision = await self._context.backend.current_revision()

@@ -23,8 +23,8 @@ from admission.quota.spending import DAY, added, day_of
 from apis.garden.storage_keys import (
     IDLE_SPENDING,
     NAMESPACE_LEDGERS,
+    account_index_prefix,
     day_key,
-    members_prefix,
     usage_of_idle_spending,
 )
 from apis.meta.storage.record import NO_HEADER, Record
@@ -108,8 +108,11 @@ class DayRecording:
 
     def _keys_of(self, day: Day) -> list[str]:
         """Returns the storage key of a day's history record, followed by the keys of its index entries."""
-        members = (members_prefix(day.date, quota.name) for quota in day.owners.quotas)
-        return [day_key(day.date, self._account), *(prefix + self._account for prefix in members)]
+        index_prefixes = (account_index_prefix(day.date, quota.name) for quota in day.owners.quotas)
+        return [
+            day_key(day.date, self._account),
+            *(prefix + self._account for prefix in index_prefixes),
+        ]
 
     def _record(self, balances: Balances, day: Day) -> None:
         key, *index_keys = self._keys_of(day)

@@ -22,7 +22,7 @@ from dataclasses import replace
 from datetime import date
 
 from admission.quota.history import KEPT_DAYS
-from apis.garden.storage_keys import DAYS, MEMBERS, day_key, members_prefix, object_key
+from apis.garden.storage_keys import ACCOUNT_INDEX, DAYS, account_index_prefix, day_key, object_key
 from apis.meta.storage.record import Record
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.step import Step, account_of, keys_of, split_dated_key
@@ -42,14 +42,15 @@ def wanted_history(step: Step) -> Iterator[str]:
     for key, record in step.changes.items():
         if key.startswith(DAYS) and record is not None:
             yield key
-            yield from (member for member in member_keys(record) if member not in step.changes)
+            yield from (entry for entry in index_keys(record) if entry not in step.changes)
 
 
-def member_keys(recorded_day: Record) -> list[str]:
+def index_keys(recorded_day: Record) -> list[str]:
     """Returns the keys of the index entries that must exist for a recorded day, one for each of the day's quotas."""
     day, account = split_dated_key(recorded_day.key)
     return [
-        members_prefix(day, quota.name) + account for quota in read_day(recorded_day).owners.quotas
+        account_index_prefix(day, quota.name) + account
+        for quota in read_day(recorded_day).owners.quotas
     ]
 
 
@@ -73,17 +74,21 @@ def check_books(step: Step, quotas: Mapping[str, StoredQuota], findings: Finding
             day, account = split_dated_key(key)
             if record is not None:
                 recorded[account][day] = record
-                _check_members(step, record, findings)
+                _check_index_entries(step, record, findings)
             elif day >= step.oldest_day:
                 findings.add(key, "history", TO_STAY, "that it was deleted")
-        elif key.startswith(MEMBERS) and record is None and key >= members_prefix(step.oldest_day):
+        elif (
+            key.startswith(ACCOUNT_INDEX)
+            and record is None
+            and key >= account_index_prefix(step.oldest_day)
+        ):
             findings.add(key, "history", TO_STAY, "that it was deleted")
     for account in sorted({*filter(None, map(account_of, step.changes)), *recorded}):
         _check_account(step, account, recorded[account], quotas, findings)
 
 
-def _check_members(step: Step, recorded_day: Record, findings: Findings) -> None:
-    for key in member_keys(recorded_day):
+def _check_index_entries(step: Step, recorded_day: Record, findings: Findings) -> None:
+    for key in index_keys(recorded_day):
         if step.after(key) is None:
             findings.add(recorded_day.key, "entry in the index", key, "none")
 

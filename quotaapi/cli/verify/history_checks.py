@@ -11,9 +11,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable
 from datetime import date
 
-from apis.garden.storage_keys import CORRECTED, DAYS, MEMBERS, corrected_key
+from apis.garden.storage_keys import ACCOUNT_INDEX, CORRECTED, DAYS, corrected_key
 from apis.meta.storage.record import Record
-from quotaapi.cli.verify.books_checks import member_keys
+from quotaapi.cli.verify.books_checks import index_keys
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.correction_checks import check_floor, corrected_sum
 from quotaapi.cli.verify.step import split_dated_key
@@ -38,12 +38,12 @@ class HistoryCheck:
             key = corrected_key(correction.date, correction.namespace)
             self._corrected[key].update(correction.spent)
         self._stored_sums: dict[str, Sums] = {}
-        self._missing_members: set[str] = set()
+        self._missing_entries: set[str] = set()
 
     def add(self, records: Iterable[Record]) -> None:
         for record in records:
-            if record.key.startswith(MEMBERS):
-                self._missing_members.discard(record.key)
+            if record.key.startswith(ACCOUNT_INDEX):
+                self._missing_entries.discard(record.key)
             elif record.key.startswith(CORRECTED):
                 self._stored_sums[record.key] = corrected_sum(record)
             elif record.key.startswith(DAYS):
@@ -54,12 +54,12 @@ class HistoryCheck:
         if day < self._oldest_day:
             return
         self.findings.checks += 1
-        self._missing_members.update(member_keys(record))
+        self._missing_entries.update(index_keys(record))
         if (key := corrected_key(day, account)) in self._corrected:
             check_floor(key, read_day(record), self._corrected[key], self.findings)
 
     def finish(self) -> None:
-        for key in sorted(self._missing_members):
+        for key in sorted(self._missing_entries):
             self.findings.add(key, "entry in the index", "one for a recorded day", "none")
         for key in sorted({*self._corrected, *self._stored_sums}):
             if split_dated_key(key)[0] >= self._oldest_day:

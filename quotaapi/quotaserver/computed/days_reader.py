@@ -12,7 +12,7 @@ account, so:
 * a bill for the whole company reads one range of keys for each date;
 * a bill for a namespace reads that namespace's keys, for many dates in one request;
 * a bill for a quota first looks up the quota's accounts, in the index of cached ledgers and in the list that
-  is stored for each month (`members_prefix`), and then reads their keys in the same way.
+  is stored for each month (`account_index_prefix`), and then reads their keys in the same way.
 
 This module only narrows down the data to read. It may return days that don't belong in the bill, such as the
 days before a quota selected a namespace. `bill_shares.py` decides what is included.
@@ -33,10 +33,10 @@ from admission.quota.charge_targets import usage_name
 from admission.quota.history import account_of, books_of, read_day
 from admission.quota.spending import millis_of
 from apis.garden.storage_keys import (
+    account_index_prefix,
     day_key,
     days_prefix,
     idle_spending_prefix,
-    members_prefix,
     namespace_ledgers_prefix,
     resource_prefix,
 )
@@ -138,7 +138,7 @@ class DaysReader:
         if not quota:
             return {namespace} if namespace and not is_about_quotas(self._query) else None
         accounts = set(books)
-        prefix = members_prefix(month, quota)
+        prefix = account_index_prefix(month, quota)
         async for page in read_pages(self._backend, prefix, revision=0, max_keys=_KEYS_PER_READ):
             accounts.update(record.key.removeprefix(prefix) for record in page)
         return accounts

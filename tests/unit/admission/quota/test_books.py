@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from admission.quota.books import Books, Owners
 from admission.quota.selection import MAX_QUOTAS
 from admission.quota.spending import DAY, MAX_IDLE_NAMES, millis_of
-from apis.garden.storage_keys import DAYS, IDLE_SPENDING, MEMBERS, namespace_ledger_key
+from apis.garden.storage_keys import ACCOUNT_INDEX, DAYS, IDLE_SPENDING, namespace_ledger_key
 from apis.meta.storage.keys import UNCACHED
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
@@ -183,7 +183,7 @@ def test_the_maximum_number_of_quotas_can_be_exchanged_and_recorded_after_an_out
 
     assert len(keys(simulator, DAYS)) == 200
     # Red has January to April, and blue has April to July.
-    assert len(keys(simulator, MEMBERS)) == 8 * MAX_QUOTAS
+    assert len(keys(simulator, ACCOUNT_INDEX)) == 8 * MAX_QUOTAS
 
 
 def test_a_flood_of_names_erases_neither_priced_nor_limited_ones(simulator: QuotaSimulator) -> None:

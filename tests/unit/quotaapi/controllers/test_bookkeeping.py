@@ -10,10 +10,10 @@ import pytest_asyncio
 
 from admission.quota.history import KEPT_DAYS
 from apis.garden.storage_keys import (
+    ACCOUNT_INDEX,
     CORRECTED,
     DAYS,
     IDLE_SPENDING,
-    MEMBERS,
     REFUSALS,
     RETIRED_SPENDING,
     refusals_key,
@@ -128,7 +128,7 @@ async def test_a_clock_that_is_years_ahead_removes_only_a_few_dates_in_a_day(pas
     past.go_to(10_000)
     await past.prune()
     assert past.dates() == WRITTEN_DAYS - DATES_PER_DAY
-    assert past.keys(MEMBERS)
+    assert past.keys(ACCOUNT_INDEX)
 
     await past.prune()
     assert past.keys(UNCACHED) == []

@@ -11,10 +11,10 @@ import pytest
 
 from admission.quota.write_rules.idle_spending import IdleDisposal
 from apis.garden.storage_keys import (
+    account_index_prefix,
     corrected_key,
     day_key,
     idle_spending_key,
-    members_prefix,
     namespace_ledger_key,
     object_key,
     retired_spending_key,
@@ -40,7 +40,7 @@ BOUND_USAGE = object_key("quotausages", NAMESPACE, "garden-trial.bound")
 IDLE = idle_spending_key(USAGE)
 RETIRED = retired_spending_key(USAGE)
 DAY = day_key(FIRST_DAY, NAMESPACE)
-MEMBER = members_prefix(FIRST_DAY, "garden-trial/shared") + NAMESPACE
+MEMBER = account_index_prefix(FIRST_DAY, "garden-trial/shared") + NAMESPACE
 CORRECTED = corrected_key(FIRST_DAY, NAMESPACE)
 CORRECTION = object_key("corrections", "", "first")
 
