@@ -26,10 +26,10 @@ from storage.interface import Reader
 
 _ByQuota = Mapping[tuple[str, str], Sequence[Record]]
 
-_LABELS = ("quota_namespace", "quota", "project", "metric")
+_LABELS = ("quota_namespace", "quota", "workload_namespace", "metric")
 _USED = metrics.sampled(
     "quotaapi_quota_used",
-    "Current usage of a quota. For scope `project`, the `project` label is the namespace. All "
+    "Current usage of a quota. For scope `project`, the `workload_namespace` label is the namespace. All "
     "replicas report the same value, so aggregate with `max by`.",
     _LABELS,
     stability="BETA",
@@ -75,13 +75,13 @@ _INFO = metrics.sampled(
 _PENDING = metrics.sampled(
     "quotaapi_quota_pending_requests",
     "Number of a namespace's QuotaRequests that are waiting for approval. Omitted if there are none.",
-    ("quota_namespace", "quota", "project"),
+    ("quota_namespace", "quota", "workload_namespace"),
 )
 _EVICTIONS = metrics.sampled(
     "quotaapi_quota_pending_evictions",
     "Number of a namespace's pods that have received an eviction notice and are still running. "
     "Omitted if there are none.",
-    ("quota_namespace", "quota", "project"),
+    ("quota_namespace", "quota", "workload_namespace"),
 )
 _READY = metrics.sampled(
     "quotaapi_quota_ready",

@@ -10,7 +10,7 @@ groups:
     # Fires at the quota's warnAtPercent, like its NearLimit condition.
     expr: |
       (
-        max by (quota_namespace, quota, project, metric) (quotaapi_quota_used / quotaapi_quota_hard)
+        max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_used / quotaapi_quota_hard)
           >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_warn_ratio)
           < 1
       ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
@@ -19,24 +19,24 @@ groups:
       severity: info
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.workload_namespace }}, namespace {{ . }}{{ end }}:
         {{ $value | humanizePercentage }} of the limit for {{ $labels.metric }} is in use.
   - alert: QuotaExhausted
     expr: |
       (
-        max by (quota_namespace, quota, project, metric) (quotaapi_quota_used / quotaapi_quota_hard) >= 1
+        max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_used / quotaapi_quota_hard) >= 1
       ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:
       severity: warning
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.workload_namespace }}, namespace {{ . }}{{ end }}:
         the limit for {{ $labels.metric }} has been reached. New usage is refused, unless the quota has the action Warn.
   - alert: QuotaBudgetNearlySpent
     expr: |
       (
-        max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_spent / quotaapi_quota_budget_hard)
+        max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_budget_spent / quotaapi_quota_budget_hard)
           >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_warn_ratio)
           < 1
       ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
@@ -45,16 +45,16 @@ groups:
       severity: info
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.workload_namespace }}, namespace {{ . }}{{ end }}:
         {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent.
   - alert: QuotaBudgetRunsOutSoon
     # At the current rate, before the budget renews, and within three days or a tenth of its period, whichever is shorter.
     expr: |
       (
-        max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_runs_out_timestamp_seconds) - time()
+        max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_budget_runs_out_timestamp_seconds) - time()
           < 3 * 24 * 3600
         unless
-        max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_runs_out_timestamp_seconds) - time()
+        max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_budget_runs_out_timestamp_seconds) - time()
           >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_budget_period_seconds) / 10
       ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
@@ -62,41 +62,41 @@ groups:
       severity: warning
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.workload_namespace }}, namespace {{ . }}{{ end }}:
         the budget for {{ $labels.metric }} runs out in {{ $value | humanizeDuration }}.
   - alert: QuotaBudgetSpent
     expr: |
       (
-        max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_spent / quotaapi_quota_budget_hard) >= 1
+        max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_budget_spent / quotaapi_quota_budget_hard) >= 1
       ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:
       severity: warning
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.workload_namespace }}, namespace {{ . }}{{ end }}:
         {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent. New usage is refused, unless the quota has the action Warn.
   - alert: QuotaEvictionScheduled
     # It has no `for`, because the grace period may be as short as five minutes.
     expr: |
-      max by (quota_namespace, quota, project) (quotaapi_quota_pending_evictions)
+      max by (quota_namespace, quota, workload_namespace) (quotaapi_quota_pending_evictions)
         * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     labels:
       severity: critical
     annotations:
       summary: >-
         The budget of quota {{ $labels.quota_namespace }}/{{ $labels.quota }} is spent. Pods that will be evicted in
-        namespace {{ $labels.project }}: {{ $value }}. `kubectl quota -n {{ $labels.project }}` shows which, and when.
+        namespace {{ $labels.workload_namespace }}: {{ $value }}. `kubectl quota -n {{ $labels.workload_namespace }}` shows which, and when.
   - alert: QuotaRequestWaiting
     expr: |
-      max by (quota_namespace, quota, project) (quotaapi_quota_pending_requests)
+      max by (quota_namespace, quota, workload_namespace) (quotaapi_quota_pending_requests)
         * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:
       severity: info
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}, namespace {{ $labels.project }}:
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}, namespace {{ $labels.workload_namespace }}:
         quota requests waiting for approval: {{ $value }}. To list them, run `kubectl quota requests -n {{ $labels.quota_namespace }}`.
   - alert: QuotaOmittedByBinding
     expr: max by (quota_namespace, quota) (quotaapi_quota_omitting_bindings) > 0

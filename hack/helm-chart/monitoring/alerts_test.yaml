@@ -3,21 +3,21 @@ rule_files: [alerts.yaml]
 evaluation_interval: 1m
 
 tests:
-- name: a quota of a project fills up
+- name: a namespace's quota fills up
   interval: 1m
   input_series:
   - series: 'quotaapi_quota_info{instance="a", quota_namespace="trial", quota="each"}'
     values: '1x61'
-  - series: 'quotaapi_quota_used{instance="a", quota_namespace="trial", quota="each", project="blue", metric="cpu"}'
+  - series: 'quotaapi_quota_used{instance="a", quota_namespace="trial", quota="each", workload_namespace="blue", metric="cpu"}'
     values: '7x20 8x20 10x20'
-  - series: 'quotaapi_quota_hard{instance="a", quota_namespace="trial", quota="each", project="blue", metric="cpu"}'
+  - series: 'quotaapi_quota_hard{instance="a", quota_namespace="trial", quota="each", workload_namespace="blue", metric="cpu"}'
     values: '10x61'
   - series: 'quotaapi_quota_warn_ratio{instance="a", quota_namespace="trial", quota="each"}'
     values: '0.8x61'
   # An unused metric with the limit zero is no cause for an alert.
-  - series: 'quotaapi_quota_used{instance="a", quota_namespace="trial", quota="each", project="blue", metric="gpu"}'
+  - series: 'quotaapi_quota_used{instance="a", quota_namespace="trial", quota="each", workload_namespace="blue", metric="gpu"}'
     values: '0x61'
-  - series: 'quotaapi_quota_hard{instance="a", quota_namespace="trial", quota="each", project="blue", metric="gpu"}'
+  - series: 'quotaapi_quota_hard{instance="a", quota_namespace="trial", quota="each", workload_namespace="blue", metric="gpu"}'
     values: '0x61'
   alert_rule_test:
   - eval_time: 20m
@@ -26,7 +26,7 @@ tests:
   - eval_time: 32m
     alertname: QuotaNearLimit
     exp_alerts:
-    - exp_labels: {severity: info, quota_namespace: trial, quota: each, project: blue, metric: cpu}
+    - exp_labels: {severity: info, quota_namespace: trial, quota: each, workload_namespace: blue, metric: cpu}
       exp_annotations:
         summary: 'Quota trial/each, namespace blue: 80% of the limit for cpu is in use.'
   - eval_time: 55m
@@ -35,7 +35,7 @@ tests:
   - eval_time: 55m
     alertname: QuotaExhausted
     exp_alerts:
-    - exp_labels: {severity: warning, quota_namespace: trial, quota: each, project: blue, metric: cpu}
+    - exp_labels: {severity: warning, quota_namespace: trial, quota: each, workload_namespace: blue, metric: cpu}
       exp_annotations:
         summary: 'Quota trial/each, namespace blue: the limit for cpu has been reached. New usage is refused, unless the quota has the action Warn.'
 
@@ -44,11 +44,11 @@ tests:
   input_series:
   - series: 'quotaapi_quota_info{instance="a", quota_namespace="trial", quota="each"}'
     values: '1x83'
-  - series: 'quotaapi_quota_budget_spent{instance="a", quota_namespace="trial", quota="each", project="blue", metric="gpu"}'
+  - series: 'quotaapi_quota_budget_spent{instance="a", quota_namespace="trial", quota="each", workload_namespace="blue", metric="gpu"}'
     values: '350x20 400x20 510x20 0x20'
-  - series: 'quotaapi_quota_budget_hard{instance="a", quota_namespace="trial", quota="each", project="blue", metric="gpu"}'
+  - series: 'quotaapi_quota_budget_hard{instance="a", quota_namespace="trial", quota="each", workload_namespace="blue", metric="gpu"}'
     values: '500x83'
-  - series: 'quotaapi_quota_budget_runs_out_timestamp_seconds{instance="a", quota_namespace="trial", quota="each", project="blue", metric="gpu"}'
+  - series: 'quotaapi_quota_budget_runs_out_timestamp_seconds{instance="a", quota_namespace="trial", quota="each", workload_namespace="blue", metric="gpu"}'
     values: '400000x20 9120x20 stale'
   - series: 'quotaapi_quota_warn_ratio{instance="a", quota_namespace="trial", quota="each"}'
     values: '0.8x83'
@@ -62,13 +62,13 @@ tests:
   - eval_time: 32m
     alertname: QuotaBudgetNearlySpent
     exp_alerts:
-    - exp_labels: {severity: info, quota_namespace: trial, quota: each, project: blue, metric: gpu}
+    - exp_labels: {severity: info, quota_namespace: trial, quota: each, workload_namespace: blue, metric: gpu}
       exp_annotations:
         summary: 'Quota trial/each, namespace blue: 80% of the budget for gpu is spent.'
   - eval_time: 32m
     alertname: QuotaBudgetRunsOutSoon
     exp_alerts:
-    - exp_labels: {severity: warning, quota_namespace: trial, quota: each, project: blue, metric: gpu}
+    - exp_labels: {severity: warning, quota_namespace: trial, quota: each, workload_namespace: blue, metric: gpu}
       exp_annotations:
         summary: 'Quota trial/each, namespace blue: the budget for gpu runs out in 2h 0m 0s.'
   - eval_time: 32m
@@ -83,7 +83,7 @@ tests:
   - eval_time: 55m
     alertname: QuotaBudgetSpent
     exp_alerts:
-    - exp_labels: {severity: warning, quota_namespace: trial, quota: each, project: blue, metric: gpu}
+    - exp_labels: {severity: warning, quota_namespace: trial, quota: each, workload_namespace: blue, metric: gpu}
       exp_annotations:
         summary: 'Quota trial/each, namespace blue: 102% of the budget for gpu is spent. New usage is refused, unless the quota has the action Warn.'
   - eval_time: 65m
@@ -130,7 +130,7 @@ tests:
 - name: a request waits, and for a moment two replicas report different contacts
   interval: 1m
   input_series:
-  - series: 'quotaapi_quota_pending_requests{instance="a", quota_namespace="platform", quota="blue", project="ci"}'
+  - series: 'quotaapi_quota_pending_requests{instance="a", quota_namespace="platform", quota="blue", workload_namespace="ci"}'
     values: '2x30 stale'
   - series: 'quotaapi_quota_info{instance="a", quota_namespace="platform", quota="blue", contact="ada@example.com"}'
     values: '1x40'
@@ -140,7 +140,7 @@ tests:
   - eval_time: 20m
     alertname: QuotaRequestWaiting
     exp_alerts:
-    - exp_labels: {severity: info, quota_namespace: platform, quota: blue, project: ci, contact: ada@example.com}
+    - exp_labels: {severity: info, quota_namespace: platform, quota: blue, workload_namespace: ci, contact: ada@example.com}
       exp_annotations:
         summary: 'Quota platform/blue, namespace ci: quota requests waiting for approval: 2. To list them, run `kubectl quota requests -n platform`.'
   - eval_time: 35m
@@ -538,7 +538,7 @@ tests:
   input_series:
   - series: 'quotaapi_quota_info{quota_namespace="platform", quota="vision", contact="#quota-vision"}'
     values: '1x20'
-  - series: 'quotaapi_quota_pending_evictions{quota_namespace="platform", quota="vision", project="lab"}'
+  - series: 'quotaapi_quota_pending_evictions{quota_namespace="platform", quota="vision", workload_namespace="lab"}'
     values: '_ 2x5 1x14'
   - series: 'quotaapi_meter_overdue_evictions{job="meter", instance="a"}'
     values: '0x11 1x8'
@@ -546,7 +546,7 @@ tests:
   - eval_time: 2m
     alertname: QuotaEvictionScheduled
     exp_alerts:
-    - exp_labels: {severity: critical, quota_namespace: platform, quota: vision, project: lab, contact: "#quota-vision"}
+    - exp_labels: {severity: critical, quota_namespace: platform, quota: vision, workload_namespace: lab, contact: "#quota-vision"}
       exp_annotations:
         summary: >-
           The budget of quota platform/vision is spent. Pods that will be evicted in

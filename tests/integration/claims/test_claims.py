@@ -241,7 +241,7 @@ async def test_the_server_deletes_expired_and_orphaned_claims(
     ]
     await api.have(owned, a_claim(expirationTime="2999-01-01T00:00:00Z"))
 
-    sample = f'quotaapi_quota_used{{metric="{LICENSES}",project="",quota="quota",quota_namespace="garden-trial"}} 1'
+    sample = f'quotaapi_quota_used{{metric="{LICENSES}",quota="quota",quota_namespace="garden-trial",workload_namespace=""}} 1'
     await until(lambda: len(server.request("GET", "quotaclaims").json()["items"]) == 1)
 
     assert await used(api) == {LICENSES: "1"}

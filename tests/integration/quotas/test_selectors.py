@@ -69,7 +69,7 @@ async def test_everything_that_shows_quotas_shows_those_with_a_selector(
             review |= {"metadata": {"namespace": "garden-dev"}, "spec": {"shoot": a_shoot("next")}}
             verdict = (await api.create(review)).body["status"]
             assert (verdict["allowed"], len(verdict["quotas"])) == (False, 2)
-            series = 'quotaapi_quota_used{metric="loadbalancer",project="",quota="team",'
+            series = 'quotaapi_quota_used{metric="loadbalancer",quota="team",'
             assert series in one.request("GET", "/metrics").text
 
             await api.have(a_request(quota="each", metrics={"shoots": "1"}))
