@@ -187,7 +187,7 @@ class FakeLookups:
         self.bound: Object | None = None
         self.prices: Mapping[str, Any] | None = None
         self.namespace_annotations: dict[tuple[str, str], str] = {}
-        self.sponsors: set[tuple[str, str]] = set()
+        self.quota_owners: set[tuple[str, str]] = set()
         self.unreadable: set[tuple[str, str, str]] = set()
         self.missing_secrets: set[tuple[str, str]] = set()
         self.asked: list[str] = []
@@ -214,7 +214,7 @@ class FakeLookups:
     ) -> bool:
         self.asked.append(f"{verb} {resource} {namespace}/{name}")
         if verb == "update":
-            return (user.name, f"{namespace}/{name}") in self.sponsors
+            return (user.name, f"{namespace}/{name}") in self.quota_owners
         return (resource, namespace, name) not in self.unreadable
 
     async def secret_exists(

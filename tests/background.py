@@ -14,7 +14,8 @@ def run_during_test(work: Coroutine[Any, Any, None]) -> None:
 
 async def cancel_all() -> None:
     """Cancels all background tasks. If one of them has failed, raises its exception."""
-    tasks, _tasks[:] = [*_tasks], []
+    tasks = [*_tasks]
+    _tasks.clear()
     # If the test ran its own event loop, its tasks have already ended together with that loop.
     if running := [task for task in tasks if task.cancel()]:
         await asyncio.wait(running)

@@ -56,7 +56,8 @@ class EtcdProcess:
     ) -> None:
         self._directory = directory
         self.binary = binary or next(iter(BINARIES.values()))
-        self._port, self._peer_port = reserved_port(self), reserved_port(self)
+        self._port = reserved_port(self)
+        self._peer_port = reserved_port(self)
         self._arguments = (f"--max-txn-ops={max_txn_ops}", *arguments)
         self._process: subprocess.Popen[bytes] | None = None
 

@@ -89,7 +89,7 @@ def test_the_example_runs_as_it_is_shown(server, clock, tmp_path) -> None:
     run_session("usage", server, tmp_path, "docs/reference/api.md")
 
 
-def test_a_report_counts_a_project_once_under_two_quotas(server, clock, capsys) -> None:
+def test_a_report_counts_a_namespace_once_under_two_quotas(server, clock, capsys) -> None:
     for obj in (
         a_priced_profile(small="0.25"),
         a_quota(name="account"),

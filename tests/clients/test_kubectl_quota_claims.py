@@ -28,7 +28,7 @@ def claim(name: str, licenses: int) -> Object:
 
 @pytest.fixture(scope="module")
 def claimed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
-    """A server on which `build` holds 2 of 5 licences. Only a shoot is charged to the quota `bound`."""
+    """A server on which `build` uses 2 of 5 licences. Only a shoot is charged to the quota `bound`."""
     with ServerProcess(tmp_path_factory.mktemp("server") / "data") as server:
         have(
             server.request,
@@ -93,7 +93,7 @@ def test_why_explains_a_claim_that_does_not_fit_with_its_own_quotas(quota: Run) 
 
 
 @pytest.mark.parametrize(("name", "licenses"), [("new", 3), ("build", 5)])
-def test_why_counts_only_growth_and_stores_nothing(quota: Run, name: str, licenses: int) -> None:
+def test_why_counts_only_increases_and_stores_nothing(quota: Run, name: str, licenses: int) -> None:
     code, shown = quota("why", file=claim(name, licenses))
 
     assert (code, shown.splitlines()[0]) == (0, "It fits.")

@@ -135,7 +135,8 @@ def test_get_watch_prints_changes(kubectl, namespace) -> None:
     kubectl.output("create", "-f", "-", objects=[a_team(namespace)])
 
     with kubectl.following("get", "squota", "-w", "--output-watch-events") as lines:
-        header, first = lines.next(), lines.next()
+        header = lines.next()
+        first = lines.next()
         kubectl.output(
             "patch", "squota", "team", "--type=merge", "-p", '{"spec":{"metrics":{"cpu":"7"}}}'
         )

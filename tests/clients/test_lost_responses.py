@@ -121,7 +121,7 @@ async def test_the_plugin_says_how_to_check(api, tmp_path, capsys) -> None:
     assert "kubectl get quotarequests.garden.sapcloud.io more -n dev" in capsys.readouterr().err
 
 
-async def test_the_page_says_so_even_if_the_next_read_fails(api, client) -> None:
+async def test_the_web_ui_says_so_even_if_the_next_read_fails(api, client) -> None:
     async def view(visit: Visit) -> Screen:
         with visit.attempt():
             await visit.call("PUT", PATH)

@@ -73,7 +73,8 @@ class Served(ServerProcess):
 
     def is_ready(self) -> bool:
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        tls.check_hostname = False
+        tls.verify_mode = ssl.CERT_NONE
         try:
             with closing(
                 HTTPSConnection("127.0.0.1", self.port, timeout=10, context=tls)

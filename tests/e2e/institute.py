@@ -38,7 +38,7 @@ class Institute:
     """The cluster and its people. The history ends at `now`.
 
     `admin` is a kubeconfig with `quotaapi:operator`, and the rights to list namespaces and to get the account's Secret.
-    `member` is a token with `edit` in students. `local_admin` is one with `quotaapi:operator` only in research.
+    `user` is a token with `edit` in students. `local_admin` is one with `quotaapi:operator` only in research.
     `team_member` has `edit` in ml-training. `department_admin` may divide platform/ml in ml-leads.
     """
 
@@ -46,7 +46,7 @@ class Institute:
     now: datetime
     departments: Departments
     admin: Path
-    member: str
+    user: str
     local_admin: str
     team_member: str
     department_admin: str

@@ -157,7 +157,8 @@ class Metering:
         if replicas > 1:
             balancer = Balancer()
             self._ending.callback(balancer.close)
-            balancer.backends, port = [meter.port for meter in started], balancer.port
+            balancer.backends = [meter.port for meter in started]
+            port = balancer.port
         for replica in started:
             config = f"--kubeconfig={kubeconfig or self._home.admin}"
             replica.arguments = [config, address(port), *arguments]

@@ -15,7 +15,7 @@ def person(cluster: RealCluster, name: str, *groups: str) -> Path:
     return cluster.kubeconfig(name, cluster.users.client(name, *groups))
 
 
-def member(cluster: RealCluster, namespace: str, role: str, name: str) -> Path:
+def user_with_role(cluster: RealCluster, namespace: str, role: str, name: str) -> Path:
     """A kubeconfig of a user with a ClusterRole in one namespace."""
     cluster.kubectl(
         "create", "rolebinding", name, "-n", namespace, f"--clusterrole={role}", f"--user={name}"

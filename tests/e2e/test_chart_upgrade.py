@@ -68,7 +68,7 @@ def test_an_upgrade_that_changes_the_store_is_refused(cluster: RealCluster) -> N
 
 
 @pytest.mark.usefixtures("installed")
-def test_the_documented_upgrade_and_a_change_of_members_keep_the_store(cluster) -> None:
+def test_the_documented_upgrade_and_a_change_of_etcd_members_keep_the_store(cluster) -> None:
     documented = example("docs/tasks/upgrade.md", "helm-upgrade")
 
     assert run(cluster, documented.replace("--wait", "--no-hooks")) == ""

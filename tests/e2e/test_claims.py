@@ -4,7 +4,7 @@ import pytest
 
 from tests.builders import a_claim, a_core, a_meter, a_metered_claim
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import member, person, refusal, wait_allowed
+from tests.e2e.people import person, refusal, user_with_role, wait_allowed
 from tests.e2e.test_roles import Hands, hands
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -31,7 +31,7 @@ def of_a_pod(namespace: str, name: str = "pod", metrics: dict[str, str] | None =
     )
 
 
-def test_a_member_reads_claims_but_neither_writes_nor_deletes_them(cluster, namespace) -> None:
+def test_a_user_reads_claims_but_neither_writes_nor_deletes_them(cluster, namespace) -> None:
     cluster.apply(a_claim(namespace=namespace))
     may = hands(cluster, namespace, "admin")
 
@@ -90,7 +90,7 @@ def test_an_observer_counts_what_exists_until_a_deleted_namespace_is_gone(
     cluster.kubectl("wait", "--for=delete", f"namespace/{namespace}", "--timeout=120s")
 
 
-def test_a_meter_with_a_role_binding_keeps_the_claims_of_one_project(cluster, namespace) -> None:
+def test_a_meter_with_a_role_binding_keeps_the_claims_of_one_namespace(cluster, namespace) -> None:
     cluster.apply(a_meter("podtemplates", action="Observe"))
     meter = holder(cluster, namespace, "meter")
     claimant = holder(cluster, namespace, "claimant")
@@ -114,8 +114,8 @@ def test_a_meter_with_a_role_binding_keeps_the_claims_of_one_project(cluster, na
     cluster.kubectl("wait", "--for=delete", "qc/claim", "-n", namespace, "--timeout=120s")
 
 
-def test_a_member_cannot_read_meters_whose_status_names_other_projects(cluster, namespace) -> None:
-    who = member(cluster, namespace, "admin", f"admin-{namespace}")
+def test_a_user_cannot_read_meters_whose_status_names_other_namespaces(cluster, namespace) -> None:
+    who = user_with_role(cluster, namespace, "admin", f"admin-{namespace}")
     root = "/apis/garden.sapcloud.io/v1beta1"
 
     def get(path: str) -> str:

@@ -12,7 +12,7 @@ from apis.group import GROUP
 from tests.builders import a_binding, a_core, a_profile, a_quota, a_shoot
 from tests.clients.kubectl import minor_version
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import DEFINITIONS, allow_everywhere, member, wait_allowed
+from tests.e2e.people import DEFINITIONS, allow_everywhere, user_with_role, wait_allowed
 from tests.e2e.workplace import Workplace, require
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -35,7 +35,7 @@ def sponsor(cluster: RealCluster, tmp_path: Path) -> Iterator[Workplace]:
     cluster.apply(a_core("Namespace", namespace), a_profile())
     role = ("--clusterrole=quotaapi:operator", "--user=deployer")
     cluster.kubectl("create", "rolebinding", "operator", "-n", namespace, *role)
-    who = member(cluster, namespace, "admin", "deployer")
+    who = user_with_role(cluster, namespace, "admin", "deployer")
     wait_allowed(cluster, who, "create", f"quotas.{GROUP}", "-n", namespace)
     yield Workplace(tmp_path, who, namespace)
     cluster.kubectl("delete", "namespace", namespace, "--wait=false", check=False)

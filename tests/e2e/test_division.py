@@ -29,7 +29,9 @@ class Company:
     """Two departments with 64 GPUs each. The shop of sales has the label of research's team `vision`, too."""
 
     def __init__(self, cluster: RealCluster, platform: str) -> None:
-        self.cluster, self.platform, self.suffix = cluster, platform, uuid4().hex[:6]
+        self.cluster = cluster
+        self.platform = platform
+        self.suffix = uuid4().hex[:6]
         self.home = self.named("research")
         self.parent = f"{platform}/research"
         cluster.apply(a_core("Namespace", self.home), *map(self._namespace, TEAMS))
@@ -244,9 +246,10 @@ def assert_refusals_tell_nothing_of_others(company: Company) -> None:
     assert as_child_of("sales") == as_child_of("nothing")
     assert "requires the divide verb" in as_child_of("sales")
 
-    each = company.child("shop", 60, scope="project", parent=f"{company.platform}/sales")
-    each["metadata"]["namespace"], each["spec"]["namespaceSelector"] = company.named("shop"), {}
-    company.cluster.apply(each)
+    per_namespace = company.child("shop", 60, scope="project", parent=f"{company.platform}/sales")
+    per_namespace["metadata"]["namespace"] = company.named("shop")
+    per_namespace["spec"]["namespaceSelector"] = {}
+    company.cluster.apply(per_namespace)
     company.cluster.kubectl(
         "wait", "--for=condition=Ready", "-n", company.named("shop"), QUOTAS, "shop"
     )

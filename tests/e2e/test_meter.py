@@ -36,7 +36,7 @@ def entry(cluster: RealCluster, name: str) -> Object:
     return next(iter(clusters_of(cluster.get("meters", name))), {})
 
 
-def test_pods_are_admitted_up_to_the_limit_and_free_their_room_when_they_go(
+def test_pods_are_admitted_up_to_the_limit_and_release_quota_when_they_go(
     cluster, metering
 ) -> None:
     team = metering.team({"pods": "3", "requests.cpu": "10"}, namespaces=2)
@@ -55,7 +55,9 @@ def test_pods_are_admitted_up_to_the_limit_and_free_their_room_when_they_go(
 
     with ThreadPoolExecutor(6) as pool:
         answers = list(pool.map(lambda n: create(cluster, a_pod(f"p{n}", second)), range(6)))
-    admitted, (refusal, *others) = sorted(answers, key=len)[:2], sorted(answers, key=len)[2:]
+    by_length = sorted(answers, key=len)
+    admitted = by_length[:2]
+    refusal, *others = by_length[2:]
     assert admitted == ["", f"Warning: quota {first}/{team.name}: used pods 3 of 3 (100%)\n"]
     assert all("exceeded quota" in message for message in others)
     assert (

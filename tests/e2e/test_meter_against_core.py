@@ -39,7 +39,9 @@ class RandomObjects:
     """Creates objects, and then does to them what kubelets, storage drivers and users do."""
 
     def __init__(self, api: Api, namespace: str, seed: int) -> None:
-        self._api, self._namespace, self._random = api, namespace, random.Random(seed)
+        self._api = api
+        self._namespace = namespace
+        self._random = random.Random(seed)
         self._finalized: list[str] = []
 
     async def add(self, number: int) -> None:

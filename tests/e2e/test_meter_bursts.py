@@ -28,7 +28,7 @@ from tests.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1800)]
 
-ROOM = 5
+LIMIT = 5
 WRITES = 40
 MERGE = {"Content-Type": "application/merge-patch+json"}
 APPLY = {"Content-Type": "application/apply-patch+yaml"}
@@ -61,7 +61,7 @@ async def race(writes: Sequence[Write]) -> list[int]:
     answers = await asyncio.gather(*map(patiently, writes))
     refusals = [answer for answer in answers if answer.status >= 300]
     assert [refusal for refusal in refusals if "exceeded quota" not in refusal.message] == []
-    assert len(answers) - len(refusals) == ROOM
+    assert len(answers) - len(refusals) == LIMIT
     return [index for index, answer in enumerate(answers) if answer.status < 300]
 
 
@@ -85,7 +85,7 @@ async def race_for_pods(team: Team, apis: Sequence[Api], rounds: int) -> None:
             for n, place in enumerate(places(team))
         ]
         won = await race([partial(create_pod, api, a_pod(name, ns)) for api, name, ns in entries])
-        assert await home.used(team.namespaces[0], team.name) == {"pods": str(ROOM)}
+        assert await home.used(team.namespaces[0], team.name) == {"pods": str(LIMIT)}
         for api, name, namespace in (entries[index] for index in won):
             await succeed(partial(api.request, "DELETE", f"{pods_in(namespace)}/{name}"))
         await team.until_used(home, {"pods": "0"})
@@ -93,7 +93,7 @@ async def race_for_pods(team: Team, apis: Sequence[Api], rounds: int) -> None:
 
 @sizes(3)
 async def test_exactly_five_pods_are_created(metering: Metering, api: Api, rounds: int) -> None:
-    team = metering.team({"pods": str(ROOM)}, namespaces=3)
+    team = metering.team({"pods": str(LIMIT)}, namespaces=3)
     replicas = metering.start(replicas=2)
     metering.enforce(team.meter())
 
@@ -115,7 +115,7 @@ def other_cluster(kube_bin: Path, tmp_path: Path) -> Iterator[RealCluster]:
 async def test_exactly_five_pods_are_created_in_two_clusters_of_which_one_has_two_kube_apiservers(
     cluster: RealCluster, other_cluster: RealCluster, metering: Metering, api: Api, rounds: int
 ) -> None:
-    team = metering.team({"pods": str(ROOM)}, namespaces=3)
+    team = metering.team({"pods": str(LIMIT)}, namespaces=3)
     second_url = other_cluster.add_api_server()
     create_namespaces(team, other_cluster)
     at_home = f"--quota-kubeconfig={cluster.admin}"
@@ -134,8 +134,8 @@ async def test_exactly_five_pods_are_created_in_two_clusters_of_which_one_has_tw
 async def test_deployments_that_want_forty_pods_get_exactly_five(
     environment, metering: Metering, api: Api, rounds: int
 ) -> None:
-    team = metering.team({"pods": str(ROOM)}, namespaces=3)
-    deployments = places(team, WRITES // ROOM)
+    team = metering.team({"pods": str(LIMIT)}, namespaces=3)
+    deployments = places(team, WRITES // LIMIT)
     environment.cluster.apply(*(a_deployment(*place) for place in deployments))
     metering.start(replicas=2)
     metering.enforce(team.meter())
@@ -162,14 +162,14 @@ async def test_deployments_that_want_forty_pods_get_exactly_five(
         ]
         return len(done) == len(deployments) and sum(done) >= wanted
 
-    for wanted in (ROOM, 0) * rounds:
+    for wanted in (LIMIT, 0) * rounds:
         scale = partial(api.request, "PATCH", body={"spec": {"replicas": wanted}}, headers=MERGE)
         paths = [f"/apis/apps/v1/namespaces/{ns}/deployments/{name}" for name, ns in deployments]
         await succeed(*(partial(scale, path) for path in paths))
         await until(partial(have_settled, wanted), seconds=180)
         await team.until_used(api, {"pods": str(wanted)})
 
-    assert most_keys(environment.etcd_url, f"/kube/pods/{team.name}-", since) == ROOM
+    assert most_keys(environment.etcd_url, f"/kube/pods/{team.name}-", since) == LIMIT
 
 
 class Flocks:
@@ -223,7 +223,7 @@ def flocks(cluster: RealCluster, api: Api) -> Iterator[Flocks]:
 async def test_a_custom_resource_gets_exactly_five_through_create_apply_patch_and_scale(
     flocks: Flocks, metering: Metering, api: Api, rounds: int
 ) -> None:
-    team = metering.team({SEATS: str(ROOM)}, namespaces=3)
+    team = metering.team({SEATS: str(LIMIT)}, namespaces=3)
     replicas = metering.start(replicas=2)
     charge = {"metrics": f'{{"{SEATS}": object.spec.size}}'}
     metering.enforce(team.meter(Flocks.NAME, charges=[charge]))
@@ -233,8 +233,8 @@ async def test_a_custom_resource_gets_exactly_five_through_create_apply_patch_an
         door: Callable[..., Awaitable[Answer]], undo: Callable[..., Awaitable[Answer]]
     ) -> None:
         won = await race([partial(door, *place, size=1) for place in every])
-        assert await flocks.total_size() == ROOM
-        assert await api.used(team.namespaces[0], team.name) == {SEATS: str(ROOM)}
+        assert await flocks.total_size() == LIMIT
+        assert await api.used(team.namespaces[0], team.name) == {SEATS: str(LIMIT)}
         await succeed(*(partial(undo, *every[index]) for index in won))
         await team.until_used(api, {SEATS: "0"})
 

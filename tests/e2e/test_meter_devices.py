@@ -31,8 +31,8 @@ def hardware(cluster: RealCluster) -> Iterator[None]:
         selector = {"cel": {"expression": f"device.driver == '{name}.example.com'"}}
         objects.append(a_dra("DeviceClass", name, selectors=[selector]))
     for node in (f"node-{n}" for n in range(CLAIMS)):
-        room = {"cpu": "8", "memory": "8Gi", "pods": "10"}
-        objects.append(a_core("Node", node, status={"capacity": room, "allocatable": room}))
+        capacity = {"cpu": "8", "memory": "8Gi", "pods": "10"}
+        objects.append(a_core("Node", node, status={"capacity": capacity, "allocatable": capacity}))
         for name, size in zip(CLASSES, (3, 6), strict=True):
             pool = {"name": node, "generation": 1, "resourceSliceCount": 1}
             devices = [{"name": f"d{n}"} for n in range(size)]

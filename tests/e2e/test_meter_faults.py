@@ -191,16 +191,16 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """Times in seconds. A short hold needs writes with a deadline that is shorter in proportion."""
+    """Times in seconds. A short reservation needs requests with a deadline that is shorter in proportion."""
 
-    hold: int
+    reservation: int
     deadline: int
     pause: float
     quiet: int
 
 
-SMALL = Size(hold=6, deadline=4, pause=0.5, quiet=120)
-FULL = Size(hold=45, deadline=34, pause=50, quiet=60)
+SMALL = Size(reservation=6, deadline=4, pause=0.5, quiet=120)
+FULL = Size(reservation=45, deadline=34, pause=50, quiet=60)
 
 
 @pytest.mark.parametrize("size", [SMALL, FULL], ids=["small", "full"])
@@ -208,7 +208,7 @@ async def test_no_crash_or_pause_lets_more_pods_exist_than_the_limit(
     stage: Stage, size: Size
 ) -> None:
     team = stage.metering.team({"pods": str(LIMIT)}, namespaces=3)
-    meters = stage.metering.start(f"--reservation-timeout={size.hold}s", replicas=2)
+    meters = stage.metering.start(f"--reservation-timeout={size.reservation}s", replicas=2)
     stage.metering.enforce(team.meter())
 
     async with stage.cluster.session() as session:

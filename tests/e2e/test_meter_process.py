@@ -88,7 +88,7 @@ def test_a_webhook_that_is_edited_or_deleted_is_repaired(cluster, metering) -> N
     cluster.wait(lambda: NAME.encode() not in cluster.kubectl("get", WEBHOOKS).stdout)
 
 
-def test_without_a_meter_only_writes_that_may_cost_more_are_refused(
+def test_without_a_meter_only_requests_that_may_cost_more_are_refused(
     cluster: RealCluster, metering
 ) -> None:
     team = metering.team({"pods": "9"})

@@ -22,7 +22,9 @@ from tests.harness.ports import reserved_port
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 
-async def test_certificate_and_token_are_renewed_without_a_failed_write(cluster, metering) -> None:
+async def test_certificate_and_token_are_renewed_without_a_failed_request(
+    cluster, metering
+) -> None:
     team = metering.team({"pods": "1"})
     age = LEAF.lifetime - timedelta(days=1)
     port = reserved_port(cluster)
@@ -54,7 +56,8 @@ async def test_certificate_and_token_are_renewed_without_a_failed_write(cluster,
             stack.callback(tasks.create_task(work).cancel)
         await stack.enter_async_context(listening(endpoints, ("127.0.0.1", port), certificate))
         await asyncio.to_thread(metering.enforce, team.meter())
-        old_certificate, old_token = certificate.served, token_in(await webhooks())
+        old_certificate = certificate.served
+        old_token = token_in(await webhooks())
 
         age = timedelta()
         reconciler.enqueue()

@@ -41,7 +41,7 @@ async def is_ready(api: Api) -> bool:
     return bool(ready_condition(meter["status"])["status"] == "True")
 
 
-async def test_a_deployment_that_a_resource_quota_refuses_leaves_room_for_its_siblings(
+async def test_a_deployment_that_a_resource_quota_refuses_leaves_quota_for_its_siblings(
     cluster: RealCluster, metering: Metering, api: Api
 ) -> None:
     team = metering.team({f"requests.{GPU}": "8"}, namespaces=2)
@@ -137,7 +137,8 @@ async def test_a_full_quota_admits_nothing_after_a_restore_of_the_servers_etcd(
         metering.wait_ready("pods")
         backup = Backup(server_etcd)
         async with cluster.session() as session:
-            api, names = Api(session), (f"pod-{number}" for number in range(10**6))
+            api = Api(session)
+            names = (f"pod-{number}" for number in range(10**6))
 
             async def is_full() -> bool:
                 answer = await create_pod(api, a_pod(next(names), here))

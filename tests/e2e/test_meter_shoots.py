@@ -12,7 +12,7 @@ from apis.meta.encoding.codec import encode
 from tests.builders import a_binding, a_core, a_quota, a_shoot
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import Metering
-from tests.e2e.people import member, wait_allowed
+from tests.e2e.people import user_with_role, wait_allowed
 from tests.harness.etcd import running_etcd
 from tests.harness.server import ROOT
 
@@ -69,7 +69,7 @@ def meter_as_shoot(
     )
     user = f"meter-{project}"
     role = "--clusterrole=quotaapi:meter-reporter"
-    config = member(garden, project, "quotaapi:meter", user)
+    config = user_with_role(garden, project, "quotaapi:meter", user)
     garden.kubectl("create", "clusterrolebinding", user, role, f"--user={user}")
     wait_allowed(garden, config, "patch", "meters", "--subresource=status")
     flags = (f"--quota-kubeconfig={config}", f"--shoot={project}/shoot", "--reservation-timeout=2s")

@@ -23,7 +23,7 @@ COUNTS_SHOOTS = 'resource="shoots.garden.sapcloud.io"'
 """The quota controller logs this when it has discovered the kind."""
 
 
-class Project:
+class Tenant:
     """A namespace with the ResourceQuota `objects`."""
 
     def __init__(self, session: aiohttp.ClientSession, url: str, namespace: str) -> None:
@@ -66,15 +66,16 @@ class Project:
 
 
 @pytest.fixture
-async def project(cluster, namespace) -> AsyncIterator[Project]:
+async def tenant(cluster, namespace) -> AsyncIterator[Tenant]:
     cluster.wait(lambda: COUNTS_SHOOTS in cluster.log("kube-controller-manager"))
     cluster.kubectl("create", "quota", "objects", "-n", namespace, f"--hard={SHOOT_COUNT}=5")
     admin = cluster.users.client("counter", "system:masters")
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE  # the replica has its service's name
+    tls.check_hostname = False  # the replica has its service's name
+    tls.verify_mode = ssl.CERT_NONE
     tls.load_cert_chain(admin.cert, admin.key)
     async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=tls, limit=0)) as session:
-        found = Project(session, cluster.url, namespace)
+        found = Tenant(session, cluster.url, namespace)
         await found.shows("used", SHOOT_COUNT, 0)
         # Only quotaapi corrects this, so it has then seen the quota.
         await found.call("PATCH", f"{found.quota}/status", {"status": {"used": {SHOOT_COUNT: "9"}}})
@@ -83,30 +84,30 @@ async def project(cluster, namespace) -> AsyncIterator[Project]:
 
 
 @pytest.mark.slow
-async def test_bursts_at_two_replicas_fill_the_quota_exactly(environment, project) -> None:
+async def test_bursts_at_two_replicas_fill_the_quota_exactly(environment, tenant) -> None:
     urls = (environment.cluster.url, environment.replica.url)
     recounts = 0
     with environment.replica:
         for _ in range(30):
-            burst = asyncio.gather(*(project.create(urls[n % 2], f"s{n}") for n in range(100)))
-            recounts += await project.recount_until(burst)
+            burst = asyncio.gather(*(tenant.create(urls[n % 2], f"s{n}") for n in range(100)))
+            recounts += await tenant.recount_until(burst)
 
             assert Counter(await burst) == {201: 5, 403: 95}
-            assert len((await project.call("GET", urls[0] + project.shoots))["items"]) == 5
-            await project.call("DELETE", urls[0] + project.shoots)
+            assert len((await tenant.call("GET", urls[0] + tenant.shoots))["items"]) == 5
+            await tenant.call("DELETE", urls[0] + tenant.shoots)
     print(f"30 rounds of 100 creates admitted 5 each; the controller recounted {recounts} times")  # noqa: T201
 
 
-async def test_refused_and_failed_creates_leave_no_charge(cluster, project) -> None:
+async def test_refused_and_failed_creates_leave_no_charge(cluster, tenant) -> None:
     url = cluster.url
-    assert await project.create(url, "first") == 201
+    assert await tenant.create(url, "first") == 201
     for _ in range(5):
-        assert await project.create(url, "first") == 409
-        assert await project.create(url, "large", workers=[a_worker(maximum=50)]) == 403
-        assert await project.create(url, "unbound", binding="absent") in (403, 422)
+        assert await tenant.create(url, "first") == 409
+        assert await tenant.create(url, "large", workers=[a_worker(maximum=50)]) == 403
+        assert await tenant.create(url, "unbound", binding="absent") in (403, 422)
     refused = time.monotonic()
 
-    await project.shows("used", SHOOT_COUNT, 1)
+    await tenant.shows("used", SHOOT_COUNT, 1)
     print(f"status.used was 1 within {time.monotonic() - refused:.2f} s of the last refusal")  # noqa: T201
-    assert [await project.create(url, f"s{n}") for n in range(5)] == [201, 201, 201, 201, 403]
-    await project.shows("used", SHOOT_COUNT, 5)
+    assert [await tenant.create(url, f"s{n}") for n in range(5)] == [201, 201, 201, 201, 403]
+    await tenant.shows("used", SHOOT_COUNT, 5)

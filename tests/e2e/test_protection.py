@@ -9,7 +9,7 @@ from apis.garden.v1beta1.shoot import CONFIRMATION, EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.builders import a_quota, a_shoot
 from tests.e2e.cluster import RealCluster
-from tests.e2e.people import member, refusal
+from tests.e2e.people import refusal, user_with_role
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -20,8 +20,8 @@ def test_only_users_who_may_update_the_quota_can_exceed_its_lifetime(
     cluster.apply(a_quota(namespace=namespace, days=14), a_shoot(namespace=namespace))
     created = cluster.get("shoot", "shoot", "-n", namespace)["metadata"]["creationTimestamp"]
     end = parse_rfc3339(created) + timedelta(days=14)
-    sponsor = member(cluster, namespace, "quotaapi:operator", "sponsor")
-    people = {"member": member(cluster, namespace, "admin", "member"), "sponsor": sponsor}
+    sponsor = user_with_role(cluster, namespace, "quotaapi:operator", "sponsor")
+    people = {"member": user_with_role(cluster, namespace, "admin", "member"), "sponsor": sponsor}
     where = ("-n", namespace, "shoot", "shoot")
 
     def expire(who: str, later: timedelta) -> str:
@@ -43,7 +43,7 @@ def test_shoots_need_a_confirmed_deletion_unless_their_namespace_is_deleted(
 ) -> None:
     cluster.kubectl("annotate", "namespace", namespace, f"{CONFIRMS_DELETION}=true")
     cluster.apply(*(a_shoot(name=name, namespace=namespace) for name in ("kept", "confirmed")))
-    person = member(cluster, namespace, "admin", "careless")
+    person = user_with_role(cluster, namespace, "admin", "careless")
     options = ("-n", namespace, "--wait=false")
 
     def delete(*what: str) -> str:

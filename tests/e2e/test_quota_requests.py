@@ -12,7 +12,7 @@ from apis.meta.encoding.codec import decode_yaml, encode, encode_yaml
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from tests.builders import a_binding, a_core, a_quota, a_request, a_shoot, a_worker, an_object
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import member, person, refusal, wait_allowed
+from tests.e2e.people import person, refusal, user_with_role, wait_allowed
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -20,7 +20,7 @@ READABLE = ",".join(r.group_resource for r in RESOURCES if r.namespaced and "lis
 
 
 @pytest.fixture
-def projects(cluster: RealCluster, namespace: str) -> Iterator[list[str]]:
+def namespaces(cluster: RealCluster, namespace: str) -> Iterator[list[str]]:
     """Two namespaces that use the quotas in `namespace`. The other one has a cluster of 7 machines."""
     names = [f"garden-{word}-{uuid4().hex[:6]}" for word in ("mine", "other")]
     cluster.apply(
@@ -55,12 +55,12 @@ def review(cluster: RealCluster, shoot: Object, who: Path) -> str:
     return done.stdout.decode()
 
 
-def test_a_member_sees_the_limits_and_nothing_of_other_projects(
-    cluster, namespace, projects
+def test_a_user_sees_the_limits_and_nothing_of_other_namespaces(
+    cluster, namespace, namespaces
 ) -> None:
-    mine, other = projects
-    viewer = member(cluster, mine, "view", f"val-{mine}")
-    editor = member(cluster, mine, "edit", f"eve-{mine}")
+    mine, other = namespaces
+    viewer = user_with_role(cluster, mine, "view", f"val-{mine}")
+    editor = user_with_role(cluster, mine, "edit", f"eve-{mine}")
     small, more = (a_shoot(name=name, namespace=mine) for name in ("mine", "more"))
 
     told = [
@@ -87,9 +87,9 @@ def decide(cluster: RealCluster, who: Path, namespace: str, decision: str = "Gra
 
 
 @pytest.mark.parametrize("role", ["view", "edit", "admin"])
-def test_no_role_of_a_project_can_decide(cluster, namespace, projects, role) -> None:
-    who = member(cluster, projects[0], role, f"{role}-{projects[0]}")
-    request = a_request(namespace=projects[0], metrics={"gpu": "1"}, quota="share")
+def test_no_role_of_a_namespace_can_decide(cluster, namespace, namespaces, role) -> None:
+    who = user_with_role(cluster, namespaces[0], role, f"{role}-{namespaces[0]}")
+    request = a_request(namespace=namespaces[0], metrics={"gpu": "1"}, quota="share")
     request["spec"]["quotaRef"]["namespace"] = namespace
 
     made = create(cluster, request, who)
@@ -97,10 +97,10 @@ def test_no_role_of_a_project_can_decide(cluster, namespace, projects, role) -> 
     if role == "view":
         cluster.apply(request)
 
-    assert "cannot update resource" in decide(cluster, who, projects[0])
+    assert "cannot update resource" in decide(cluster, who, namespaces[0])
 
 
-def test_a_shared_grant_outlasts_a_members_delete_and_ends_with_its_namespace(
+def test_a_shared_grant_outlasts_a_users_delete_and_ends_with_its_namespace(
     cluster, namespace
 ) -> None:
     team = f"team-{uuid4().hex[:6]}"
@@ -112,7 +112,7 @@ def test_a_shared_grant_outlasts_a_members_delete_and_ends_with_its_namespace(
         ),
     )
     cluster.kubectl("wait", "--for=condition=Ready", "squota/team", "-n", namespace)
-    who = member(cluster, team, "admin", f"ada-{team}")
+    who = user_with_role(cluster, team, "admin", f"ada-{team}")
     request = a_request(namespace=team, quota="team", metrics={"pods": "2"})
     request["spec"]["quotaRef"]["namespace"] = namespace
 
@@ -130,25 +130,32 @@ def test_a_shared_grant_outlasts_a_members_delete_and_ends_with_its_namespace(
 
 
 def test_the_plugin_decides_as_the_user_whom_the_kubeconfig_impersonates(
-    cluster, namespace, projects, tmp_path, capsys
+    cluster, namespace, namespaces, tmp_path, capsys
 ) -> None:
-    request = a_request(namespace=projects[0], metrics={"gpu": "1"}, quota="share")
+    request = a_request(namespace=namespaces[0], metrics={"gpu": "1"}, quota="share")
     request["spec"]["quotaRef"]["namespace"] = namespace
     cluster.apply(request)
     config = decode_yaml(cluster.admin.read_bytes()).value
     config["users"][0]["user"]["as"] = "nobody"
     (tmp_path / "config").write_bytes(encode(config))
-    approve = [f"--kubeconfig={tmp_path}/config", "-n", projects[0], "approve", "request", "--yes"]
+    approve = [
+        f"--kubeconfig={tmp_path}/config",
+        "-n",
+        namespaces[0],
+        "approve",
+        "request",
+        "--yes",
+    ]
 
     assert kubectl_quota(approve) == 1
     assert "cannot get resource" in capsys.readouterr().err
     assert kubectl_quota([*approve, "--as=sue", "--as-group=a", "--as-group=system:masters"]) == 0
-    assert cluster.get("qreq", "request", "-n", projects[0])["status"]["decidedBy"] == "sue"
+    assert cluster.get("qreq", "request", "-n", namespaces[0])["status"]["decidedBy"] == "sue"
 
 
-def test_a_decision_needs_the_verb_approve_on_the_quota(cluster, namespace, projects) -> None:
+def test_a_decision_needs_the_verb_approve_on_the_quota(cluster, namespace, namespaces) -> None:
     """As docs/tasks/roles.md has it."""
-    mine = projects[0]
+    mine = namespaces[0]
     group = f"approvers-{namespace}"
     request = a_request(namespace=mine, metrics={"gpu": "1"}, quota="share")
     request["spec"]["quotaRef"]["namespace"] = namespace

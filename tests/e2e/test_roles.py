@@ -8,7 +8,7 @@ from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding.codec import encode, encode_yaml
 from tests.builders import a_binding, a_correction, a_profile, a_quota, a_shoot, a_worker, an_object
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import member, person, refusal, wait_allowed
+from tests.e2e.people import person, refusal, user_with_role, wait_allowed
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -45,7 +45,9 @@ class Hands:
 
 
 def hands(cluster: RealCluster, namespace: str, role: str) -> Hands:
-    return Hands(cluster, member(cluster, namespace, role, f"{role}-{namespace}"), namespace)
+    return Hands(
+        cluster, user_with_role(cluster, namespace, role, f"{role}-{namespace}"), namespace
+    )
 
 
 def a_private_binding(namespace: str) -> Object:
@@ -71,7 +73,7 @@ def shoot(cluster: RealCluster, namespace: str) -> Object:
 
 
 @pytest.mark.parametrize("role", ["view", "edit", "admin"])
-def test_every_member_reads_all_of_the_namespace(cluster, namespace, shoot, role) -> None:
+def test_every_user_reads_all_of_the_namespace(cluster, namespace, shoot, role) -> None:
     may = hands(cluster, namespace, role)
     base = f"/apis/garden.sapcloud.io/v1beta1/namespaces/{namespace}"
     below = ("quotas/quota/status", "shoots/shoot/status")
@@ -81,7 +83,7 @@ def test_every_member_reads_all_of_the_namespace(cluster, namespace, shoot, role
 
 
 @pytest.mark.parametrize("role", ["view", "edit", "admin"])
-def test_no_member_can_change_quotas_ledgers_limit_ranges_or_shared_secrets(
+def test_no_user_can_change_quotas_ledgers_limit_ranges_or_shared_secrets(
     cluster, namespace, shoot, role
 ) -> None:
     may = hands(cluster, namespace, role)
@@ -173,7 +175,7 @@ def test_users_without_a_role_can_only_read_profiles(cluster, namespace) -> None
 @pytest.fixture
 def operator(cluster: RealCluster, namespace: str) -> Hands:
     """A user with the role `quotaapi:operator`, bound as in docs/tasks/roles.md."""
-    group = f"sponsors-{namespace}"
+    group = f"operators-{namespace}"
     cluster.kubectl("create", "clusterrolebinding", group, "--clusterrole=quotaapi:operator",
                     f"--group={group}")  # fmt: skip
     who = person(cluster, f"sam-{namespace}", group)
@@ -216,7 +218,7 @@ def test_an_operator_can_bind_a_secret_with_the_right_to_read_it(
     cluster.kubectl("create", "role", "account", "-n", namespace, "--verb=get",
                     "--resource=secrets", "--resource-name=account")  # fmt: skip
     cluster.kubectl("create", "rolebinding", "account", "-n", namespace, "--role=account",
-                    f"--group=sponsors-{namespace}")  # fmt: skip
+                    f"--group=operators-{namespace}")  # fmt: skip
 
     assert "cannot reference a secret you are not allowed to read" in denied
     # The server caches the denial for a short time.
@@ -231,7 +233,7 @@ def test_an_operator_can_bind_a_secret_with_the_right_to_read_it(
 def test_the_role_edit_can_neither_pad_a_shoot_nor_remove_a_protected_finalizer(
     cluster, namespace, operator, shoot
 ) -> None:
-    editor = Hands(cluster, member(cluster, namespace, "edit", "eve"), namespace)
+    editor = Hands(cluster, user_with_role(cluster, namespace, "edit", "eve"), namespace)
     patch = ("patch", "shoot", "shoot", "--type=merge", "--patch-file=/dev/stdin")
     padding = encode({"metadata": {"annotations": {"padding": "x" * 200_000}}})
     protect, release = (encode({"metadata": {"finalizers": left}}) for left in (["gardener"], None))

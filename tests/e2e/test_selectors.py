@@ -17,7 +17,7 @@ from apis.meta.encoding.codec import encode
 from tests.builders import a_binding, a_core, a_meter, a_quota, a_shoot
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import Environment
-from tests.e2e.people import member, refusal, wait_allowed
+from tests.e2e.people import refusal, user_with_role, wait_allowed
 from tests.harness.api import Api
 from tests.harness.etcd import assert_exact
 from tests.waiting import until
@@ -34,25 +34,27 @@ class Team:
         self.api = api
         self.home = home
         self.labels = {"team": home}
-        self.projects: list[str] = []
+        self.namespaces: list[str] = []
 
-    def a_quota(self, scope: str, room: int) -> Object:
-        metrics = {"shoots": str(room)}
+    def a_quota(self, scope: str, limit: int) -> Object:
+        metrics = {"shoots": str(limit)}
         return a_quota(
             name="team", namespace=self.home, scope=scope, metrics=metrics, selects=self.labels
         )
 
-    async def new_project(self, *, labelled: bool = True) -> str:
+    async def new_namespace(self, *, labelled: bool = True) -> str:
         name = f"team-{uuid4().hex[:8]}"
         namespace = a_core("Namespace", name)
         namespace["metadata"]["labels"] = self.labels if labelled else {}
         assert (await self.api.request("POST", "/api/v1/namespaces", namespace)).status == 201
         await self.api.have(a_binding(namespace=name, quota_namespace=self.home))
-        self.projects.append(name)
+        self.namespaces.append(name)
         return name
 
-    async def fill(self, project: str, shoots: int) -> list[int]:
-        creates = (self.api.create(a_shoot(f"shoot-{n}", namespace=project)) for n in range(shoots))
+    async def fill(self, namespace: str, shoots: int) -> list[int]:
+        creates = (
+            self.api.create(a_shoot(f"shoot-{n}", namespace=namespace)) for n in range(shoots)
+        )
         return sorted(answer.status for answer in await asyncio.gather(*creates))
 
     async def shows(self, shoots: int) -> None:
@@ -73,9 +75,9 @@ async def team(cluster: RealCluster, namespace: str) -> AsyncIterator[Team]:
         made = Team(Api(session), namespace)
         yield made
         # The namespaces stay: deleting a hundred would hold up the other tests for minutes.
-        for project in made.projects:
+        for tenant in made.namespaces:
             for plural in ("shoots", "crosssecretbindings"):
-                await made.api.request("DELETE", f"namespaces/{project}/{plural}")
+                await made.api.request("DELETE", f"namespaces/{tenant}/{plural}")
 
 
 async def test_a_namespace_that_is_created_with_its_label_and_filled_at_once_is_never_over(
@@ -84,15 +86,15 @@ async def test_a_namespace_that_is_created_with_its_label_and_filled_at_once_is_
     await team.api.have(team.a_quota("project", 2))
 
     for _ in range(100):
-        assert await team.fill(await team.new_project(), 4) == [201, 201, 403, 403]
+        assert await team.fill(await team.new_namespace(), 4) == [201, 201, 403, 403]
 
 
 async def test_a_namespace_that_joins_a_full_quota_is_counted_and_nothing_is_evicted(
     cluster: RealCluster, team: Team
 ) -> None:
     await team.api.have(team.a_quota("shared", 2))
-    inside = await team.new_project()
-    outside = await team.new_project(labelled=False)
+    inside = await team.new_namespace()
+    outside = await team.new_namespace(labelled=False)
     assert await team.fill(inside, 3) == [201, 201, 403]
     assert await team.fill(outside, 3) == [201, 201, 201]
 
@@ -105,10 +107,10 @@ async def test_a_namespace_that_joins_a_full_quota_is_counted_and_nothing_is_evi
     await team.shows(3)
 
 
-async def test_a_selector_needs_rights_in_all_namespaces_and_members_see_only_sums(
+async def test_a_selector_needs_rights_in_all_namespaces_and_users_see_only_sums(
     cluster: RealCluster, team: Team
 ) -> None:
-    operator = member(cluster, team.home, "quotaapi:operator", "sponsor-of-one")
+    operator = user_with_role(cluster, team.home, "quotaapi:operator", "operator-of-one")
     wait_allowed(cluster, operator, "create", QUOTAS, "-n", team.home)
     quota = team.a_quota("shared", 2)
     patch = ("patch", "-n", team.home, f"{QUOTAS}/team", "--type=merge", "-p")
@@ -123,11 +125,11 @@ async def test_a_selector_needs_rights_in_all_namespaces_and_members_see_only_su
     assert why in refusal(cluster.kubectl(*patch, everywhere, config=operator, check=False))
     cluster.kubectl(*patch, '{"spec": {"metrics": {"shoots": "3"}}}', config=operator)
 
-    own = await team.new_project()
-    other = await team.new_project()
+    own = await team.new_namespace()
+    other = await team.new_namespace()
     await team.fill(other, 2)
     await team.fill(own, 1)
-    viewer = member(cluster, own, "view", "member-of-one")
+    viewer = user_with_role(cluster, own, "view", "viewer-of-one")
     seen = cluster.kubectl("get", "aq,qu", "-n", own, "-o", "json", config=viewer).stdout.decode()
     assert '"shoots": "3"' in seen
     assert other not in seen
@@ -143,11 +145,13 @@ async def test_every_revision_is_exact_while_labels_and_selectors_change_and_the
     statuses = Counter[int]()
     teams = (team.home, f"{team.home}-other")
     await api.have(team.a_quota("shared", 5))
-    team_of = {await team.new_project(): team.home for _ in range(6)}
+    team_of = {await team.new_namespace(): team.home for _ in range(6)}
 
     async def write_shoots() -> None:
         while True:
-            shoot = a_shoot(f"shoot-{chance.randrange(3)}", namespace=chance.choice(team.projects))
+            shoot = a_shoot(
+                f"shoot-{chance.randrange(3)}", namespace=chance.choice(team.namespaces)
+            )
             write = api.create if chance.random() < 0.6 else api.delete_object
             with suppress(ValueError, *Api.CLIENT_ERRORS):  # kube-apiserver's 503 is plain text
                 statuses[(await write(shoot)).status] += 1
@@ -155,9 +159,9 @@ async def test_every_revision_is_exact_while_labels_and_selectors_change_and_the
     async def churn(selected: str) -> None:
         selector = {"spec": {"namespaceSelector": {"matchLabels": {"team": selected}}}}
         assert (await api.patch("Quota", team.home, "team", selector)).status == 200
-        for project in team.projects:
-            team_of[project] = chance.choice(teams)
-            label = ("label", "--overwrite", "namespace", project, f"team={team_of[project]}")
+        for tenant in team.namespaces:
+            team_of[tenant] = chance.choice(teams)
+            label = ("label", "--overwrite", "namespace", tenant, f"team={team_of[tenant]}")
             await asyncio.to_thread(environment.cluster.kubectl, *label)
 
     async def more_creates() -> None:
@@ -202,14 +206,14 @@ async def test_the_command_in_the_condition_enforced_mends_it(
     async def is_mended() -> bool:
         return bool((await condition())["reason"] == "MeterStarting")
 
-    project = await team.new_project()
+    tenant = await team.new_namespace()
     quota = team.a_quota("shared", 1)
     quota["spec"]["metrics"] = {"count/podtemplates": "1"}
     meter = a_meter("podtemplates", namespaceSelector={"matchLabels": {"metered": team.home}})
     await team.api.have(meter, quota)
     try:
         message = (await condition())["message"]
-        assert f"does not select {project}" in message
+        assert f"does not select {tenant}" in message
         cluster.kubectl(*message.split("`")[1].split()[1:])
         await until(is_mended)
     finally:

@@ -23,7 +23,7 @@ from tests.builders import (
 )
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import DEFINITIONS, allow_everywhere, member
+from tests.e2e.people import DEFINITIONS, allow_everywhere, user_with_role
 from tests.e2e.workplace import PAGE, Workplace, missing, require
 from tests.harness.server import ROOT
 
@@ -74,15 +74,15 @@ def a_limit_range(namespace: str) -> Object:
 @pytest.fixture
 def user(cluster: RealCluster, namespace: str, tmp_path: Path) -> Workplace:
     """A user with the role `edit` and the Terraform configuration from the guide."""
-    workplace = Workplace(tmp_path, member(cluster, namespace, "edit", namespace), namespace)
+    workplace = Workplace(
+        tmp_path, user_with_role(cluster, namespace, "edit", namespace), namespace
+    )
     initialize(workplace, example(PAGE, "terraform-configuration"))
     allow_everywhere(cluster, namespace, "list", DEFINITIONS)
     return workplace
 
 
-def test_a_member_creates_scales_and_destroys_a_shoot(
-    cluster: RealCluster, user: Workplace
-) -> None:
+def test_a_user_creates_scales_and_destroys_a_shoot(cluster: RealCluster, user: Workplace) -> None:
     apply, plan, destroy = user.commands("terraform")
     user.write("shoot.yaml", a_shoot(namespace=user.namespace))
     user.run(apply)

@@ -45,7 +45,9 @@ class Task:
         self._browser = browser
         self._clicks: list[str] = []
         self.max_clicks = MAX_CLICKS
-        self.fill, self.sees, self.text = browser.fill, browser.sees, browser.text
+        self.fill = browser.fill
+        self.sees = browser.sees
+        self.text = browser.text
         self.offers = browser.offers
 
     def click(self, name: str, *, shows: tuple[str, str] | None = None) -> None:
@@ -143,8 +145,8 @@ def in_namespace(task: Task, namespace: str) -> Task:
 
 
 @pytest.fixture
-def member(start, institute: Institute) -> Task:
-    return in_namespace(start(institute.member), "students")
+def user(start, institute: Institute) -> Task:
+    return in_namespace(start(institute.user), "students")
 
 
 def test_an_admin_creates_a_quota_for_the_namespaces_of_a_team(admin, cluster) -> None:
@@ -162,7 +164,7 @@ def test_an_admin_creates_a_quota_for_the_namespaces_of_a_team(admin, cluster) -
     assert spec["namespaceSelector"] == {"matchLabels": {"team": "shop"}}
 
 
-def test_an_admin_attaches_a_project_to_an_account_and_its_total(admin, cluster) -> None:
+def test_an_admin_attaches_a_namespace_to_an_account_and_its_total(admin, cluster) -> None:
     admin.click("Quotas")
     admin.click("research/lab")
     admin.click(admin.text("main a[href$='/bind']"))
@@ -201,7 +203,7 @@ def test_an_admin_sees_the_usage_of_last_week(admin, institute) -> None:
     assert list(days.values()) == [("4", "11")] * 5
 
 
-def test_an_admin_learns_what_a_project_cost_last_month(admin) -> None:
+def test_an_admin_learns_what_a_namespace_cost_last_month(admin) -> None:
     admin.click("Bill")
     admin.click("Last month")
     admin.click("climate")
@@ -254,7 +256,7 @@ def test_an_admin_grants_half_of_a_request(admin, cluster) -> None:
     assert status["granted"] == {"metrics": {"gpu": "2"}}
 
 
-def test_an_admin_ends_the_access_of_a_project(admin, cluster) -> None:
+def test_an_admin_ends_the_access_of_a_namespace(admin, cluster) -> None:
     admin.click("Quotas")
     admin.click("research/course")
     admin.click(admin.label("main a[href^='/namespaces/visitors/end-access']"))
@@ -280,25 +282,25 @@ def test_an_admin_with_rights_in_one_namespace_is_not_told_of_missing_rights(
     assert "need permission" not in task.text().lower()
 
 
-def test_a_member_sees_what_is_left(member) -> None:
-    tiles = [member.text(f".tiles li:nth-child({number})").split() for number in (1, 2)]
+def test_a_user_sees_the_remaining_quota(user) -> None:
+    tiles = [user.text(f".tiles li:nth-child({number})").split() for number in (1, 2)]
 
     assert [" ".join(words) for words in tiles] == [
         "CPUs 14 left 6 of 20 in use Set by research/course",
         "GPUs 1 left 0 of 1 in use Set by research/course",
     ]
-    member.sees("7 more days of lifetime on top of research/course")
-    assert not any(map(member.offers, ("New quota", "End access")))
+    user.sees("7 more days of lifetime on top of research/course")
+    assert not any(map(user.offers, ("New quota", "End access")))
 
 
-def test_a_member_gets_from_a_refusal_to_a_sent_request(member, cluster) -> None:
+def test_a_user_gets_from_a_refusal_to_a_sent_request(user, cluster) -> None:
     assert "exceeded quota: course" in refused_cluster(cluster, "students", "gpu", 3)
 
-    member.click("Would it fit?")
-    member.fill({"Machine type": "aws/aws/gpu", "Maximum machines": "3"})
-    member.click("Check")
-    member.sees("It does not fit")
-    member.click("Send the request")
+    user.click("Would it fit?")
+    user.fill({"Machine type": "aws/aws/gpu", "Maximum machines": "3"})
+    user.click("Check")
+    user.sees("It does not fit")
+    user.click("Send the request")
 
     requests = cluster.get("quotarequests", "-n", "students")["items"]
     (sent,) = (request for request in requests if request["status"]["phase"] == "Pending")
@@ -307,12 +309,10 @@ def test_a_member_gets_from_a_refusal_to_a_sent_request(member, cluster) -> None
     assert sent["status"]["requestedBy"] == "system:serviceaccount:students:eve"
 
 
-def test_a_member_extends_a_cluster_by_the_days_that_were_granted(
-    member, cluster, institute
-) -> None:
-    member.click("thesis")
-    member.click("Extend")
-    member.click("Extend the cluster")
+def test_a_user_extends_a_cluster_by_the_days_that_were_granted(user, cluster, institute) -> None:
+    user.click("thesis")
+    user.click("Extend")
+    user.click("Extend the cluster")
 
     annotations = cluster.get("shoot", "thesis", "-n", "students")["metadata"]["annotations"]
     assert datetime.fromisoformat(annotations[EXPIRATION]) == institute.now + timedelta(days=4 + 7)
@@ -372,12 +372,12 @@ def test_a_team_gets_from_a_refusal_to_a_sent_request(start, institute, cluster)
     claim = encode_yaml(a_claim("job", {GPU: "11"}, namespace="ml-training", binding=None))
     refused = cluster.kubectl("create", "-f", "-", stdin=claim, check=False)
     assert "exceeded quota: ml" in refusal(refused)
-    member = in_namespace(start(institute.team_member), "ml-training")
+    user = in_namespace(start(institute.team_member), "ml-training")
 
-    member.click("Would it fit?")
-    member.fill({"GPUs": "11"})
-    member.click("Check")
-    member.click("Send the request")
+    user.click("Would it fit?")
+    user.fill({"GPUs": "11"})
+    user.click("Check")
+    user.click("Send the request")
 
     (sent,) = cluster.get("quotarequests", "-n", "ml-training")["items"]
     assert sent["spec"]["quotaRef"] == {"namespace": "platform", "name": "ml"}
@@ -467,15 +467,15 @@ def test_an_administrator_credits_a_team(administrator, institute, cluster) -> N
     administrator.sees("The nodes were down.")
 
 
-def test_an_open_page_follows_the_api(member, cluster) -> None:
-    member.sees("Live", "#connection")
+def test_an_open_view_follows_the_api(user, cluster) -> None:
+    user.sees("Live", "#connection")
 
     patch = '{"spec": {"contact": "the dean"}}'
     cluster.kubectl(
         "patch", "quotas.garden.sapcloud.io", "total", "-n", "research", "--type=merge", "-p", patch
     )
 
-    member.sees("Ask the dean.")
+    user.sees("Ask the dean.")
 
 
 def refused_cluster(cluster: RealCluster, project: str, machine_type: str, machines: int) -> str:

@@ -7,7 +7,7 @@ import pytest
 from apis.meta.encoding.codec import decode_json
 from tests.builders import a_binding, a_claim, a_core, a_quota, a_request, a_shoot
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import member, person, refusal, wait_allowed
+from tests.e2e.people import person, refusal, user_with_role, wait_allowed
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -25,23 +25,23 @@ def refused(cluster: RealCluster, who: Path, path: str) -> str:
     return refusal(cluster.kubectl("get", "--raw", f"{NAMESPACES}/{path}", config=who, check=False))
 
 
-def test_a_sponsor_reads_all_projects_and_a_member_only_the_own(cluster, namespace) -> None:
+def test_an_administrator_reads_all_namespaces_and_a_user_only_the_own(cluster, namespace) -> None:
     blue = f"{namespace}-blue"
     red = f"{namespace}-red"
     cluster.apply(a_quota(name="trial", namespace=namespace, scope="project"))
-    for project in (blue, red):
-        request = a_request(namespace=project, metrics={"cpu": "1"})
+    for tenant in (blue, red):
+        request = a_request(namespace=tenant, metrics={"cpu": "1"})
         request["spec"]["quotaRef"] = {"namespace": namespace, "name": "trial"}
         cluster.apply(
-            a_core("Namespace", project),
-            a_binding(namespace=project, quotas=["trial"], quota_namespace=namespace),
-            a_shoot(namespace=project),
-            a_claim(namespace=project),
+            a_core("Namespace", tenant),
+            a_binding(namespace=tenant, quotas=["trial"], quota_namespace=namespace),
+            a_shoot(namespace=tenant),
+            a_claim(namespace=tenant),
             request,
         )
-    operator = member(cluster, namespace, "quotaapi:operator", f"sponsor-{namespace}")
-    viewer = member(cluster, namespace, "view", f"viewer-{namespace}")
-    admin = member(cluster, blue, "admin", f"admin-{blue}")
+    operator = user_with_role(cluster, namespace, "quotaapi:operator", f"operator-{namespace}")
+    viewer = user_with_role(cluster, namespace, "view", f"viewer-{namespace}")
+    admin = user_with_role(cluster, blue, "admin", f"admin-{blue}")
     whole = f"{namespace}/quotas/trial/usage"
     own, others = (f"{name}/appliedquotas/{namespace}.trial/usage" for name in (blue, red))
     since = "from=2000-01-01"
@@ -53,7 +53,7 @@ def test_a_sponsor_reads_all_projects_and_a_member_only_the_own(cluster, namespa
     assert [len(report[name]) for name in ("requests", "bindings", "objects")] == [2, 2, 4]
     assert report["objects"][1]["createdBy"]
     assert "Forbidden" in refused(cluster, operator, f"{blue}/shoots")
-    assert [project["name"] for project in part["projects"]] == [blue]
+    assert [entry["name"] for entry in part["projects"]] == [blue]
     billed = read(cluster, viewer, f"{whole}?include=bill&{since}")["bill"]
     (own_bill,) = read(cluster, admin, f"{blue}/bills?quota={namespace}/trial&{since}")["items"]
     assert [row["name"] for row in billed["rows"]] == [blue, red]

@@ -12,7 +12,7 @@ from apis.group import GROUP
 from apis.meta.encoding.codec import encode, encode_yaml
 from tests.builders import a_binding, a_quota, a_request
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import member, refusal
+from tests.e2e.people import refusal, user_with_role
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -24,7 +24,7 @@ def editor(cluster: RealCluster, namespace: str) -> Path:
         a_quota(name="share", namespace=namespace, scope="project", metrics={"gpu": "0"}),
         a_binding(name="share", namespace=namespace, quotas=["share"], quota_namespace=namespace),
     )
-    return member(cluster, namespace, "edit", f"eve-{namespace}")
+    return user_with_role(cluster, namespace, "edit", f"eve-{namespace}")
 
 
 def gpus(namespace: str) -> Object:
@@ -68,7 +68,7 @@ def test_kubectl_waits_for_a_grant_and_each_decision_is_an_event(
     assert "(gpu: 2): see the budget" in events
 
 
-def test_a_member_who_watches_applied_quotas_is_told_what_to_watch(
+def test_a_user_who_watches_applied_quotas_is_told_what_to_watch(
     cluster, namespace, editor
 ) -> None:
     told = refusal(cluster.kubectl("get", "aq", "-w", "-n", namespace, config=editor, check=False))

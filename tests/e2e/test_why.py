@@ -12,7 +12,7 @@ from tests.builders import a_core, a_pod
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import Metering, Team
-from tests.e2e.people import member
+from tests.e2e.people import user_with_role
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -27,9 +27,9 @@ def team(metering: Metering) -> Team:
 
 @pytest.fixture
 def why(cluster: RealCluster, team: Team, tmp_path: Path, capsys) -> Why:
-    """Runs the command as a member of the team, and returns its exit code and output."""
+    """Runs the command as a team member, and returns its exit code and output."""
     (namespace,) = team.namespaces
-    who = member(cluster, namespace, "edit", team.name)
+    who = user_with_role(cluster, namespace, "edit", team.name)
     file = tmp_path / "objects.yaml"
 
     def run(*objects: Object) -> tuple[int, str]:
@@ -123,7 +123,7 @@ def test_the_meter_judges_a_pod_and_reserves_nothing(metering: Metering, team, w
 def test_the_version_is_that_of_this_server_and_not_of_kube_apiserver(
     cluster, team, capsys
 ) -> None:
-    who = member(cluster, team.namespaces[0], "view", team.name)
+    who = user_with_role(cluster, team.namespaces[0], "view", team.name)
 
     assert main([f"--kubeconfig={who}", "version"]) == 0
     assert capsys.readouterr().out.endswith(f"Server Version: {__version__}\n")

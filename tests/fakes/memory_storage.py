@@ -43,7 +43,8 @@ class MemoryStorage:
             jitter=lambda: 0.5,
             timeouts=ReadTimeouts(future_seconds=0.2),
         )
-        self.reader, self.transactor = self.stack.reader, self.stack.transactor
+        self.reader = self.stack.reader
+        self.transactor = self.stack.transactor
         run_during_test(self.stack.reflector.run())
 
     async def caught_up(self) -> None:

@@ -143,7 +143,8 @@ async def three_members(directory: Path, seed: int) -> AsyncIterator[Cluster]:
     async with AsyncExitStack() as ending:
         members = []
         for number in range(3):
-            port, peer_port = reserved_port(ending), reserved_port(ending)
+            port = reserved_port(ending)
+            peer_port = reserved_port(ending)
             proxy = await ending.enter_async_context(fault_proxy(peer_port, seed=seed))
             name = f"m{number}"
             members.append(Member(name, directory / name, port, peer_port, proxy))

@@ -22,12 +22,16 @@ PAUSE_SECONDS = 0.2
 """The maximum pause before a retry."""
 
 
-async def create_quotas(api: Api, *, room: int = 60) -> None:
+async def create_quotas(api: Api, *, shoot_limit: int = 60) -> None:
     """Create a quota of each scope, and a binding to both in each namespace."""
     await api.have(
         a_profile(),
-        a_quota(name=TOTAL, metrics={"shoots": str(room), "cpu": str(room * 3)}),
-        a_quota(name=EACH, scope="project", metrics={"cpu": str(room), "shoots": str(room // 2)}),
+        a_quota(name=TOTAL, metrics={"shoots": str(shoot_limit), "cpu": str(shoot_limit * 3)}),
+        a_quota(
+            name=EACH,
+            scope="project",
+            metrics={"cpu": str(shoot_limit), "shoots": str(shoot_limit // 2)},
+        ),
         *(a_binding(namespace=namespace, quotas=[TOTAL, EACH]) for namespace in NAMESPACES),
     )
 

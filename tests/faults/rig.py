@@ -27,7 +27,7 @@ FIGURES = {
     "cache loads": "quotaapi_cache_loads_total",
 }
 
-ROOMY = (f"--quota-backend-bytes={8 << 30}",)
+LARGE_DATABASE = (f"--quota-backend-bytes={8 << 30}",)
 """Arguments for an etcd with enough space for ten minutes of heavy load."""
 
 WRITE_SECONDS = 30
@@ -42,11 +42,11 @@ class Bounds:
     pause_seconds   how long it lasts
     clients         clients that write during the scenario
     load_seconds    their minimum working time
-    shoots          shoots per project
+    shoots          shoots per namespace
     writes          total number of writes
     window          events that a server keeps for resuming watches
     listers         clients that list `objects` objects at the same time
-    verify_seconds   interval between verifications; 0: only one at the end
+    verify_seconds  interval between verifications; 0: only one at the end
     """
 
     rounds: int = 2
@@ -54,7 +54,7 @@ class Bounds:
     clients: int = 12
     load_seconds: float = 0.0
     watchers: int = 40
-    projects: int = 5
+    namespaces: int = 5
     shoots: int = 10
     writes: int = 2_400
     window: int = 200
@@ -221,7 +221,7 @@ async def rig(
     etcd_servers: Sequence[str] = (),
     arguments: Sequence[str] = (),
     environment: Mapping[str, str] | None = None,
-    room: int = 60,
+    shoot_limit: int = 60,
 ) -> AsyncIterator[Rig]:
     """Start replicas and create quotas. `etcd_servers`: the address of etcd for each replica, e.g. a proxy.
 
@@ -249,7 +249,7 @@ async def rig(
             session._retry_connection = False
             sessions.append(session)
         built = Rig(servers, sessions, etcd_url, bounds)
-        await create_quotas(built.apis[0], room=room)
+        await create_quotas(built.apis[0], shoot_limit=shoot_limit)
         bounds.say(await built.figures())
         yield built
         await built.ready()

@@ -89,7 +89,7 @@ def _at_random(names: list[str], rng: random.Random, seconds: float) -> Iterator
                 pause_seconds=rng.choice([1.0, 3.0, 7.5]),
                 clients=clients,
                 watchers=clients * 3 + 4,
-                projects=5 * rounds,
+                namespaces=5 * rounds,
                 shoots=10 * rounds,
                 writes=2_000 * rounds,
                 connections=500 * rounds,

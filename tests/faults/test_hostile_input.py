@@ -45,7 +45,7 @@ def server(etcd_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
     """With two users outside system:masters, and limits that are low enough to be reached."""
     directory = tmp_path_factory.mktemp("server")
     tokens = directory / "users.csv"
-    tokens.write_text("anna,anna,anna,members\n")
+    tokens.write_text("anna,anna,anna,users\n")
     tokens.chmod(0o600)
     arguments = (
         *("--token-auth-file", str(tokens)),
@@ -223,8 +223,8 @@ async def test_thousands_of_idle_connections_do_no_harm(server: ServerProcess) -
                     )
                 )
                 writers += [writer for _, writer in opened]
-            each = (rss_megabytes(server.pid) - before) * 1024 / len(writers)
-            assert each < 200, f"{each:.0f} KiB for each connection"
+            kib_per_connection = (rss_megabytes(server.pid) - before) * 1024 / len(writers)
+            assert kib_per_connection < 200, f"{kib_per_connection:.0f} KiB for each connection"
         finally:
             for writer in writers:
                 writer.transport.abort()
@@ -247,33 +247,33 @@ async def test_full_in_flight_limits_only_reject_requests_of_their_own_kind_from
     async with (
         aiohttp.ClientSession(
             server.url, connector=aiohttp.TCPConnector(ssl=context), headers=anna
-        ) as members,
+        ) as authenticated,
         server.client() as masters,
         asyncio.TaskGroup() as group,
     ):
         json = {"Content-Type": JSON}
         uploads = [
-            group.create_task(_upload(members, path, partial(body, event), json))
+            group.create_task(_upload(authenticated, path, partial(body, event), json))
             for event in endless
         ]
         try:
-            refused = await _until_refused(members, path)
+            refused = await _until_refused(authenticated, path)
             assert refused.body["details"]["retryAfterSeconds"] > 0
-            async with members.get(f"{path}/quota") as answer:
+            async with authenticated.get(f"{path}/quota") as answer:
                 assert answer.status == 200
             quota = a_quota(name="masters")
             assert (await Api(masters).create(quota)).status == 201
             assert (await Api(masters).delete_object(quota)).status == 200
             for health in ("/livez", "/readyz", "/healthz"):
-                async with members.get(health) as answer:
+                async with authenticated.get(health) as answer:
                     assert answer.status == 200
         finally:
             for event in endless:
                 event.set()
         assert set(await asyncio.gather(*uploads)) == {400}
-        made = await Api(members).create(quota)
+        made = await Api(authenticated).create(quota)
         assert made.status == 201
-        assert (await Api(members).delete_object(quota)).status == 200
+        assert (await Api(authenticated).delete_object(quota)).status == 200
 
 
 async def _upload(

@@ -37,12 +37,14 @@ class Account:
         self.namespace = f"report-{next(_numbers)}"
 
     async def open(
-        self, total: Mapping[str, str], each: Mapping[str, str] | None = None
+        self, total: Mapping[str, str], per_namespace: Mapping[str, str] | None = None
     ) -> "Account":
         quotas = [a_quota(name="total", namespace=self.namespace, metrics=total)]
-        if each is not None:
+        if per_namespace is not None:
             quotas.append(
-                a_quota(name="each", namespace=self.namespace, scope="project", metrics=each)
+                a_quota(
+                    name="each", namespace=self.namespace, scope="project", metrics=per_namespace
+                )
             )
         names = [quota["metadata"]["name"] for quota in quotas]
         binding = a_binding(namespace=self.namespace, quotas=names, quota_namespace=self.namespace)

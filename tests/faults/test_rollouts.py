@@ -92,7 +92,8 @@ async def test_no_write_fails_during_a_rollout_and_a_rollback(tmp_path: Path) ->
         ]
 
     with running_etcd(tmp_path / "etcd") as etcd, ExitStack() as at_end:
-        old, new = pods("old", etcd.endpoint), pods("new", etcd.endpoint)
+        old = pods("old", etcd.endpoint)
+        new = pods("new", etcd.endpoint)
         for pod in (*old, *new):
             at_end.callback(pod.kill9)
         for pod in old:

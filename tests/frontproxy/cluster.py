@@ -104,7 +104,8 @@ class Cluster:
     def put(self, *objects: Object) -> None:
         with self._changing:
             for obj in objects:
-                key, metadata = key_of(obj), {**obj["metadata"], "resourceVersion": self._next()}
+                key = key_of(obj)
+                metadata = {**obj["metadata"], "resourceVersion": self._next()}
                 event = "MODIFIED" if key in self.objects else "ADDED"
                 self.objects[key] = {**obj, "metadata": metadata}
                 self._tell(key[0], event, self.objects[key])

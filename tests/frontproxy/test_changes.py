@@ -130,7 +130,8 @@ async def test_client_cas_change_while_the_serving_certificate_cannot_be_read(
     async with aiohttp.ClientSession(server.url, connector=connector) as session:
         first = (await session.get(PATH)).status
         server.pair.key.unlink()
-        of_file, of_cluster = Authority(tmp_path, "of-file"), Authority(tmp_path, "of-cluster")
+        of_file = Authority(tmp_path, "of-file")
+        of_cluster = Authority(tmp_path, "of-cluster")
         client_ca_file.write_text(of_file.pem)
         cluster.set_config(requestheader_client_ca_file="no certificate")
         cluster.set_config(client_ca_file=of_cluster.pem)

@@ -39,17 +39,17 @@ async def test_users_must_confirm_deletions_and_controllers_of_the_cluster_need_
         )
         return int(status)
 
-    assert await delete(f"{shoots}/open", "member") == 200
+    assert await delete(f"{shoots}/open", "developer") == 200
     cluster.add_namespace(namespace, annotations={CONFIRMS_DELETION: "true"})
     # Dry runs show when the watch has delivered the annotation.
-    while await delete(f"{shoots}/kept?dryRun=All", "member") == 200:
+    while await delete(f"{shoots}/kept?dryRun=All", "developer") == 200:
         pass
 
-    assert await delete(f"{shoots}/kept", "member") == 403
-    assert await delete(f"{shoots}/confirmed", "member") == 200
+    assert await delete(f"{shoots}/kept", "developer") == 403
+    assert await delete(f"{shoots}/confirmed", "developer") == 200
     collector = "system:serviceaccount:kube-system:generic-garbage-collector"
     assert await delete(f"{shoots}/collected", collector) == 200
-    assert await delete(shoots, "member") == 403
+    assert await delete(shoots, "developer") == 403
     assert await delete(shoots, "system:serviceaccount:kube-system:namespace-controller") == 200
     _, left = await server.ask(shoots, pair=admin)
     assert left["items"] == []

@@ -121,7 +121,7 @@ async def test_each_event_is_created_once_across_changes_of_leader(
     )
 
 
-async def test_a_claim_causes_events_for_the_sponsor_and_for_its_own_namespace(
+async def test_a_claim_causes_events_for_the_quota_owner_and_for_its_own_namespace(
     tmp_path, authorities, the_cluster, cluster_kubeconfig, etcd_url
 ) -> None:
     the_cluster.calm()
@@ -130,8 +130,8 @@ async def test_a_claim_causes_events_for_the_sponsor_and_for_its_own_namespace(
     for name in ("platform", "ci"):
         the_cluster.add_namespace(name)
     quotas = [
-        a_quota(name=scope, namespace="platform", scope=scope, metrics={seats: room}, selects={})
-        for scope, room in (("shared", "5"), ("project", "4"))
+        a_quota(name=scope, namespace="platform", scope=scope, metrics={seats: limit}, selects={})
+        for scope, limit in (("shared", "5"), ("project", "4"))
     ]
 
     def reported() -> set[tuple[str, str, str, str]]:

@@ -8,7 +8,7 @@ from tests.harness.api import Answer, Api, Object
 
 CLIENTS = 50
 CREATES = 1000
-ROOM = 700
+LIMIT = 700
 
 
 async def burst(
@@ -60,7 +60,7 @@ def shoots() -> list[Object]:
 async def have_quota(api: Api) -> None:
     await api.have(
         a_profile(),
-        a_quota(name="burst", metrics={"shoots": str(ROOM)}),
+        a_quota(name="burst", metrics={"shoots": str(LIMIT)}),
         a_binding(name="burst", quotas=["burst"]),
     )
 
@@ -74,6 +74,6 @@ async def assert_kept(api: Api, answers: dict[str, Answer | Exception]) -> set[s
     stored = {shoot["metadata"]["name"] for shoot in await api.items("Shoot")}
     assert created <= stored
     assert not refused & stored
-    assert len(stored) <= ROOM
+    assert len(stored) <= LIMIT
     assert await api.used("garden-trial", "burst") == {"shoots": str(len(stored))}
     return stored

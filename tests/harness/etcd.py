@@ -146,7 +146,8 @@ class Backup:
     """A copy of etcd's data directory. Both taking and restoring the backup restart etcd."""
 
     def __init__(self, etcd: EtcdProcess) -> None:
-        self._etcd, self._copy = etcd, etcd.data_directory.with_name("backup")
+        self._etcd = etcd
+        self._copy = etcd.data_directory.with_name("backup")
         self._replace(self._copy, etcd.data_directory)
 
     def restore(self) -> None:

@@ -75,7 +75,8 @@ class MeterProcess:
     def request(self, method: str, path: str, body: bytes | None = None) -> tuple[int, str]:
         """Sends a request without credentials, as any pod could, and returns the status code and the body."""
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        tls.check_hostname = False
+        tls.verify_mode = ssl.CERT_NONE
         with closing(HTTPSConnection("127.0.0.1", self.port, timeout=30, context=tls)) as client:
             client.request(method, path, body, {"Content-Type": "application/json"})
             response = client.getresponse()

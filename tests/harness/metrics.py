@@ -31,12 +31,12 @@ class Counted:
 
     def by_labels(self, name: str, /, **labels: str) -> dict[tuple[str, ...], float]:
         """Returns the increase of each series that has changed, keyed by its label values."""
-        growth = {
+        increases = {
             tuple(s.labels.values()): s.value - self._before.get((name, *s.labels.values()), 0)
             for s in _samples()
             if s.name == name and labels.items() <= s.labels.items()
         }
-        return {values: amount for values, amount in growth.items() if amount}
+        return {values: amount for values, amount in increases.items() if amount}
 
 
 def _samples() -> list[Sample]:

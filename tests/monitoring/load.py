@@ -11,20 +11,20 @@ from tests.harness.server import GROUP_PATH
 
 TOTAL = "total"
 EACH = "each"
-ROOM = 60
+LIMIT = 60
 
 
 async def prepare(api: Api) -> None:
-    """`total` is used up by ROOM shoots, `each` is then near its limit."""
-    total = a_quota(name=TOTAL, metrics={"shoots": str(ROOM)})
+    """`total` is used up by LIMIT shoots, `each` is then near its limit."""
+    total = a_quota(name=TOTAL, metrics={"shoots": str(LIMIT)})
     total["spec"]["budget"] = {"metrics": {"shoots": "1M"}}
     await api.have(
         a_profile(),
         total,
-        a_quota(name=EACH, scope="project", metrics={"shoots": str(ROOM + 10)}),
+        a_quota(name=EACH, scope="project", metrics={"shoots": str(LIMIT + 10)}),
         a_binding(quotas=[TOTAL, EACH]),
     )
-    await burst([api], [a_shoot(name=f"kept-{n}") for n in range(ROOM - 5)])
+    await burst([api], [a_shoot(name=f"kept-{n}") for n in range(LIMIT - 5)])
 
 
 async def work(session: aiohttp.ClientSession, number: int) -> None:

@@ -88,12 +88,12 @@ def etcd(url: str, method: str, **body: str) -> Object:
 
 
 async def use_up_and_forge(api: Api, url: str) -> None:
-    """Two shoots take all of `quota` and 80% of `roomy`. Then the balance of `quota` is overwritten with an old one."""
+    """Two shoots take all of `quota` and 80% of `spare`. Then the balance of `quota` is overwritten with an old one."""
     await api.have(
         a_profile(),
         a_quota(name="quota", metrics={"shoots": "2"}),
-        a_quota(name="roomy", scope="project", metrics={"cpu": "5"}),
-        a_binding(quotas=["quota", "roomy"]),
+        a_quota(name="spare", scope="project", metrics={"cpu": "5"}),
+        a_binding(quotas=["quota", "spare"]),
         a_shoot(name="one"),
     )
     value = etcd(url, "range", key=QUOTA_KEY)["kvs"][0]["value"]
@@ -116,7 +116,7 @@ async def fill(api: Api) -> None:
     """Until etcd takes no more writes."""
     for number in count():
         patch = {"metadata": {"annotations": {"fill": f"{number:03}" * 80_000}}}
-        answer = await api.patch("Quota", "garden-trial", "roomy", patch)
+        answer = await api.patch("Quota", "garden-trial", "spare", patch)
         if answer.status != 200:
             assert answer.status == 507, answer
             return

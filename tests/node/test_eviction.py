@@ -129,9 +129,9 @@ def story(bare_node: Node) -> Iterator[Story]:
     ensure_installed(bare_node)
     team = Team(bare_node, "spender")
     sister = Team(bare_node, "sister")
-    for member in (team, sister):
-        member.create()
-        member.limit({CPU: "1"})
+    for tenant in (team, sister):
+        tenant.create()
+        tenant.limit({CPU: "1"})
     bare_node.apply(
         workload(team, "Deployment", "web"),
         workload(team, "Job", "training"),

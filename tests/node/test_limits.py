@@ -55,7 +55,7 @@ def test_a_tenants_pod_of_high_priority_evicts_none_of_ours(node: Node, team: Te
     assert our_pods(node) == before
 
 
-def test_a_member_signs_in_at_the_page_and_sees_her_quota(node: Node, team: Team) -> None:
+def test_a_user_signs_in_to_the_web_ui_and_sees_their_quota(node: Node, team: Team) -> None:
     team.limit({"pods": "4711"})
     node.kubectl("create", team.namespace, "serviceaccount", "alice")
     role = ("--clusterrole=view", f"--serviceaccount={team.name}:alice")

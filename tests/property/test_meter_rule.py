@@ -50,7 +50,8 @@ class World:
     """One name in a cluster, and its claim."""
 
     def __init__(self, random: Random) -> None:
-        self.random, self.numbers = random, map(str, count())
+        self.random = random
+        self.numbers = map(str, count())
         self.now = 0.0
         self.version: Version | None = None
         self.price: Usage = {}
@@ -69,7 +70,8 @@ class World:
     def store(self, claim: ClaimState) -> int:
         assert claim.running in (self.claim.running, *self.has_run)
         self.has_run = [self.running]
-        self.claim, self.claim_version = claim, self.claim_version + 1
+        self.claim = claim
+        self.claim_version += 1
         return self.claim_version
 
     def admit(self) -> None:
@@ -85,13 +87,14 @@ class World:
             self.store(rule.admit(self.claim, write, within_limits=self.random.random() < 0.8))
         self.flights.append(Flight(base, price, self.now + DEADLINE))
 
-    def land(self) -> None:
+    def succeed(self) -> None:
         if not self.flights:
             return
         flight = self.flights.pop(self.random.randrange(len(self.flights)))
         expected = flight.base if flight.base.resource_version else None
         if self.now <= flight.deadline and self.version == expected:
-            self.version, self.price = Version(flight.base.uid, next(self.numbers)), flight.price
+            self.version = Version(flight.base.uid, next(self.numbers))
+            self.price = flight.price
             self.past.append((self.version, self.price))
 
     def run(self, running: Usage) -> None:
@@ -182,7 +185,7 @@ class World:
 def test_a_claim_always_covers_what_exists_and_equals_it_once_things_are_quiet(seed: int) -> None:
     world = World(Random(seed))
     replicas = [world.controller() for _ in range(2)]
-    steps = [world.admit, world.land, world.report, world.finish, world.delete, world.wait]
+    steps = [world.admit, world.succeed, world.report, world.finish, world.delete, world.wait]
     steps += world.late_start, world.late_end
     steps += (replica.__next__ for replica in replicas)
     weights = [world.random.randint(1, 6) for _ in steps]
@@ -199,7 +202,7 @@ def test_a_claim_always_covers_what_exists_and_equals_it_once_things_are_quiet(s
 
 
 @given(states, writes, st.booleans())
-def test_admitting_lowers_nothing_and_starts_a_hold(state, write, within_limits) -> None:
+def test_admitting_lowers_nothing_and_starts_a_reservation(state, write, within_limits) -> None:
     after = rule.admit(state, write, within_limits=within_limits)
 
     assert after.charged == rule.maximum(state.charged, write.amounts)
@@ -227,7 +230,7 @@ def test_the_increases_cover_the_object_and_lower_no_charge(state, found, price,
     assert in_spec(after, state) == state
 
 
-def test_pending_writes_take_no_room_among_the_observed_metrics() -> None:
+def test_pending_requests_take_no_space_among_the_observed_metrics() -> None:
     claim = rule.admit(NOTHING, AdmittedWrite("1", Version("v", ""), {"invented": 1}))
 
     after = rule.settle(claim, Version("u", "7"), {"a": 2}, {}, ())
@@ -236,7 +239,7 @@ def test_pending_writes_take_no_room_among_the_observed_metrics() -> None:
 
 
 @given(amounts)
-def test_a_create_that_lands_needs_no_second_write(price) -> None:
+def test_a_create_that_succeeds_needs_no_second_write(price) -> None:
     claim = rule.admit(NOTHING, AdmittedWrite("1", Version("u", ""), price))
 
     assert rule.settle(claim, Version("u", "7"), price, {}, {"1"}) is claim
@@ -273,7 +276,7 @@ def test_a_lagging_watch_does_not_restart_what_was_seen_to_stop() -> None:
     assert rule.start(stopped, "u", price, price) is None
 
 
-def test_endless_retries_of_a_small_write_do_not_keep_an_earlier_large_one() -> None:
+def test_endless_retries_of_a_small_request_do_not_keep_an_earlier_large_one() -> None:
     claim = NOTHING
     reservations = Reservations(RESERVATION_SECONDS)
     for second in range(200):
@@ -286,7 +289,7 @@ def test_endless_retries_of_a_small_write_do_not_keep_an_earlier_large_one() -> 
     assert claim.charged == {"a": 1}
 
 
-def test_a_hold_does_not_end_with_the_first_answer_of_a_cluster_that_was_stalled() -> None:
+def test_a_reservation_does_not_end_with_the_first_answer_of_a_cluster_that_was_stalled() -> None:
     reservations = Reservations(RESERVATION_SECONDS)
     reservations.follow(["write"], 0)
 

@@ -1,4 +1,4 @@
-"""Slow start lets Kubernetes' controllers through, and bounds what one that is refused holds."""
+"""Slow start lets Kubernetes' controllers through, and bounds the quota that a refused one can reserve."""
 
 import math
 
@@ -29,7 +29,7 @@ def test_batches_that_double_never_wait_at_any_replica(wanted, replicas, random)
 
 
 steps = st.tuples(
-    st.sampled_from(["admit", "admit", "refuse", "land"]),
+    st.sampled_from(["admit", "admit", "refuse", "succeed"]),
     st.sampled_from(
         [WEB, Workload("shop", "Job", "batch"), Workload("other", "ReplicaSet", "web")]
     ),
@@ -50,17 +50,17 @@ def test_a_workload_has_one_create_pending_and_one_for_each_recent_landing(histo
 
     for step, workload, name, pause in history:
         now += pause
-        if step == "land":
+        if step == "succeed":
             slow_start.record_stored(workload, name, now)
             admitted.pop((workload, name), None)
             stored[workload, name] = now
             continue
         pending = recent(admitted, workload)
-        has_room = name in pending or len(pending) < 1 + len(recent(stored, workload))
+        is_allowed = name in pending or len(pending) < 1 + len(recent(stored, workload))
 
         in_the_way = slow_start.begin(workload, name, now)
 
-        assert (in_the_way is None) == has_room
+        assert (in_the_way is None) == is_allowed
         if in_the_way:
             assert in_the_way.admitted_at == pending[in_the_way.name] == min(pending.values())
         elif step == "admit":
@@ -70,7 +70,7 @@ def test_a_workload_has_one_create_pending_and_one_for_each_recent_landing(histo
             slow_start.refused(workload, name, now)
 
 
-def test_a_create_has_no_time_to_land_until_its_review_has_ended() -> None:
+def test_a_create_has_no_time_to_succeed_until_its_review_has_ended() -> None:
     slow_start = SlowStart(SECONDS)
     slow_start.begin(WEB, "first", 0)
 

@@ -125,7 +125,9 @@ def test_the_notes_ask_for_the_meters_clients_and_name_what_uninstalling_keeps(c
 @pytest.mark.parametrize(
     ("proxy", "port"), [({}, 8080), ({"issuer": "https://i", "image": "p"}, 4180)]
 )
-def test_the_page_has_no_rights_and_is_reached_through_its_proxy_if_it_has_one(proxy, port) -> None:
+def test_the_web_ui_has_no_rights_and_is_reached_through_its_proxy_if_it_has_one(
+    proxy, port
+) -> None:
     objects = rendered({"ui": {**EVERYTHING["ui"], "oauth2Proxy": proxy}}, only="ui.yaml")
     spec = {kind: obj["spec"] for (kind, _), obj in objects.items()}
     (pod,) = pods_of(objects)

@@ -69,7 +69,7 @@ def _allowed(spec: Object) -> bool:
             "list",
         )
     role, _, namespace = spec["user"].partition("@")
-    if role == "sponsor":  # an operator in one namespace, and an approver in all
+    if role == "approver":  # an operator in one namespace, and an approver in all
         return bool(asked.get("namespace") == namespace or asked["resource"] == "quotarequests")
     if role == "operator" and asked.get("namespace") == namespace:
         return bool(asked.get("group") == GROUP)

@@ -21,7 +21,7 @@ from tests.ui.installation import ADMIN, Installation, fetch, installed
 from tests.ui.reader import Reader
 from tests.waiting import wait_until
 
-PROJECT = "shop"
+SHOP = "shop"
 QUOTA = "platform/team"
 LARGEST_POD = "zeppelin"
 LARGEST_WORKLOAD = "Deployment/w0001"
@@ -29,17 +29,17 @@ _PER_WORKLOAD = 100
 
 
 def _claim(name: str, cpu: int, workload: str) -> Object:
-    ref = {"cluster": "east", "resource": "pods", "namespace": PROJECT, "name": name}
+    ref = {"cluster": "east", "resource": "pods", "namespace": SHOP, "name": name}
     metrics = {"requests.cpu": str(cpu), "requests.memory": "1Gi", "pods": "1", "count/pods": "1"}
     described = {"workload": workload, "labels": {"pod": name}}
-    return a_claim(name, metrics, namespace=PROJECT, binding=None, objectRef=ref | described)
+    return a_claim(name, metrics, namespace=SHOP, binding=None, objectRef=ref | described)
 
 
 def fill(site: Installation, pods: int) -> None:
     """Stores the claims of the pods. Most are copied within etcd, so the quota's `used` lacks them."""
-    site.cluster.add_namespace(PROJECT, labels={"team": PROJECT})
+    site.cluster.add_namespace(SHOP, labels={"team": SHOP})
     limits = {"requests.cpu": "1M"}
-    labels = {"team": PROJECT}
+    labels = {"team": SHOP}
     site.have(
         a_quota(name="team", namespace="platform", scope="shared", metrics=limits, selects=labels)
     )
@@ -49,7 +49,7 @@ def fill(site: Installation, pods: int) -> None:
     for number in range(pods // _PER_WORKLOAD):
         model = 1 if number == 1 else 0
         name = f"pod-{model:04}-00"
-        key = f"/registry/{object_key('quotaclaims', PROJECT, name).lstrip('/')}"
+        key = f"/registry/{object_key('quotaclaims', SHOP, name).lstrip('/')}"
         (stored,) = fetch("POST", f"{etcd}/range", json={"key": _base64(key)}).json()["kvs"]
         value = (
             base64.b64decode(stored["value"]).decode().replace(f"/w{model:04}", f"/w{number:04}")
@@ -77,7 +77,7 @@ def _base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
-def first_on_the_page(site: Installation, user: str, path: str) -> str:
+def first_in_the_web_ui(site: Installation, user: str, path: str) -> str:
     """Returns the first row of the first table that names pods."""
     rows = (
         " ".join("".join(row.itertext()).split())
@@ -117,21 +117,21 @@ def _time(site: Installation, title: str, read: Callable[[], str]) -> None:
 def main(pods: int) -> None:
     with tempfile.TemporaryDirectory() as directory, installed(Path(directory)) as site:
         fill(site, pods)
-        member = site.user(f"view@{PROJECT}")
+        viewer = site.user(f"view@{SHOP}")
         print(f"Seconds with {pods:,} pods, without the start of the plugin:\n  wall    CPU server")
         for user, arguments in (
             (ADMIN, f"--quota {QUOTA} --by workload"),
             (ADMIN, f"--quota {QUOTA} --by object"),
-            (member, f"-n {PROJECT} --by workload"),
-            (member, f"-n {PROJECT} --sort-by cpu"),
+            (viewer, f"-n {SHOP} --by workload"),
+            (viewer, f"-n {SHOP} --sort-by cpu"),
         ):
             _time(site, f"top {arguments}", partial(first_in_the_plugin, site, user, arguments))
         for user, path in (
             (ADMIN, "/usage?by=object&objects-sort=-pending:cpu"),
             (ADMIN, f"/quotas/{QUOTA}?objects-sort=-pending:cpu"),
-            (member, f"/namespaces/{PROJECT}?claims-sort=-pending:cpu"),
+            (viewer, f"/namespaces/{SHOP}?claims-sort=-pending:cpu"),
         ):
-            _time(site, path, partial(first_on_the_page, site, user, path))
+            _time(site, path, partial(first_in_the_web_ui, site, user, path))
 
 
 if __name__ == "__main__":

@@ -134,7 +134,8 @@ class Reader:
         headers = {"Origin": self._origin}
         answer = fetch(method, url, self._user, headers=headers, cookies=self.cookies, **sent)
         self.cookies |= {cookie.name: cookie.value or "" for cookie in answer.cookies}
-        self.url, self.status = answer.url, answer.status_code
+        self.url = answer.url
+        self.status = answer.status_code
         if answer.is_redirect:
             self._load("GET", answer.headers["Location"])
             return

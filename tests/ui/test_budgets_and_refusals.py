@@ -141,8 +141,8 @@ def test_the_form_for_a_new_quota_shows_the_usage_of_the_team_that_it_selects(si
 
 def test_a_quota_has_the_refusals_of_all_its_namespaces_and_a_namespace_only_its_own(site) -> None:
     of_quota = rows_in(Reader(site.url, ADMIN, "/quotas/platform/steady"), "refusals")
-    member = site.user("view@steady-a")
-    (of_namespace,) = rows_in(Reader(site.url, member, "/namespaces/steady-a"), "refusals")
+    user = site.user("view@steady-a")
+    (of_namespace,) = rows_in(Reader(site.url, user, "/namespaces/steady-a"), "refusals")
 
     assert sorted(row[1] for row in of_quota) == ["steady-a", "steady-b"]
     assert (of_namespace[0], *of_namespace[-2:]) == ("Job/greedy", "Refused", "1")

@@ -113,7 +113,7 @@ def test_a_wrong_amount_is_marked_beside_the_spending_of_the_day(site, reason, a
 
 
 def test_only_those_who_may_create_corrections_get_the_form(site) -> None:
-    member = site.user("edit@vision")
+    user = site.user("edit@vision")
     form = {
         "spec.namespace": "vision",
         "spec.date": "2090-12-06",
@@ -121,9 +121,9 @@ def test_only_those_who_may_create_corrections_get_the_form(site) -> None:
         "spec.reason": "Please.",
     }
 
-    bill = fetch("GET", f"{site.url}/bill?namespace=vision", member)
+    bill = fetch("GET", f"{site.url}/bill?namespace=vision", user)
     sent = fetch(
-        "POST", f"{site.url}/bill/correction", member, data=form, headers={"Origin": site.url}
+        "POST", f"{site.url}/bill/correction", user, data=form, headers={"Origin": site.url}
     )
 
     assert (bill.status_code, sent.status_code) == (200, 403)

@@ -36,7 +36,7 @@ def a_home(site: Installation) -> str:
     return name
 
 
-def a_project(site: Installation, home: str) -> str:
+def a_namespace(site: Installation, home: str) -> str:
     """A namespace that uses 8 CPUs of its `share` of 20. Its 4 GPUs exceed the quota `total`."""
     name = f"p{home}"
     total = a_quota(name="total", namespace=home, metrics={"cpu": "100", "gpu": "1"}, days=14)
@@ -62,19 +62,19 @@ def home(site: Installation) -> str:
 
 
 @pytest.fixture
-def project(site: Installation, home: str) -> str:
-    return a_project(site, home)
+def namespace(site: Installation, home: str) -> str:
+    return a_namespace(site, home)
 
 
 @pytest.fixture(scope="module")
 def unchanged(site: Installation) -> tuple[str, str]:
     """An administrator's namespace and a team's namespace with a pending request, for tests that store nothing."""
     home = a_home(site)
-    project = a_project(site, home)
+    namespace = a_namespace(site, home)
     # The form for a new quota asks for a parent only if there is a quota that can be divided.
     site.have(a_quota(name="divisible", namespace=home, scope="shared", selects={"team": home}))
-    ask(site, project, home, metrics={"cpu": "8"})
-    return home, project
+    ask(site, namespace, home, metrics={"cpu": "8"})
+    return home, namespace
 
 
 @pytest.fixture
@@ -99,10 +99,10 @@ def admin(site: Installation, home: str, user: str = ADMIN) -> Reader:
     return Reader(site.url, site.user(user), f"/?namespace={home}")
 
 
-def member(site: Installation, project: str) -> Reader:
+def user_view(site: Installation, namespace: str) -> Reader:
     """Opens the namespace from the start page, which takes one click."""
-    page = Reader(site.url, site.user(f"edit@{project}"))
-    page.fill({"Namespace": project})
+    page = Reader(site.url, site.user(f"edit@{namespace}"))
+    page.fill({"Namespace": namespace})
     page.press("Open")
     return page
 
@@ -112,17 +112,17 @@ def items(site: Installation, namespace: str, plural: str) -> list[Object]:
     return found
 
 
-def ask(site: Installation, project: str, home: str, **terms: object) -> None:
-    request = a_request(name="more", namespace=project)
+def ask(site: Installation, namespace: str, home: str, **terms: object) -> None:
+    request = a_request(name="more", namespace=namespace)
     request["spec"] |= {"quotaRef": {"namespace": home, "name": "share"}, **terms}
     site.have(request)
 
 
-def test_a_member_reads_one_amount_one_lifetime_and_the_end_of_a_grant(site, home, project) -> None:
-    ask(site, project, home, metrics={"cpu": "4"}, until="2099-03-31T08:00:00Z")
-    site.api("PUT", f"namespaces/{project}/quotarequests/more/approval", {"decision": "Grant"})
+def test_a_user_reads_one_amount_one_lifetime_and_the_end_of_a_grant(site, home, namespace) -> None:
+    ask(site, namespace, home, metrics={"cpu": "4"}, until="2099-03-31T08:00:00Z")
+    site.api("PUT", f"namespaces/{namespace}/quotarequests/more/approval", {"decision": "Grant"})
 
-    text = member(site, project).text()
+    text = user_view(site, namespace).text()
 
     assert re.findall(r"(\w+) (\d+) left .*?Set by \w+/(\w+)", text) == [
         ("CPUs", "16", "share"),
@@ -134,17 +134,17 @@ def test_a_member_reads_one_amount_one_lifetime_and_the_end_of_a_grant(site, hom
 
 
 def test_a_team_with_only_claims_reads_nothing_about_clusters(site, team) -> None:
-    text = member(site, team).text()
+    text = user_view(site, team).text()
 
     assert "Pods 2 left" in text
     assert not re.search("cluster|binding|shoot|garden", text, re.IGNORECASE)
 
 
-def test_an_admin_sees_that_the_total_lacks_room_and_grants_half(site, home, project) -> None:
-    ask(site, project, home, metrics={"cpu": "8", "gpu": "4"})
+def test_an_admin_sees_that_the_total_is_too_small_and_grants_half(site, home, namespace) -> None:
+    ask(site, namespace, home, metrics={"cpu": "8", "gpu": "4"})
     page = admin(site, home)
     page.press("Requests")
-    page.press(f"{project}/more")
+    page.press(f"{namespace}/more")
     before = page.text()
 
     page.press("Grant half")
@@ -155,7 +155,7 @@ def test_an_admin_sees_that_the_total_lacks_room_and_grants_half(site, home, pro
         before,
     )
     assert "4 more: 20 to 24" in page.text()
-    (request,) = items(site, project, "quotarequests")
+    (request,) = items(site, namespace, "quotarequests")
     assert request["status"]["granted"] == {"metrics": {"cpu": "4", "gpu": "2"}}
     assert page.clicks <= MAX_CLICKS
 
@@ -173,16 +173,16 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
             selects={"team": team},
         )
     )
-    page = member(site, team)
+    page = user_view(site, team)
     page.press(f"Request more of {home}/all")
     page.fill({"pods": "2", "Reason": "a workshop"})
     page.press("Send the request")
     (name,) = (request["metadata"]["name"] for request in items(site, team, "quotarequests"))
 
-    assert site.plugin(site.user(f"sponsor@{home}"), "approve", name, "-n", team, "--yes") == 0
+    assert site.plugin(site.user(f"approver@{home}"), "approve", name, "-n", team, "--yes") == 0
 
     assert "2 more: 5 to 7 for the whole quota" in capsys.readouterr().err
-    assert "Pods 7 left" in member(site, team).text()
+    assert "Pods 7 left" in user_view(site, team).text()
     assert f"{team}/{name}" in Reader(site.url, site.user(ADMIN), f"/quotas/{home}/all").text()
     user = site.user(f"edit@{team}")
     assert "Withdraw" not in Reader(site.url, user, f"/requests/{team}/{name}").text()
@@ -191,14 +191,14 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
     assert "this requires the approve verb" in page.text()
 
 
-def test_an_admin_without_rights_in_the_project_reads_the_same_in_page_and_plugin(
-    site, home, project, capsys
+def test_an_admin_without_rights_in_the_namespace_reads_the_same_in_web_ui_and_plugin(
+    site, home, namespace, capsys
 ) -> None:
-    ask(site, project, home, metrics={"gpu": "4"})
-    user = site.user(f"sponsor@{home}")
+    ask(site, namespace, home, metrics={"gpu": "4"})
+    user = site.user(f"approver@{home}")
 
-    page = Reader(site.url, user, f"/requests/{project}/more")
-    assert site.plugin(user, "approve", "more", "-n", project, "--yes") == 0
+    page = Reader(site.url, user, f"/requests/{namespace}/more")
+    assert site.plugin(user, "approve", "more", "-n", namespace, "--yes") == 0
 
     for text in (page.text(), capsys.readouterr().err):
         assert "4 more: 4 to 8" in text
@@ -206,29 +206,29 @@ def test_an_admin_without_rights_in_the_project_reads_the_same_in_page_and_plugi
         assert "Other quotas that you can" in text
 
 
-def test_half_of_a_request_is_also_half_of_its_budget(site, home, project) -> None:
+def test_half_of_a_request_is_also_half_of_its_budget(site, home, namespace) -> None:
     site.api(
         "PATCH",
         f"namespaces/{home}/quotas/share",
         {"spec": {"budget": {"metrics": {"gpu": "100"}}}},
     )
-    ask(site, project, home, budget={"metrics": {"gpu": "50"}})
-    page = Reader(site.url, ADMIN, f"/requests/{project}/more")
+    ask(site, namespace, home, budget={"metrics": {"gpu": "50"}})
+    page = Reader(site.url, ADMIN, f"/requests/{namespace}/more")
 
     page.press("Grant half")
 
     assert "gpu budget in hours 25 more: 100 to 125" in page.text()
 
 
-def test_a_spent_budget_leaves_nothing_whatever_the_limit_has_left(site, home, project) -> None:
+def test_a_spent_budget_leaves_nothing_whatever_the_limit_has_left(site, home, namespace) -> None:
     site.api(
         "PATCH",
         f"namespaces/{home}/quotas/share",
         {"spec": {"budget": {"metrics": {"cpu": "1n"}, "period": "Once"}}},
     )
     spent = f"The CPU budget of {home}/share is spent, and does not renew."
-    asyncio.run(until(lambda: spent in member(site, project).text(), in_thread=True))
-    page = member(site, project)
+    asyncio.run(until(lambda: spent in user_view(site, namespace).text(), in_thread=True))
+    page = user_view(site, namespace)
     assert "CPUs 0 left" in page.text()
 
     for link, fields in (("Would it fit?", {}), ("Check amounts instead", {"cpu": "1"})):
@@ -239,8 +239,8 @@ def test_a_spent_budget_leaves_nothing_whatever_the_limit_has_left(site, home, p
     page.press("Request more budget")
 
 
-def test_a_cluster_that_does_not_fit_leads_to_a_request_that_makes_it_fit(site, project) -> None:
-    page = member(site, project)
+def test_a_cluster_that_does_not_fit_leads_to_a_request_that_makes_it_fit(site, namespace) -> None:
+    page = user_view(site, namespace)
     page.press("Would it fit?")
     page.fill({"Machine type": "aws/aws/large", "Maximum machines": "5"})
     page.press("Check")
@@ -250,19 +250,19 @@ def test_a_cluster_that_does_not_fit_leads_to_a_request_that_makes_it_fit(site, 
 
     assert re.search(r"machine types would fit.*small 2 CPUs, 8Gi Request 8 more CPUs", refusal)
     assert "gpu (4 CPUs, 61Gi, 1 GPU)" in refusal
-    (request,) = items(site, project, "quotarequests")
+    (request,) = items(site, namespace, "quotarequests")
     assert re.fullmatch("cpu-[0-9a-f]+", request["metadata"]["name"])
     assert request["spec"]["metrics"] == {"cpu": "8"}
     assert page.clicks <= MAX_CLICKS
 
 
-def test_a_type_is_named_only_if_the_api_would_admit_it(site, home, project) -> None:
+def test_a_type_is_named_only_if_the_api_would_admit_it(site, home, namespace) -> None:
     machines = {**MACHINES, "tiny": {"cpu": "1", "memory": "2Gi", "pricePerHour": "0.0125"}}
     site.have(a_profile(name=home, machines=machines))
     site.api(
         "PATCH", f"namespaces/{home}/quotas/total", {"spec": {"machineTypes": ["tiny", "gpu"]}}
     )
-    page = Reader(site.url, site.user(f"edit@{project}"), f"/namespaces/{project}/fit")
+    page = Reader(site.url, site.user(f"edit@{namespace}"), f"/namespaces/{namespace}/fit")
 
     page.fill({"Machine type": f"{home}/aws/gpu", "Maximum machines": "2"})
     page.press("Check")
@@ -277,7 +277,7 @@ def test_a_type_is_named_only_if_the_api_would_admit_it(site, home, project) -> 
 def test_plain_amounts_that_do_not_fit_lead_to_one_request_however_often_it_is_sent(
     site, team
 ) -> None:
-    page = member(site, team)
+    page = user_view(site, team)
     page.press("Would it fit?")
     for pods, verdict in (("2", "It fits"), ("6", "It does not fit")):
         page.fill({"pods": pods})
@@ -298,8 +298,8 @@ def test_plain_amounts_that_do_not_fit_lead_to_one_request_however_often_it_is_s
     ("ticked", "quotas"),
     [({}, ["share", "total"]), ({"Also count against the account's total": ""}, ["share"])],
 )
-def test_a_new_project_gets_the_accounts_total_unless_it_is_cleared(
-    site, home, project, ticked, quotas
+def test_a_new_namespace_gets_the_accounts_total_unless_it_is_cleared(
+    site, home, namespace, ticked, quotas
 ) -> None:
     site.cluster.add_namespace(new := f"n{home}")
     page = admin(site, home)
@@ -316,7 +316,7 @@ def test_a_new_project_gets_the_accounts_total_unless_it_is_cleared(
 
 
 def test_pickers_are_text_fields_for_someone_who_may_not_list_their_choices(
-    site, home, project
+    site, home, namespace
 ) -> None:
     site.cluster.secrets.add((home, "unused"))
     path = f"/quotas/{home}/share/bind"
@@ -331,11 +331,11 @@ def test_pickers_are_text_fields_for_someone_who_may_not_list_their_choices(
 
 
 def test_ending_access_deletes_all_bindings_to_that_account_and_keeps_the_clusters(
-    site, home, project
+    site, home, namespace
 ) -> None:
     site.have(
-        a_binding(name="second", namespace=project, quota_namespace=home),
-        a_binding(name="other", namespace=project, quota_namespace=home, secret="another"),
+        a_binding(name="second", namespace=namespace, quota_namespace=home),
+        a_binding(name="other", namespace=namespace, quota_namespace=home, secret="another"),
     )
     page = admin(site, home)
     page.press(f"{home}/share")
@@ -346,10 +346,10 @@ def test_ending_access_deletes_all_bindings_to_that_account_and_keeps_the_cluste
 
     left = {
         binding["metadata"]["name"]: "deletionTimestamp" in binding["metadata"]
-        for binding in items(site, project, "crosssecretbindings")
+        for binding in items(site, namespace, "crosssecretbindings")
     }
     assert left == {"binding": True, "other": False}
-    assert len(items(site, project, "shoots")) == 1
+    assert len(items(site, namespace, "shoots")) == 1
     assert f"Access to the account {home}/account has ended" in page.text()
     assert page.clicks <= MAX_CLICKS
 
@@ -382,7 +382,7 @@ def test_a_misspelt_label_is_pointed_out_before_and_after_it_is_saved(site, home
     assert "select any namespace" in page.text()
 
 
-def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, project) -> None:
+def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, namespace) -> None:
     path = f"namespaces/{home}/quotas/share"
     site.api("PATCH", path, {"spec": {"machineTypes": ["small", "retired"]}})
     page = Reader(site.url, ADMIN, f"/quotas/{home}/share/edit")
@@ -425,20 +425,20 @@ def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, project)
     ],
 )
 def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, text, words) -> None:
-    home, project = unchanged
+    home, namespace = unchanged
     quota = {"Name": "q", "Namespace": home, "Metric 1": "limits.cpu", "Limit 1": "1"}
     path, valid, button = {
         "new": ("/quotas/new-for-account", quota, "Create"),
         "team": ("/quotas/new", quota | {LABELS: "*"}, "Continue"),
         "bind": (f"/quotas/{home}/share/bind", {"Bind to namespace": home}, "Bind"),
         "ask": (
-            f"/namespaces/{project}/ask?quota={home}/share",
+            f"/namespaces/{namespace}/ask?quota={home}/share",
             {"cpu": "1", "Reason": "x"},
             "Send the request",
         ),
-        "decide": (f"/requests/{project}/more", {}, "Grant"),
-        "fit": (f"/namespaces/{project}/fit", {}, "Check the manifest"),
-        "amounts": (f"/namespaces/{project}/fit-amounts", {}, "Check"),
+        "decide": (f"/requests/{namespace}/more", {}, "Grant"),
+        "fit": (f"/namespaces/{namespace}/fit", {}, "Check the manifest"),
+        "amounts": (f"/namespaces/{namespace}/fit-amounts", {}, "Check"),
     }[form]
     page = Reader(site.url, site.user(OPERATOR), path)
 
@@ -449,8 +449,8 @@ def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, te
     assert not RAW.search(page.text())
 
 
-def test_a_request_that_is_sent_twice_is_stored_once(site, home, project) -> None:
-    page = Reader(site.url, site.user(OPERATOR), f"/namespaces/{project}/ask?quota={home}/share")
+def test_a_request_that_is_sent_twice_is_stored_once(site, home, namespace) -> None:
+    page = Reader(site.url, site.user(OPERATOR), f"/namespaces/{namespace}/ask?quota={home}/share")
     page.fill({"cpu": "1", "Reason": "x"})
     form = page.page, page.url
     page.press("Send the request")
@@ -458,7 +458,7 @@ def test_a_request_that_is_sent_twice_is_stored_once(site, home, project) -> Non
     page.page, page.url = form
     page.press("Send the request")
 
-    [stored] = site.api("GET", f"namespaces/{project}/quotarequests").json()["items"]
+    [stored] = site.api("GET", f"namespaces/{namespace}/quotarequests").json()["items"]
     assert f"already sent this request as {stored['metadata']['name']}." in page.text()
 
 

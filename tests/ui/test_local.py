@@ -46,7 +46,7 @@ def address(server: ServerProcess) -> Iterator[str]:
         yield printed
 
 
-def test_only_the_printed_token_opens_the_page(address) -> None:
+def test_only_the_printed_token_opens_the_web_ui(address) -> None:
     origin = address.partition("/?")[0]
     entered = fetch("GET", address)
     page = fetch("GET", origin, cookies=entered.cookies)

@@ -10,25 +10,25 @@ from tests.ui.installation import ADMIN, Installation, installed
 from tests.ui.many_pods import (
     LARGEST_POD,
     LARGEST_WORKLOAD,
-    PROJECT,
     QUOTA,
+    SHOP,
     fill,
     first_in_the_plugin,
-    first_on_the_page,
+    first_in_the_web_ui,
 )
 from tests.ui.reader import Reader
 from tests.ui.totals import number_in, wrong_totals
 
 pytestmark = pytest.mark.integration
 
-MEMBER = f"view@{PROJECT}"
+USER = f"view@{SHOP}"
 
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
     with installed(tmp_path_factory.mktemp("ui")) as site:
         fill(site, MAX_PODS + 100)
-        site.user(MEMBER)
+        site.user(USER)
         yield site
 
 
@@ -37,11 +37,11 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
     [
         (ADMIN, "/usage?by=object&objects-sort=-pending:cpu"),
         (ADMIN, f"/quotas/{QUOTA}?objects-sort=-pending:cpu"),
-        (MEMBER, f"/namespaces/{PROJECT}?claims-sort=-pending:cpu"),
+        (USER, f"/namespaces/{SHOP}?claims-sort=-pending:cpu"),
     ],
 )
-def test_a_table_of_the_page_begins_with_the_largest_pod(site, user: str, path: str) -> None:
-    assert first_on_the_page(site, user, path).startswith(LARGEST_POD)
+def test_a_table_of_the_web_ui_begins_with_the_largest_pod(site, user: str, path: str) -> None:
+    assert first_in_the_web_ui(site, user, path).startswith(LARGEST_POD)
 
 
 def test_a_quota_names_its_largest_workloads(site) -> None:
@@ -63,7 +63,7 @@ def test_the_total_includes_the_groups_that_are_cut_off(site, scope: str) -> Non
     assert wrong_totals(page.page) == []
 
 
-@pytest.mark.parametrize("user", [ADMIN, MEMBER, "operator@platform"])
+@pytest.mark.parametrize("user", [ADMIN, USER, "operator@platform"])
 def test_a_workload_leads_to_all_of_its_pods(site, user: str) -> None:
     page = Reader(site.url, site.user(user), f"/?namespace={user.partition('@')[2]}")
     page.open("/usage?by=workload")
@@ -77,10 +77,10 @@ def test_a_workload_leads_to_all_of_its_pods(site, user: str) -> None:
 @pytest.mark.parametrize(
     ("user", "arguments", "first"),
     [
-        (ADMIN, f"--quota {QUOTA} --by workload", f"{PROJECT}/{LARGEST_WORKLOAD} 100"),
-        (ADMIN, "-A --by object", f"pods/{PROJECT}/{LARGEST_POD} "),
-        (MEMBER, f"-n {PROJECT} --by label:team", f"<none> {MAX_PODS + 101}"),
-        (MEMBER, f"-n {PROJECT} --sort-by cpu --limit 1", f"pods/{LARGEST_POD} "),
+        (ADMIN, f"--quota {QUOTA} --by workload", f"{SHOP}/{LARGEST_WORKLOAD} 100"),
+        (ADMIN, "-A --by object", f"pods/{SHOP}/{LARGEST_POD} "),
+        (USER, f"-n {SHOP} --by label:team", f"<none> {MAX_PODS + 101}"),
+        (USER, f"-n {SHOP} --sort-by cpu --limit 1", f"pods/{LARGEST_POD} "),
     ],
 )
 def test_top_begins_with_the_largest(site, user: str, arguments: str, first: str) -> None:
@@ -88,8 +88,8 @@ def test_top_begins_with_the_largest(site, user: str, arguments: str, first: str
 
 
 def test_top_explains_a_label_that_no_object_shows(site, capsys) -> None:
-    first_in_the_plugin(site, MEMBER, f"-n {PROJECT} --by workload")
+    first_in_the_plugin(site, USER, f"-n {SHOP} --by workload")
     assert "spec.labels" not in capsys.readouterr().err
 
-    first_in_the_plugin(site, MEMBER, f"-n {PROJECT} --by label:team")
+    first_in_the_plugin(site, USER, f"-n {SHOP} --by label:team")
     assert "spec.labels" in capsys.readouterr().err

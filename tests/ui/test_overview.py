@@ -182,8 +182,8 @@ def test_a_department_admin_without_quotas_sees_the_one_to_divide_and_no_other(s
     assert page.control("Parent quota").get("value") == "finance/sales"
 
 
-def test_the_main_button_of_a_member_requests_more_of_the_tightest_quota(site) -> None:
-    member, viewer = (
+def test_the_main_button_of_a_user_requests_more_of_the_tightest_quota(site) -> None:
+    editor, viewer = (
         Reader(site.url, site.user(f"{role}@train"), "/?namespace=train")
         for role in ("edit", "view")
     )
@@ -195,7 +195,7 @@ def test_the_main_button_of_a_member_requests_more_of_the_tightest_quota(site) -
             if "primary" in link.get("class", "")
         ]
 
-    (link,) = map(urlsplit, main_links(member))
+    (link,) = map(urlsplit, main_links(editor))
     assert (link.path, parse_qs(link.query)) == (
         "/namespaces/train/ask",
         {"quota": ["leads/vision"]},

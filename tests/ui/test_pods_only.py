@@ -13,7 +13,7 @@ from tests.ui.reader import Reader, crawl
 
 pytestmark = pytest.mark.integration
 
-MEMBER = "edit@vision"
+USER = "edit@vision"
 GPU = "requests.nvidia.com/gpu"
 LABELS = {
     "vision": {"department": "research", "gpus": "yes"},
@@ -24,11 +24,11 @@ GARDENER = re.compile(r".{0,60}(shoot|binding|\bbind|cloudprofile|cloud account|
 ONLY_WITH_PROFILES = "/clusters/|bind$|/fit$|/end-access$|/new-for-account$"
 
 
-def pod(project: str, name: str, owner: str, gpus: int) -> Object:
-    ref: Object = {"cluster": "6f1c0d2e", "resource": "pods", "namespace": project, "name": name}
+def pod(namespace: str, name: str, owner: str, gpus: int) -> Object:
+    ref: Object = {"cluster": "6f1c0d2e", "resource": "pods", "namespace": namespace, "name": name}
     ref |= {"workload": f"Job/{name.partition('-')[0]}", "labels": {"owner": owner}}
     metrics = {GPU: str(gpus), "requests.cpu": "2", "pods": "1"}
-    return a_claim(name, metrics, namespace=project, binding=None, objectRef=ref)
+    return a_claim(name, metrics, namespace=namespace, binding=None, objectRef=ref)
 
 
 def team(name: str, selects: dict[str, str], namespace: str = "platform") -> Object:
@@ -56,14 +56,14 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
             pod("shop", "rank-0", "ben", 5),
             request,
         )
-        site.user(MEMBER)
+        site.user(USER)
         yield site
 
 
 def test_no_view_speaks_of_shoots_bindings_or_cloudprofiles(site) -> None:
     pages = list[str]()
     routes = set[str]()
-    for user, start in ((ADMIN, "/"), (MEMBER, "/?namespace=vision")):
+    for user, start in ((ADMIN, "/"), (USER, "/?namespace=vision")):
         found = crawl(site, user, start, "/namespace", "/search?q=train")
         pages += found.values()
         pages += (fetch("GET", site.url + path, user).text for path in ("/nowhere", "/quotas/a/b"))
@@ -99,7 +99,7 @@ def test_without_money_the_overview_has_no_costs_and_counts_no_pod_twice(site) -
         (ADMIN, "", [("ben", "2", "9"), ("ada", "2", "6")]),
         (ADMIN, "quota=platform/research", [("ada", "2", "6"), ("ben", "1", "4")]),
         (ADMIN, "namespace=shop", [("ben", "1", "5")]),
-        (MEMBER, "namespace=vision", [("ada", "2", "6")]),
+        (USER, "namespace=vision", [("ada", "2", "6")]),
     ],
 )
 def test_usage_by_label_counts_each_object_once(site, user, query, expected) -> None:
@@ -112,8 +112,8 @@ def test_usage_by_label_counts_each_object_once(site, user, query, expected) -> 
     assert [(row["owner"], row["Pending objects"], row["Pending GPUs"]) for row in rows] == expected
 
 
-def test_the_usage_of_another_project_is_refused_and_not_shown_as_empty(site) -> None:
-    page = Reader(site.url, MEMBER, "/namespaces/vision")
+def test_the_usage_of_another_namespace_is_refused_and_not_shown_as_empty(site) -> None:
+    page = Reader(site.url, USER, "/namespaces/vision")
 
     page.open("/usage?namespace=shop")
 

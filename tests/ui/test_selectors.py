@@ -95,7 +95,7 @@ def test_another_selector_must_be_confirmed(site, team) -> None:
 
 def test_a_child_is_not_said_to_select_namespaces_outside_its_parent(site, team) -> None:
     parent = f"{team}/budget"
-    department = f"{team}-head"
+    department = f"{team}-dept"
     child = a_quota(name=team, namespace=department, scope="shared", selects={}, parent=parent)
     site.cluster.add_namespace(department)
     site.cluster.add_namespace(f"{team}-outside")
@@ -111,7 +111,7 @@ def test_a_child_is_not_said_to_select_namespaces_outside_its_parent(site, team)
     assert f"its parent {parent}" in form.text()
 
 
-def test_the_page_of_a_quota_names_its_namespaces_to_someone_who_cannot_list_them(
+def test_the_view_of_a_quota_names_its_namespaces_to_someone_who_cannot_list_them(
     site, team
 ) -> None:
     page = Reader(site.url, site.user(OPERATOR), f"/quotas/new?namespace={team}")
@@ -125,8 +125,10 @@ def test_the_page_of_a_quota_names_its_namespaces_to_someone_who_cannot_list_the
     wait_until(lambda: f"Namespaces {team}" in Reader(site.url, OPERATOR, page.url).text())
 
 
-def test_a_part_is_made_from_the_page_of_its_quota_and_shown_in_the_tree(site, team) -> None:
-    site.cluster.add_namespace(department := f"{team}-head")
+def test_a_child_quota_is_created_from_the_view_of_its_parent_and_shown_in_the_tree(
+    site, team
+) -> None:
+    site.cluster.add_namespace(department := f"{team}-dept")
     site.have(quota_of(team), a_claim("build", {LICENSES: "2"}, namespace=team, binding=None))
     page = Reader(site.url, ADMIN, f"/quotas/{team}/budget")
 
@@ -145,7 +147,7 @@ def test_a_part_is_made_from_the_page_of_its_quota_and_shown_in_the_tree(site, t
 def test_the_server_warns_before_a_grant_overcommits_a_parent_and_before_it_is_deleted(
     site, team
 ) -> None:
-    site.cluster.add_namespace(home := f"{team}-head")
+    site.cluster.add_namespace(home := f"{team}-dept")
     child = a_quota(
         name="part",
         namespace=home,
@@ -314,7 +316,7 @@ def test_a_quota_whose_meter_is_starting_is_not_called_unenforced() -> None:
     assert [item.rank for item in unenforced_items([quota])] == [Rank.IN_DOUBT]
 
 
-def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:
+def test_a_user_sees_claims_and_the_remaining_quota(site, browser, team) -> None:
     site.have(quota_of(team))
     browser.open(f"{site.url}/namespaces/{team}", site.user(f"view@{team}"))
     browser.sees("Nothing here")
@@ -326,20 +328,20 @@ def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:
     browser.sees(f"Set by {team}/budget")
 
 
-def test_a_member_is_told_that_a_quota_is_not_enforced(site, team, capsys) -> None:
+def test_a_user_is_told_that_a_quota_is_not_enforced(site, team, capsys) -> None:
     site.have(quota_of(team))
-    member = site.user(f"view@{team}")
+    user = site.user(f"view@{team}")
     said = f"quota {team}/budget is not enforced: no Meter counts requests.cpu"
 
-    assert said in Reader(site.url, member, f"/namespaces/{team}").text()
-    start = Reader(site.url, member, f"/?namespace={team}").text()
+    assert said in Reader(site.url, user, f"/namespaces/{team}").text()
+    start = Reader(site.url, user, f"/?namespace={team}").text()
     assert "Not enforced" in start
     assert "Nothing needs attention" not in start
-    assert site.plugin(member, "-n", team) == 0
+    assert site.plugin(user, "-n", team) == 0
     assert said in capsys.readouterr().err
 
 
-def test_the_page_and_the_plugin_say_why_a_quota_is_not_enforced(
+def test_the_web_ui_and_the_plugin_say_why_a_quota_is_not_enforced(
     site, browser, team, capsys
 ) -> None:
     site.have(a_claim(namespace=team, binding=None))

@@ -99,18 +99,18 @@ def test_signing_in_leads_to_no_other_site(site, page, wanted) -> None:
     assert sign_in(page, a_token(site), wanted).headers["Location"] == "/"
 
 
-def test_strangers_cannot_fill_the_pages_memory_nor_close_a_members_connection(site, page) -> None:
+def test_strangers_cannot_fill_the_web_uis_memory_nor_close_a_users_connection(site, page) -> None:
     headers = with_cookies(sign_in(page, a_token(site)))
     head = "".join(f"{k}: {v}\r\n" for k, v in (ORIGIN | {"Content-Length": 1_000_001}).items())
     unfinished = f"POST /sign-in HTTP/1.1\r\n{head}\r\n".encode() + b"x" * 1_000_000
     address = ("127.0.0.1", urlsplit(page).port)
 
     with ExitStack() as stack:
-        member = stack.enter_context(closing(HTTPConnection(*address, timeout=30)))
+        signed_in = stack.enter_context(closing(HTTPConnection(*address, timeout=30)))
 
         def visit() -> int:
-            member.request("GET", "/requests", headers=headers)
-            with member.getresponse() as response:
+            signed_in.request("GET", "/requests", headers=headers)
+            with signed_in.getresponse() as response:
                 response.read()
                 return response.status
 
@@ -137,7 +137,7 @@ def test_a_form_is_not_read_before_its_token_is_accepted(page) -> None:
 
 
 @pytest.mark.slow
-def test_a_member_signs_in_with_a_large_token_until_it_expires_and_signs_out(site, browser) -> None:
+def test_a_user_signs_in_with_a_large_token_until_it_expires_and_signs_out(site, browser) -> None:
     large = a_token(site, MAX_TOKEN_LENGTH)
     with a_replica(site) as page:
         browser.open(f"{page}/requests")

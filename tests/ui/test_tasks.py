@@ -30,7 +30,7 @@ def home(site: Installation) -> str:
 
 
 @pytest.fixture
-def project(site: Installation, home: str) -> str:
+def namespace(site: Installation, home: str) -> str:
     """It uses 8 cpus of its `share` of 20, and of a `total` of 100."""
     name = f"p{home}"
     site.have(
@@ -42,8 +42,8 @@ def project(site: Installation, home: str) -> str:
     return name
 
 
-def request_of(project: str, home: str, name: str = "more", **spec: object) -> Object:
-    request = a_request(name=name, namespace=project, metrics={"cpu": "4"})
+def request_of(namespace: str, home: str, name: str = "more", **spec: object) -> Object:
+    request = a_request(name=name, namespace=namespace, metrics={"cpu": "4"})
     request["spec"] |= {"quotaRef": {"namespace": home, "name": "share"}, **spec}
     return request
 
@@ -70,24 +70,24 @@ def test_an_open_page_shows_a_quota_that_is_created_bound_and_raised(site, brows
     assert applied["status"]["hard"] == {"cpu": "4k", "memory": "200G"}
 
 
-def test_a_member_sees_others_use_a_shared_quota_and_keeps_typing(
-    site, browser, home, project
+def test_a_user_sees_others_use_a_shared_quota_and_keeps_typing(
+    site, browser, home, namespace
 ) -> None:
     browser.keyboard = True
-    browser.open(f"{site.url}/namespaces/{project}", site.user(f"view@{project}"))
+    browser.open(f"{site.url}/namespaces/{namespace}", site.user(f"view@{namespace}"))
     browser.fill({"Search clusters": "late"})
     browser.sees("Nothing matches")
 
     site.have(a_binding(namespace=home, quotas=["total"], quota_namespace=home))
     site.have(a_shoot(machines=45, namespace=home))
     browser.sees("98 of 100")
-    site.have(a_shoot(name="latest", namespace=project))
+    site.have(a_shoot(name="latest", namespace=namespace))
     browser.sees("latest")
 
     assert browser.run("return document.activeElement.value") == "late"
 
 
-def test_the_focus_follows_a_link_that_moves(site, browser, home, project) -> None:
+def test_the_focus_follows_a_link_that_moves(site, browser, home, namespace) -> None:
     browser.open(f"{site.url}/?namespace={home}", ADMIN)
     browser.is_live()
     browser.run("arguments[0].focus()", browser.control(f"{home}/share"))
@@ -98,14 +98,14 @@ def test_the_focus_follows_a_link_that_moves(site, browser, home, project) -> No
     assert browser.run("return document.activeElement.textContent") == f"{home}/share"
 
 
-def test_a_lower_limit_is_saved_only_as_it_was_confirmed(site, home, project) -> None:
+def test_a_lower_limit_is_saved_only_as_it_was_confirmed(site, home, namespace) -> None:
     page = Reader(site.url, ADMIN, f"/quotas/{home}/share/edit")
     page.fill({"cpu": "6"})
     page.press("Save")
-    assert f"{project} (8 of 6)" in page.text()
+    assert f"{namespace} (8 of 6)" in page.text()
     page.fill({"cpu": "4"})
     page.press("Save anyway")
-    assert f"{project} (8 of 4)" in page.text()
+    assert f"{namespace} (8 of 4)" in page.text()
     assert site.api("GET", f"namespaces/{home}/quotas/share").json()["metadata"]["generation"] == 1
 
     page.press("Save anyway")
@@ -121,9 +121,9 @@ def test_a_warning_of_the_api_comes_before_the_write(site, home) -> None:
     assert site.api("GET", f"namespaces/{home}/quotas/tiny").status_code == 404
 
 
-def test_an_edit_conflicts_with_another_edit_but_not_with_usage(site, home, project) -> None:
+def test_an_edit_conflicts_with_another_edit_but_not_with_usage(site, home, namespace) -> None:
     page = Reader(site.url, ADMIN, f"/quotas/{home}/total/edit")
-    site.have(a_shoot(name="another", namespace=project))
+    site.have(a_shoot(name="another", namespace=namespace))
     page.press("Preview")
     assert "Nothing has been saved" in page.text()
 
@@ -132,15 +132,15 @@ def test_an_edit_conflicts_with_another_edit_but_not_with_usage(site, home, proj
     assert "Someone has changed this quota" in page.text()
 
 
-def test_a_decision_is_about_the_request_that_was_read(site, home, project) -> None:
-    path = f"namespaces/{project}/quotarequests/more"
+def test_a_decision_is_about_the_request_that_was_read(site, home, namespace) -> None:
+    path = f"namespaces/{namespace}/quotarequests/more"
     until = "2099-03-31T08:00:00Z"
-    site.have(request_of(project, home, until=until))
-    page = Reader(site.url, ADMIN, f"/requests/{project}/more")
+    site.have(request_of(namespace, home, until=until))
+    page = Reader(site.url, ADMIN, f"/requests/{namespace}/more")
     assert "Requested by" in page.text()
     assert site.api("GET", path).json()["status"]["requestedBy"] in page.text()
     site.api("DELETE", path)
-    site.have(request_of(project, home, until=until, reason="something else"))
+    site.have(request_of(namespace, home, until=until, reason="something else"))
 
     page.press("Grant")
     assert "something else" in page.text()
@@ -149,15 +149,15 @@ def test_a_decision_is_about_the_request_that_was_read(site, home, project) -> N
     assert site.api("GET", path).json()["status"]["granted"]["until"] == until
 
 
-def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, project) -> None:
+def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, namespace) -> None:
     page = Reader(site.url, ADMIN, f"/quotas/{home}/share/delete")
-    assert f"{project}/binding" in page.text()
+    assert f"{namespace}/binding" in page.text()
     page.press("Delete the quota")
     assert "It stays until its last binding is gone" in page.text()
-    site.api("DELETE", f"namespaces/{project}/crosssecretbindings/binding")
+    site.api("DELETE", f"namespaces/{namespace}/crosssecretbindings/binding")
 
     quota = fetch("GET", f"{site.url}/quotas/{home}/share", ADMIN).text
-    of_namespace = fetch("GET", f"{site.url}/namespaces/{project}", ADMIN).text
+    of_namespace = fetch("GET", f"{site.url}/namespaces/{namespace}", ADMIN).text
 
     assert "This quota is being deleted" in quota
     assert "Access ended" in quota
@@ -194,9 +194,9 @@ def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
     browser.sees("No quota applies here")
 
 
-def test_access_is_ended_by_keyboard(site, browser, home, project) -> None:
+def test_access_is_ended_by_keyboard(site, browser, home, namespace) -> None:
     browser.keyboard = True
-    browser.open(f"{site.url}/namespaces/{project}", ADMIN)
+    browser.open(f"{site.url}/namespaces/{namespace}", ADMIN)
 
     browser.press("End access")
     browser.press("End the access")
@@ -217,37 +217,37 @@ def test_a_binding_that_waits_for_its_quota_is_pointed_out(site, home) -> None:
     )
 
 
-def test_the_life_of_a_request_by_keyboard(site, browser, home, project) -> None:
-    member = site.user(f"edit@{project}")
+def test_the_life_of_a_request_by_keyboard(site, browser, home, namespace) -> None:
+    user = site.user(f"edit@{namespace}")
     browser.keyboard = True
-    browser.open(site.url, member)
-    browser.fill({"Namespace": project})
+    browser.open(site.url, user)
+    browser.fill({"Namespace": namespace})
     browser.press("Open")
     browser.press("Would it fit?")
     browser.fill({"Machine type": "large", "Maximum machines": "5"})
     browser.press("Check")
     browser.sees("up to 3 machines")
     browser.press("Send the request")
-    (request,) = site.api("GET", f"namespaces/{project}/quotarequests").json()["items"]
-    name = f"{project}/{request['metadata']['name']}"
+    (request,) = site.api("GET", f"namespaces/{namespace}/quotarequests").json()["items"]
+    name = f"{namespace}/{request['metadata']['name']}"
 
-    browser.open(f"{site.url}/requests?requests={project}", ADMIN)
+    browser.open(f"{site.url}/requests?requests={namespace}", ADMIN)
     browser.press(name)
     browser.press("Grant half")
     browser.sees("4 more: 20 to 24")
     browser.press("Take back")
-    browser.sees(f"This takes back what {project} was granted: 4 more CPUs.")
+    browser.sees(f"This takes back what {namespace} was granted: 4 more CPUs.")
     browser.press("Confirm")
     browser.sees("Denied")
 
-    browser.open(f"{site.url}/requests/{name}", member)
+    browser.open(f"{site.url}/requests/{name}", user)
     assert not browser.offers("Grant")
     browser.press("Withdraw")
     browser.press("Withdraw the request")
     browser.sees("No requests")
 
 
-def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project) -> None:
+def test_hostile_texts_are_shown_and_never_executed(site, browser, home, namespace) -> None:
     def shown() -> list[str]:
         assert browser.run("return incidents") == []
         assert not browser.overflows()
@@ -271,16 +271,16 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
     browser.press("Edit")
     assert "<base href=" in browser.control("Other machine types").get_property("value")
 
-    site.have(*(request_of(project, home, name, reason=text) for name, text in named.items()))
-    browser.open(f"{site.url}/namespaces/{project}")
+    site.have(*(request_of(namespace, home, name, reason=text) for name, text in named.items()))
+    browser.open(f"{site.url}/namespaces/{namespace}")
     first = shown()
     browser.press("Next", navigates=False)
     browser.sees("Page 2 of 2")
     assert set(HOSTILE.values()) <= {*first, *shown()}
 
     for page, fields, button in (
-        (f"/namespaces/{project}/fit-amounts", {"cpu": together}, "Check"),
-        (f"/namespaces/{project}/fit", {"Manifest": together}, "Check the manifest"),
+        (f"/namespaces/{namespace}/fit-amounts", {"cpu": together}, "Check"),
+        (f"/namespaces/{namespace}/fit", {"Manifest": together}, "Check the manifest"),
         (
             "/quotas/new",
             {
@@ -299,13 +299,15 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
         browser.press(button)
         browser.sees("That did not work")
         shown()
-    browser.open(f"{site.url}/namespaces/{project}/end-access?{urlencode({'account': together})}")
+    browser.open(f"{site.url}/namespaces/{namespace}/end-access?{urlencode({'account': together})}")
     browser.sees("<script>alert(1)</script>")
     shown()
 
     decision = {"decision": "Deny", "message": together}
-    site.api("PUT", f"namespaces/{project}/quotarequests/n0/approval", decision).raise_for_status()
-    browser.open(f"{site.url}/requests/{project}/n0")
+    site.api(
+        "PUT", f"namespaces/{namespace}/quotarequests/n0/approval", decision
+    ).raise_for_status()
+    browser.open(f"{site.url}/requests/{namespace}/n0")
     assert expected in shown()
 
     name = "<img/src=x/onerror=alert(1)>\u202e@nowhere"
@@ -329,13 +331,13 @@ def test_the_verdict_is_that_of_the_create_in_100_random_cases(site) -> None:
     created = []
     verdicts: Counter[str] = Counter()
     url = f"{site.url}/namespaces/{NAMESPACE}/fit"
-    member = site.user(f"edit@{NAMESPACE}")
+    user = site.user(f"edit@{NAMESPACE}")
     for number in range(100):
         shoot = cases.shoot()
         shoot["metadata"] = {"namespace": NAMESPACE, "name": f"case-{number}"}
 
         form = {"manifest": encode_yaml(shoot).decode()}
-        page = fetch("POST", url, member, data=form, headers={"Origin": site.url})
+        page = fetch("POST", url, user, data=form, headers={"Origin": site.url})
         (verdict,) = re.findall("<h2>(It fits|It does not fit)</h2>", page.text)
         answer = site.api("POST", path_of(shoot), shoot)
 

@@ -24,7 +24,7 @@ from tests.ui.reader import Reader, text_of
 
 pytestmark = pytest.mark.integration
 
-MEMBER = "view@blue"
+USER = "view@blue"
 TOTAL = "/quotas/garden-trial/total"
 SHARE = "/quotas/garden-trial/share"
 CROWD = MAX_NAMESPACE_DAYS // RANGES["year"] + 1
@@ -48,9 +48,9 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
             budgeted(total, {"cost": "5000"}),
             budgeted(a_quota(name="share", scope="project"), {"cost": "400"}),
         )
-        for machines, project in ((2, "blue"), (4, "red")):
-            binding = a_binding(namespace=project, quotas=["share", "total"])
-            site.have(binding, a_shoot(machines=machines, namespace=project))
+        for machines, namespace in ((2, "blue"), (4, "red")):
+            binding = a_binding(namespace=namespace, quotas=["share", "total"])
+            site.have(binding, a_shoot(machines=machines, namespace=namespace))
         site.have(a_claim(metrics={"example.com/disk": "10Gi", LONG_METRIC: "1"}, namespace="red"))
         crowd = a_quota(
             name="crowd", namespace="garden-crowd", scope="shared", selects={"in": "crowd"}
@@ -65,7 +65,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
             ),
         )
         clock.set(datetime(2090, 12, 10, 12, tzinfo=UTC))
-        site.user(MEMBER)
+        site.user(USER)
         yield site
 
 
@@ -99,7 +99,7 @@ def test_an_admin_sees_last_weeks_usage_in_four_clicks(site) -> None:
     ]
 
 
-def test_an_admin_learns_what_a_project_cost_last_month_in_two_clicks(site) -> None:
+def test_an_admin_learns_what_a_namespace_cost_last_month_in_two_clicks(site) -> None:
     page = Reader(site.url, ADMIN)
 
     page.press("Bill")
@@ -156,8 +156,8 @@ def test_the_report_has_the_csv_of_the_plugin(site, capsys) -> None:
     assert exported == capsys.readouterr().out
 
 
-def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -> None:
-    page = Reader(site.url, MEMBER, "/namespaces/blue")
+def test_a_user_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -> None:
+    page = Reader(site.url, USER, "/namespaces/blue")
 
     assert "Cost budget 172.00 left" in page.text()
     assert "Runs out on 17 Dec, renews on 1 Jan Set by garden-trial/share" in page.text()
@@ -165,13 +165,13 @@ def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -
     assert rows_of(page, "Cost per day")[:3:2] == ["Day blue", "Sat 9 Dec 24.00"]
     page.press("November")
     assert "Cost 720.00" in page.text()
-    assert '"red"' not in download(page, "Export CSV", MEMBER)
+    assert '"red"' not in download(page, "Export CSV", USER)
     page.open("/?namespace=blue")
     page.open(BILL_OF_TOTAL)
     assert "Cost 228.00" in page.text()
 
 
-def test_an_overdrawn_budget_shows_on_the_project(site) -> None:
+def test_an_overdrawn_budget_shows_on_the_namespace(site) -> None:
     text = Reader(site.url, ADMIN, "/namespaces/red").text()
 
     assert "Cost budget 56.00 overdrawn" in text
@@ -212,7 +212,7 @@ def test_each_bar_has_a_sparkline(site, path) -> None:
     assert shapes.count("spark") == shapes.count("bar") > 0
 
 
-def test_of_very_many_projects_the_page_reads_little_and_says_what_it_leaves_out(site) -> None:
+def test_of_very_many_namespaces_the_web_ui_reads_little_and_says_what_it_leaves_out(site) -> None:
     month, year = (
         Reader(site.url, ADMIN, f"/quotas/garden-crowd/crowd?range={span}")
         for span in ("month", "year")
@@ -223,7 +223,7 @@ def test_of_very_many_projects_the_page_reads_little_and_says_what_it_leaves_out
     assert download(year, "Export CSV of the history").count("2090-11-15") == CROWD
 
 
-def test_an_admin_without_rights_in_a_project_sees_its_history_and_cost(site) -> None:
+def test_an_admin_without_rights_in_a_namespace_sees_its_history_and_cost(site) -> None:
     page = Reader(site.url, site.user("operator@garden-trial"), "/?namespace=garden-trial")
 
     for name in ("Bill", "blue", "Last month"):
@@ -235,7 +235,7 @@ def test_an_admin_without_rights_in_a_project_sees_its_history_and_cost(site) ->
 
 def test_hostile_choices_are_ignored_or_refused(site) -> None:
     text = quote(" ".join(HOSTILE))
-    chosen = Reader(site.url, MEMBER, f"/namespaces/blue?metric={text}&range={text}&under={text}")
+    chosen = Reader(site.url, USER, f"/namespaces/blue?metric={text}&range={text}&under={text}")
     month = Reader(site.url, ADMIN, f"/bill?month={text}")
 
     assert "Cost per day" in chosen.text("history")
@@ -331,7 +331,7 @@ def test_a_view_with_history_is_accessible_in_light_and_dark_and_on_a_phone(
 @pytest.mark.slow
 def test_the_keyboard_changes_the_chart_and_its_numbers_stay_open(site, browser) -> None:
     browser.keyboard = True
-    browser.open(f"{site.url}/namespaces/blue", MEMBER)
+    browser.open(f"{site.url}/namespaces/blue", USER)
     browser.is_live()
 
     browser.press("Show the numbers", navigates=False)

@@ -28,10 +28,10 @@ from tests.waiting import until
 
 pytestmark = pytest.mark.integration
 
-MEMBER = "edit@garden-blue"
+USER = "edit@garden-blue"
 VIEWER = "view@garden-blue"
 QUOTA = "/quotas/garden-trial/share"
-PROJECT = "/namespaces/garden-blue"
+NAMESPACE_VIEW = "/namespaces/garden-blue"
 REQUEST = "/requests/garden-blue/gpus"
 GRANT = "/requests/garden-blue/workshop"
 CLUSTER = "/clusters/garden-blue/staging"
@@ -51,16 +51,16 @@ VIEWS = {
     "namespaces": (ADMIN, "/usage"),
     "usage": (ADMIN, "/usage?by=creator"),
     "objects": (ADMIN, "/usage?by=object"),
-    "cluster": (MEMBER, CLUSTER),
+    "cluster": (USER, CLUSTER),
     "extend": (ADMIN, f"{CLUSTER}/extend"),
-    "extend-refused": (MEMBER, f"{CLUSTER}/extend"),
+    "extend-refused": (USER, f"{CLUSTER}/extend"),
     "search": (ADMIN, "/search?q=blue"),
     "own-start": (LOCAL_ADMIN, "/?namespace=garden-trial"),
-    "member-start": (MEMBER, "/?namespace=garden-blue"),
+    "user-start": (USER, "/?namespace=garden-blue"),
     "requests": (ADMIN, "/requests"),
     "bill": (ADMIN, "/bill"),
     "quota-bill": (ADMIN, "/bill?quota=garden-trial/share"),
-    "namespace-bill": (MEMBER, "/bill?namespace=garden-blue"),
+    "namespace-bill": (USER, "/bill?namespace=garden-blue"),
     "correction": (ADMIN, "/bill/correction?namespace=garden-blue"),
     "new-for-account": (ADMIN, "/quotas/new-for-account"),
     "new": (ADMIN, "/quotas/new?namespace=platform"),
@@ -69,16 +69,16 @@ VIEWS = {
     "action": (ADMIN, f"{QUOTA}/action"),
     "bind": (ADMIN, f"{QUOTA}/bind"),
     "unbind": (ADMIN, UNBIND),
-    "end-access": (ADMIN, f"{PROJECT}/end-access?account=garden-trial/account"),
+    "end-access": (ADMIN, f"{NAMESPACE_VIEW}/end-access?account=garden-trial/account"),
     "decide": (ADMIN, REQUEST),
-    "choose": (MEMBER, "/namespace"),
-    "project": (MEMBER, PROJECT),
-    "fit": (MEMBER, f"{PROJECT}/fit"),
-    "fit-amounts": (MEMBER, f"{PROJECT}/fit-amounts"),
-    "ask": (MEMBER, f"{PROJECT}/ask?quota=garden-trial/share"),
-    "withdraw": (MEMBER, f"{REQUEST}/withdraw"),
-    "forbidden": (MEMBER, QUOTA),
-    "not-found": (MEMBER, "/nowhere"),
+    "choose": (USER, "/namespace"),
+    "namespace": (USER, NAMESPACE_VIEW),
+    "fit": (USER, f"{NAMESPACE_VIEW}/fit"),
+    "fit-amounts": (USER, f"{NAMESPACE_VIEW}/fit-amounts"),
+    "ask": (USER, f"{NAMESPACE_VIEW}/ask?quota=garden-trial/share"),
+    "withdraw": (USER, f"{REQUEST}/withdraw"),
+    "forbidden": (USER, QUOTA),
+    "not-found": (USER, "/nowhere"),
 }
 SUBMITTED = {
     "prices": ({"Price per hour 1": "a lot"}, "Save"),
@@ -94,7 +94,7 @@ SUBMITTED = {
 PICTURES = {
     "fit": ("dark", 900, 620),
     "decide": ("light", 900, 810),
-    "project": ("dark", 360, 620),
+    "namespace": ("dark", 360, 620),
 }
 
 
@@ -113,12 +113,12 @@ def _garden(site: Installation) -> None:
         a_quota(name="workshop", metrics={"cpu": "64", "memory": "512Gi", "shoots": "10"}, days=3),
     )
     for colour, sizes in {"blue": (4, 3), "green": (6, 4), "red": (4,), "gold": (5, 4)}.items():
-        project = f"garden-{colour}"
+        namespace = f"garden-{colour}"
         quotas = ["workshop"] if colour == "gold" else ["share", "total"]
-        site.have(a_binding(name="trial", namespace=project, quotas=quotas))
+        site.have(a_binding(name="trial", namespace=namespace, quotas=quotas))
         for name, size in zip(("staging", "demo"), sizes, strict=False):
             workers = [a_worker(maximum=size)]
-            site.have(a_shoot(name=name, namespace=project, binding="trial", workers=workers))
+            site.have(a_shoot(name=name, namespace=namespace, binding="trial", workers=workers))
     request = a_request(name="gpus", namespace="garden-blue", quota="share", metrics={"gpu": "2"})
     request["spec"]["reason"] = "Training of the demo's model."
     granted = a_request(
@@ -157,7 +157,7 @@ def _garden(site: Installation) -> None:
     )
     site.user("view@ci")
     site.user(LOCAL_ADMIN)
-    site.user(MEMBER)
+    site.user(USER)
     site.user(VIEWER)
 
 
@@ -179,21 +179,21 @@ def test_links_lead_an_admin_to_every_view_and_none_is_left_untested(site) -> No
             assert any(re.fullmatch(pattern, urlsplit(path).path) for path in paths), route
 
 
-def test_members_are_offered_what_they_may_do_and_see_no_other_project(site) -> None:
-    viewer, member = (crawl(site, user, PROJECT) for user in (VIEWER, MEMBER))
+def test_users_are_offered_what_they_may_do_and_see_no_other_namespace(site) -> None:
+    viewer, editor = (crawl(site, user, NAMESPACE_VIEW) for user in (VIEWER, USER))
 
     assert set(viewer) == {
         *("/", "/namespace", "/requests", "/search"),
         *("/bill", "/bill?namespace=garden-blue", "/usage", "/usage?namespace=garden-blue"),
-        *(PROJECT, REQUEST, GRANT, CLUSTER, "/clusters/garden-blue/demo"),
+        *(NAMESPACE_VIEW, REQUEST, GRANT, CLUSTER, "/clusters/garden-blue/demo"),
     }
-    assert set(member) - set(viewer) == {
+    assert set(editor) - set(viewer) == {
         *(f"{GRANT}/withdraw", f"{CLUSTER}/extend", "/clusters/garden-blue/demo/extend"),
         *(VIEWS[view][1] for view in ("fit", "fit-amounts", "ask", "withdraw")),
     }
-    assert "needs a decision" in member[REQUEST]
-    assert "<button" not in member[REQUEST]
-    assert not re.search("garden-(green|red|gold)", "".join(member.values()))
+    assert "needs a decision" in editor[REQUEST]
+    assert "<button" not in editor[REQUEST]
+    assert not re.search("garden-(green|red|gold)", "".join(editor.values()))
 
 
 @pytest.mark.parametrize(
@@ -208,7 +208,7 @@ def test_members_are_offered_what_they_may_do_and_see_no_other_project(site) -> 
     ],
 )
 def test_a_page_that_is_forbidden_names_the_missing_right(site, path) -> None:
-    answer = fetch("GET", site.url + path, MEMBER)
+    answer = fetch("GET", site.url + path, USER)
 
     assert answer.status_code == 403
     assert re.search("You need permission to| cannot [a-z]+ resource", answer.text)
@@ -218,16 +218,16 @@ def test_a_page_that_is_forbidden_names_the_missing_right(site, path) -> None:
 def test_the_api_refuses_a_form_that_was_not_offered(site, path) -> None:
     form = {"decision": "Grant", "metadata.namespace": "garden-blue", "metadata.name": "mine"}
 
-    answer = fetch("POST", site.url + path, MEMBER, data=form, headers={"Origin": site.url})
+    answer = fetch("POST", site.url + path, USER, data=form, headers={"Origin": site.url})
 
     assert answer.status_code == 403
     assert re.search("You need permission to| cannot [a-z]+ resource", answer.text)
 
 
-def test_a_member_with_a_kubeconfig_starts_in_its_namespace(site, tmp_path, capsys) -> None:
+def test_a_user_with_a_kubeconfig_starts_in_its_namespace(site, tmp_path, capsys) -> None:
     path = kubeconfig(tmp_path, site.cluster, site.cluster.server.authorities.kube)
     config = decode_yaml(path.read_bytes()).value
-    config["users"][0]["user"]["token"] = MEMBER
+    config["users"][0]["user"]["token"] = USER
     config["contexts"][0]["context"]["namespace"] = "garden-blue"
     path.write_bytes(encode_yaml(config))
 
@@ -250,7 +250,7 @@ def test_what_is_kept_for_one_person_is_not_shown_to_another(site) -> None:
             return bytes(next(line for line in events.iter_lines() if line.startswith(b"data:")))
 
     assert b"staging" in first_update(ADMIN)
-    assert b"Access denied" in first_update(MEMBER)
+    assert b"Access denied" in first_update(USER)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs a second loopback address")
@@ -276,7 +276,7 @@ def test_one_person_cannot_take_all_live_updates(site) -> None:
             return streams.enter_context(answer).status_code
 
         assert {connect(greedy) for _ in range(MAX_STREAMS_PER_VISITOR)} == {200}
-        assert (connect(greedy), connect(MEMBER)) == (429, 200)
+        assert (connect(greedy), connect(USER)) == (429, 200)
         streams.close()
         asyncio.run(until(lambda: connect(greedy) == 200, in_thread=True))
 

@@ -1,4 +1,4 @@
-"""The start page, the tables, the page of a cluster and the search, for people with different rights."""
+"""The start page, the tables, the detail view of a cluster and the search, for people with different rights."""
 
 import asyncio
 import csv
@@ -24,8 +24,8 @@ LOCAL = "operator@lab"
 ADMINS = pytest.mark.parametrize("user", [ADMIN, LOCAL])
 
 
-def cluster(name: str, project: str, hours: int = 0, **worker: object) -> Object:
-    shoot = a_shoot(name, namespace=project, workers=[a_worker() | worker])
+def cluster(name: str, namespace: str, hours: int = 0, **worker: object) -> Object:
+    shoot = a_shoot(name, namespace=namespace, workers=[a_worker() | worker])
     if hours:
         expires = format_rfc3339(datetime.now(UTC) + timedelta(hours=hours))
         shoot["metadata"]["annotations"] = {EXPIRATION: expires}
@@ -85,8 +85,8 @@ def start(site: Installation, user: str, namespace: str = "lab") -> Reader:
     return page
 
 
-def expiration(site: Installation, project: str) -> datetime:
-    shoot = site.api("GET", f"namespaces/{project}/shoots/demo").json()
+def expiration(site: Installation, namespace: str) -> datetime:
+    shoot = site.api("GET", f"namespaces/{namespace}/shoots/demo").json()
     return parse_rfc3339(shoot["metadata"]["annotations"][EXPIRATION])
 
 
@@ -138,7 +138,7 @@ def test_a_namespace_is_asked_for_once_and_no_page_lacks_a_right(site) -> None:
 
 
 def test_the_namespace_of_an_approver_is_found_without_asking(site) -> None:
-    page = Reader(site.url, site.user("sponsor@lab"))
+    page = Reader(site.url, site.user("approver@lab"))
 
     assert "Overview of lab" in page.text()
 
@@ -231,7 +231,7 @@ def test_one_search_finds_every_kind(site, words, found) -> None:
     assert page.status == 200
 
 
-def test_a_member_finds_nothing_of_another_project(site) -> None:
+def test_a_user_finds_nothing_of_another_namespace(site) -> None:
     page = start(site, "view@web", "web")
 
     page.open("/search?q=vision")
@@ -239,7 +239,7 @@ def test_a_member_finds_nothing_of_another_project(site) -> None:
     assert "Nothing matches" in page.text()
 
 
-def test_a_member_extends_a_cluster_in_three_clicks_until_its_lifetime_ends(site, own) -> None:
+def test_a_user_extends_a_cluster_in_three_clicks_until_its_lifetime_ends(site, own) -> None:
     site.have(cluster("demo", own, hours=5))
     before = expiration(site, own)
     page = start(site, f"edit@{own}", own)
@@ -314,7 +314,7 @@ def test_an_open_form_does_not_extend_a_new_cluster_of_the_same_name(site, own) 
     assert expiration(site, own) == before
 
 
-def test_a_spent_budget_stops_a_member_but_not_the_admin(site, own) -> None:
+def test_a_spent_budget_stops_a_user_but_not_the_admin(site, own) -> None:
     budget = {"metrics": {"cpu": "1n"}, "period": "Once", "whenSpent": "Expire"}
     site.have(cluster("demo", own))
     regular = expiration(site, own)

@@ -82,7 +82,8 @@ class Playback(requests.Session):
 
     def __init__(self, url: str, authority: Path, webhooks: WebhookServer) -> None:
         super().__init__()
-        self.trust_env, self.verify = False, str(authority)
+        self.trust_env = False
+        self.verify = str(authority)
         self.headers.update({"Authorization": f"Bearer {_TOKEN}", "User-Agent": "tester"})
         self._url = url
         self._webhooks = webhooks

@@ -63,7 +63,8 @@ class AuditedCluster(RealCluster):
     def __init__(self, binaries: Path, directory: Path, etcd_url: str) -> None:
         super().__init__(binaries, directory, etcd_url)
         self.audit_log = directory / "audit.log"
-        self._policy, self._tokens = directory / "policy.yaml", directory / "tokens.csv"
+        self._policy = directory / "policy.yaml"
+        self._tokens = directory / "tokens.csv"
         self._policy.write_bytes(encode_yaml(POLICY))
         self._tokens.write_text(TOKENS)
 

@@ -28,7 +28,7 @@ LONG = Bounds(rounds=5, pause_seconds=7.5, clients=50)
 FULL: Mapping[str, Bounds] = {
     "two_replicas": Bounds(clients=200, load_seconds=600, verify_seconds=30),
     "three_replicas": Bounds(clients=200, load_seconds=600, verify_seconds=30),
-    "many_come_and_go": Bounds(clients=50, projects=50, shoots=100, verify_seconds=30),
+    "many_come_and_go": Bounds(clients=50, namespaces=50, shoots=100, verify_seconds=30),
     "informers_miss_nothing": Bounds(rounds=10, clients=50, watchers=200),
     "nothing_grows": Bounds(writes=1_000_000, watchers=12, window=1_000, verify_seconds=20),
     "connections_idle": Bounds(connections=10_000),

@@ -58,7 +58,8 @@ async def lists_unread(bounds: Bounds) -> None:
         await running.apis[0].have(a_quota())
         await fill(etcd.endpoint, bounds.objects, padding=PADDING)
         await _filled(running, bounds.objects)
-        server, session = running.servers[0], running.sessions[0]
+        server = running.servers[0]
+        session = running.sessions[0]
         async with running.load() as load:
             await load.some_answers(200)
             before = await footprint(session, server.pid)

@@ -7,7 +7,7 @@ from apis.meta.types.quantity import nanos_of
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.faults.footprint import metrics
 from tests.faults.load import PAUSE_SECONDS, attempt
-from tests.faults.rig import ROOMY, Bounds, Rig, one_etcd, rig
+from tests.faults.rig import LARGE_DATABASE, Bounds, Rig, one_etcd, rig
 from tests.faults.scenarios.storage import keys
 from tests.harness.api import Answer, Api, Object
 
@@ -22,10 +22,10 @@ async def three_replicas(bounds: Bounds) -> None:
 
 async def _replicas(bounds: Bounds, count: int) -> None:
     """The quota is always full, so many creates are refused, and each deletion frees up quota for another."""
-    room = 4 + 3 * bounds.clients
+    shoot_limit = 4 + 3 * bounds.clients
     async with (
-        one_etcd(arguments=ROOMY) as etcd,
-        rig(etcd.endpoint, bounds, replicas=count, room=room) as running,
+        one_etcd(arguments=LARGE_DATABASE) as etcd,
+        rig(etcd.endpoint, bounds, replicas=count, shoot_limit=shoot_limit) as running,
         running.verified_continuously(),
     ):
         async with running.load() as load:
@@ -40,7 +40,7 @@ async def resync_runs_continuously(bounds: Bounds) -> None:
     arguments = ("--resync-interval", "200ms")
     async with (
         one_etcd() as etcd,
-        rig(etcd.endpoint, bounds, replicas=2, room=40, arguments=arguments) as running,
+        rig(etcd.endpoint, bounds, replicas=2, shoot_limit=40, arguments=arguments) as running,
     ):
         async with running.load() as load:
             await load.some_answers(300 * bounds.rounds, seconds=120 * bounds.rounds)
@@ -55,12 +55,12 @@ async def _total(running: Rig, metric: str) -> float:
 
 
 async def many_come_and_go(bounds: Bounds) -> None:
-    """Create many projects with quotas, bindings and shoots, and delete them again. Only their spending may remain in etcd.
+    """Create many namespaces with quotas, bindings and shoots, and delete them again. Only their spending may remain in etcd.
 
-    There are 10 quotas, and the binding of each project names two of them.
+    There are 10 quotas, and the binding of each namespace names two of them.
     """
     async with (
-        one_etcd(arguments=ROOMY) as etcd,
+        one_etcd(arguments=LARGE_DATABASE) as etcd,
         rig(etcd.endpoint, bounds, replicas=2) as running,
         running.verified_continuously(),
     ):
@@ -73,22 +73,22 @@ async def many_come_and_go(bounds: Bounds) -> None:
         bindings = [
             a_binding(
                 name="many",
-                namespace=f"project-{n}",
+                namespace=f"team-{n}",
                 quotas=[f"q-{2 * (n % 5)}", f"q-{2 * (n % 5) + 1}"],
             )
-            for n in range(bounds.projects)
+            for n in range(bounds.namespaces)
         ]
         others = a_profile(name="other")
         await first.have(others, *quotas, *bindings)
         made = [
-            a_shoot(name=f"many-{n}", namespace=f"project-{p}", binding="many", profile="other")
+            a_shoot(name=f"many-{n}", namespace=f"team-{p}", binding="many", profile="other")
             for n in range(bounds.shoots)
-            for p in range(bounds.projects)
+            for p in range(bounds.namespaces)
         ]
         await _all(running.apis, "create", made, bounds)
         assert len(await first.items("Shoot")) == len(made)
         for number in range(5):
-            mine = sum(n % 5 == number for n in range(bounds.projects)) * bounds.shoots
+            mine = sum(n % 5 == number for n in range(bounds.namespaces)) * bounds.shoots
             used = await running.apis[-1].used("garden-trial", f"q-{2 * number}")
             expected = {"shoots": nanos_of(str(mine)), "cpu": nanos_of(str(2 * mine))}
             assert {name: nanos_of(text) for name, text in used.items()} == expected

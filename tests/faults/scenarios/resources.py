@@ -10,7 +10,7 @@ from tests.faults.fast_writer import FastWriter
 from tests.faults.footprint import Footprint, footprint, metrics
 from tests.faults.informer import Informer, watch_briefly
 from tests.faults.load import TOTAL
-from tests.faults.rig import ROOMY, Bounds, Rig, one_etcd, rig
+from tests.faults.rig import LARGE_DATABASE, Bounds, Rig, one_etcd, rig
 from tests.harness.api import Api
 from tests.harness.metrics import open_watches
 
@@ -19,7 +19,7 @@ ROUNDS = 5
 PARTS = 4
 """Maximum number of parts until two successive ones leave the same footprint. The first parts still fill bounded caches
 and free space in the heap."""
-GROWTH = 1.10
+MAX_MEMORY_RATIO = 1.10
 """The maximum increase in memory. With short parts, measured from the second one on, it was 0.4 to 8 %
 without a leak, and 27 to 42 % with a server that keeps the record of every write.
 """
@@ -39,7 +39,7 @@ async def nothing_grows(bounds: Bounds) -> None:
         *("--etcd-compaction-interval", compaction),
     )
     async with (
-        one_etcd(arguments=ROOMY) as etcd,
+        one_etcd(arguments=LARGE_DATABASE) as etcd,
         rig(etcd.endpoint, bounds, arguments=arguments) as running,
         running.verified_continuously(),
     ):
@@ -49,27 +49,27 @@ async def nothing_grows(bounds: Bounds) -> None:
             *(a_binding(namespace=writer.namespace, quotas=["writers"]) for writer in writers),
         )
         serial = itertools.count()
-        each = bounds.writes // (2 * ROUNDS)
-        found = [await _part(running, writers, serial, each) for _ in range(2)]
+        writes_per_round = bounds.writes // (2 * ROUNDS)
+        found = [await _part(running, writers, serial, writes_per_round) for _ in range(2)]
         while not _is_level(*found[-2:]):
             assert len(found) < PARTS, found
-            found.append(await _part(running, writers, serial, each))
+            found.append(await _part(running, writers, serial, writes_per_round))
 
 
 def _is_level(before: Footprint, after: Footprint) -> bool:
     return (
-        after.rss_kib < before.rss_kib * GROWTH
+        after.rss_kib < before.rss_kib * MAX_MEMORY_RATIO
         and after.descriptors <= before.descriptors + SPARE_DESCRIPTORS
         and after.tasks <= before.tasks + SPARE_DESCRIPTORS
     )
 
 
 async def _part(
-    running: Rig, writers: list[FastWriter], serial: Iterator[int], each: int
+    running: Rig, writers: list[FastWriter], serial: Iterator[int], writes_per_round: int
 ) -> Footprint:
     """Runs some rounds. Returns the footprint after all objects are deleted and all clients have disconnected."""
     for _ in range(ROUNDS):
-        await _round(running, writers, serial, each)
+        await _round(running, writers, serial, writes_per_round)
     return await _settled(running)
 
 

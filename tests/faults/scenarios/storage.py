@@ -45,7 +45,7 @@ async def disk_is_full(bounds: Bounds) -> None:
             await _until_refused(load)
             reads = [await api.request("GET", "quotas") for api in running.apis]
             assert {answer.status for answer in reads} == {200}
-            await _make_room(etcd.endpoint)
+            await _free_space(etcd.endpoint)
             await load.some_answers(60)
 
 
@@ -66,7 +66,7 @@ async def _fill(etcd_url: str) -> None:
     raise AssertionError("etcd does not become full")
 
 
-async def _make_room(etcd_url: str) -> None:
+async def _free_space(etcd_url: str) -> None:
     await call(etcd_url, "kv/deleterange", {"key": "Z2FyYmFnZQ=="})
     await compact(etcd_url)
     await call(etcd_url, "maintenance/defragment", {})

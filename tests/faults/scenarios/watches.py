@@ -8,7 +8,7 @@ from apis.garden.storage_keys import parse_object_key, resource_prefix
 from storage.interface import RawEvent
 from tests.builders import a_shoot
 from tests.faults.informer import Change, Informer, caught_up
-from tests.faults.rig import ROOMY, Bounds, one_etcd, rig
+from tests.faults.rig import LARGE_DATABASE, Bounds, one_etcd, rig
 from tests.faults.scenarios.storage import compact
 from tests.harness.api import Api
 from tests.harness.backend import open_backend
@@ -20,8 +20,8 @@ async def informers_miss_nothing(bounds: Bounds) -> None:
     slowly."""
     rng = random.Random(bounds.seed)
     async with (
-        one_etcd(arguments=ROOMY) as etcd,
-        rig(etcd.endpoint, bounds, replicas=2, room=100 * bounds.clients) as running,
+        one_etcd(arguments=LARGE_DATABASE) as etcd,
+        rig(etcd.endpoint, bounds, replicas=2, shoot_limit=100 * bounds.clients) as running,
     ):
         informers = [
             Informer(list(running.sessions), random.Random(rng.random()), slow=number % 8 == 0)

@@ -24,8 +24,8 @@ def folder(tmp_path_factory) -> AdmissionFolder:
 def server(tmp_path_factory, folder) -> Iterator[ServerProcess]:
     with ServerProcess(
         tmp_path_factory.mktemp("server") / "data", arguments=folder.arguments
-    ) as it:
-        yield it
+    ) as process:
+        yield process
 
 
 def create(server: ServerProcess, obj) -> requests.Response:

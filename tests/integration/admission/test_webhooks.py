@@ -43,7 +43,7 @@ def server(module_etcd_url, folder, tmp_path_factory) -> Iterator[ServerProcess]
     directory = tmp_path_factory.mktemp("server")
     tokens = directory / "tokens.csv"
     tokens.touch(0o600)
-    tokens.write_text("secret,member,member\n")
+    tokens.write_text("secret,developer,developer\n")
     options = (
         f"--token-auth-file={tokens}",
         f"--max-mutating-requests-inflight={IN_FLIGHT}",
@@ -56,7 +56,7 @@ def server(module_etcd_url, folder, tmp_path_factory) -> Iterator[ServerProcess]
 
 
 @pytest.fixture
-async def member(server) -> AsyncIterator[Api]:
+async def user_api(server) -> AsyncIterator[Api]:
     """A client to which the in-flight limit applies."""
     connector = aiohttp.TCPConnector(ssl=server.ssl_context(admin=False), limit=0)
     headers = {"Authorization": "Bearer secret"}
@@ -115,7 +115,7 @@ async def test_a_shoot_is_stored_and_reviewed_under_the_name_that_a_webhook_give
 
 
 async def test_even_a_reinvoked_webhook_cannot_change_what_the_server_sets(
-    member, hooks, configure
+    user_api, hooks, configure
 ) -> None:
     forged = mutate(
         add("/metadata/annotations", {CREATED_BY: "mallory"}),
@@ -126,7 +126,7 @@ async def test_even_a_reinvoked_webhook_cannot_change_what_the_server_sets(
     )
     configure("Mutating", hooks.webhook("a.example.com", forged, reinvocationPolicy="IfNeeded"))
 
-    shoot = (await member.create(a_shoot())).body
+    shoot = (await user_api.create(a_shoot())).body
 
     assert len(hooks.calls) == 2
     assert shoot["metadata"]["annotations"].keys() == {CREATED_BY, EXPIRATION}
@@ -219,7 +219,7 @@ async def test_concurrent_patches_of_one_shoot_all_pass_a_webhook(
 
 
 async def test_only_its_own_requests_wait_for_a_silent_webhook(
-    member, server, etcd_url, hooks, configure
+    user_api, server, etcd_url, hooks, configure
 ) -> None:
     """They are twice the in-flight limit, and write the very quota and binding that the others need."""
     released = threading.Event()
@@ -232,9 +232,9 @@ async def test_only_its_own_requests_wait_for_a_silent_webhook(
     configure("Validating", hooks.webhook("a.example.com", hold, timeoutSeconds=30, **selected))
     shoots = [a_shoot(name=f"held-{n}") for n in range(2 * IN_FLIGHT)]
     writes = [
-        member.patch("Quota", "garden-trial", "quota", {"metadata": held}),
-        member.patch("CrossSecretBinding", "garden-dev", "binding", {"metadata": held}),
-        *(member.create({**shoot, "metadata": shoot["metadata"] | held}) for shoot in shoots),
+        user_api.patch("Quota", "garden-trial", "quota", {"metadata": held}),
+        user_api.patch("CrossSecretBinding", "garden-dev", "binding", {"metadata": held}),
+        *(user_api.create({**shoot, "metadata": shoot["metadata"] | held}) for shoot in shoots),
     ]
     waiting = []
     async with asyncio.TaskGroup() as tasks:
@@ -243,9 +243,9 @@ async def test_only_its_own_requests_wait_for_a_silent_webhook(
             if len(waiting) % (IN_FLIGHT // 2) == 2:
                 await asyncio.to_thread(hooks.wait_for_calls, len(waiting))
 
-        await member.have(*(a_shoot(name=f"free-{n}") for n in range(5)))
+        await user_api.have(*(a_shoot(name=f"free-{n}") for n in range(5)))
 
-        assert await member.used("garden-trial", "quota") == {"cpu": "10"}
+        assert await user_api.used("garden-trial", "quota") == {"cpu": "10"}
         assert not any(task.done() for task in waiting)
         released.set()
 

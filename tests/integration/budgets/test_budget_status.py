@@ -116,7 +116,7 @@ async def test_computed_kinds_tables_and_metrics_are_as_of_now_without_a_write(
     assert (await api.get(*kind)).body["status"] == stored["status"]
 
 
-async def test_growth_is_warned_of_and_a_review_tells_of_a_spent_budget(
+async def test_an_increase_is_warned_of_and_a_review_tells_of_a_spent_budget(
     api: Api, clock: SetClock
 ) -> None:
     start = clock.now

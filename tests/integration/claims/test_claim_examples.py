@@ -64,7 +64,7 @@ def run_job(
 
 @pytest.mark.parametrize("result", [0, 1])
 @pytest.mark.parametrize("client", sorted(JOBS))
-def test_a_job_holds_two_licences_during_its_build(
+def test_a_job_uses_two_licences_during_its_build(
     server: ServerProcess, tmp_path: Path, client: str, result: int
 ) -> None:
     done = run_job(server, tmp_path, client, result)

@@ -13,7 +13,7 @@ from tests.harness.server import ServerProcess
 pytestmark = pytest.mark.usefixtures("verified")
 
 LICENSES = "example.com/licenses"
-ROOM = 5
+LIMIT = 5
 CLIENTS = 100
 ROUNDS = 6
 NAMESPACES = [f"team-{number}" for number in range(10)]
@@ -54,7 +54,7 @@ async def race(apis: Sequence[Api], metrics: dict[str, str], binding: str | None
         )
     )
     assert [answer for answer in answers if answer.status not in (201, 403)] == []
-    assert Counter(answer.status for answer in answers) == {201: ROOM, 403: CLIENTS - ROOM}
+    assert Counter(answer.status for answer in answers) == {201: LIMIT, 403: CLIENTS - LIMIT}
     assert all("exceeded quota" in answer.message for answer in answers if answer.status == 403)
     return [answer.body for answer in answers if answer.status == 201]
 
@@ -64,15 +64,15 @@ async def test_exactly_as_many_claims_as_fit_are_admitted_in_every_round(
     apis: Sequence[Api], binding: str | None
 ) -> None:
     if binding is None:
-        await apis[0].have(selecting({LICENSES: str(ROOM)}))
+        await apis[0].have(selecting({LICENSES: str(LIMIT)}))
     else:
         bindings = (a_binding(namespace=name, quotas=["quota"]) for name in NAMESPACES)
-        await apis[0].have(a_quota(metrics={LICENSES: str(ROOM)}), *bindings)
+        await apis[0].have(a_quota(metrics={LICENSES: str(LIMIT)}), *bindings)
 
     for number in range(ROUNDS):
         admitted = await race(apis, {LICENSES: "1"}, binding)
 
-        assert await apis[0].used("garden-trial", "quota") == {LICENSES: str(ROOM)}
+        assert await apis[0].used("garden-trial", "quota") == {LICENSES: str(LIMIT)}
         deleted = await asyncio.gather(*map(apis[number % 2].delete_object, admitted))
         assert {answer.status for answer in deleted} == {200}
 
@@ -80,7 +80,7 @@ async def test_exactly_as_many_claims_as_fit_are_admitted_in_every_round(
 async def test_a_claim_is_charged_on_all_metrics_and_quotas_or_on_none(apis: Sequence[Api]) -> None:
     await apis[0].have(
         selecting({LICENSES: "100", "requests.cpu": "100"}),
-        a_quota(name="bound", metrics={"requests.cpu": "100", "requests.memory": f"{ROOM}Gi"}),
+        a_quota(name="bound", metrics={"requests.cpu": "100", "requests.memory": f"{LIMIT}Gi"}),
         *(a_binding(namespace=name, quotas=["bound"]) for name in NAMESPACES),
     )
 

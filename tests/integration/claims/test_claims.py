@@ -30,7 +30,7 @@ async def used(api: Api) -> dict[str, str]:
     return await api.used("garden-trial", "quota")
 
 
-async def test_a_claim_holds_its_amounts_until_it_is_deleted(api: Api) -> None:
+async def test_a_claim_reserves_its_amounts_until_it_is_deleted(api: Api) -> None:
     await have_quota(api, {LICENSES: "5"})
 
     created = await api.create(a_claim(metrics={LICENSES: "4"}))

@@ -28,7 +28,8 @@ class Clone:
     """A copy of hack/setup whose PATH has only POSIX tools and the programs that a test adds."""
 
     def __init__(self, folder: Path) -> None:
-        self.root, self._bin = folder / "a clone", folder / "bin"
+        self.root = folder / "a clone"
+        self._bin = folder / "bin"
         (self.root / "hack").mkdir(parents=True)
         self._bin.mkdir()
         for name in ("hack/setup", "setup.cfg", "pyproject.toml"):

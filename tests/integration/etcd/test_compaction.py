@@ -47,7 +47,8 @@ async def test_of_two_replicas_one_compacts(own_etcd: EtcdProcess) -> None:
 
 async def test_another_replica_takes_over_when_the_first_is_gone(own_etcd: EtcdProcess) -> None:
     async with etcd_stack(own_etcd.endpoint) as one, etcd_stack(own_etcd.endpoint) as two:
-        first, second = compaction(one), compaction(two)
+        first = compaction(one)
+        second = compaction(two)
         for _ in range(3):
             await first.compact_if_due()
             await second.compact_if_due()

@@ -145,7 +145,8 @@ async def test_a_replica_that_took_the_leaders_key_learns_it_despite_a_duplicate
         etcd_stack(proxy.endpoint, prefix=prefix) as stack,
     ):
         leases = EtcdLeases(stack.store)
-        mine, theirs = await leases.grant(60), await leases.grant(60)
+        mine = await leases.grant(60)
+        theirs = await leases.grant(60)
         revision = await leases.take("leader", mine, b"{}")
         assert revision == await leases.holder("leader") > 0
         assert await leases.take("leader", theirs, b"{}") == 0

@@ -127,7 +127,8 @@ async def test_writes_beyond_the_limit_get_a_429_but_reads_and_system_masters_do
     certificates,
 ) -> None:
     async with http_server(certificates, max_writes=1) as server:
-        begun, go = asyncio.Event(), asyncio.get_running_loop().create_future()
+        begun = asyncio.Event()
+        go = asyncio.get_running_loop().create_future()
 
         def wait() -> asyncio.Future[None]:
             begun.set()

@@ -24,7 +24,8 @@ class LateClient:
     """
 
     def __init__(self, server: HttpServer) -> None:
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._incoming = ssl.MemoryBIO()
+        self._outgoing = ssl.MemoryBIO()
         self._tls = server.client_ssl().wrap_bio(
             self._incoming, self._outgoing, server_hostname="127.0.0.1"
         )

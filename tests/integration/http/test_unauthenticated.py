@@ -11,7 +11,7 @@ import pytest_asyncio
 from quotaapi.https.unauthenticated import CONNECTION_BYTES, UnauthenticatedConnections
 from tests.fakes.http_server import HttpServer, http_server
 
-ROOM = 4
+MAX_CONNECTIONS = 4
 """The number of connections without credentials that the server keeps."""
 SOON_SECONDS = 20
 """Less than the time that a client has for its handshake or for a request's head."""
@@ -39,7 +39,7 @@ class Clients:
 
 @pytest_asyncio.fixture
 async def clients(certificates: Path) -> AsyncIterator[Clients]:
-    limit = UnauthenticatedConnections(ROOM * CONNECTION_BYTES + CONNECTION_BYTES // 2)
+    limit = UnauthenticatedConnections(MAX_CONNECTIONS * CONNECTION_BYTES + CONNECTION_BYTES // 2)
     async with http_server(certificates, unauthenticated=limit) as server:
         connected = Clients(server)
         yield connected
@@ -54,19 +54,19 @@ async def closed(reader: asyncio.StreamReader) -> None:
 
 
 @pytest.mark.parametrize("sent", [None, PROBE, AS_NOBODY], ids=["silent", "probe", "wrong token"])
-async def test_the_oldest_connections_without_credentials_make_room(
+async def test_the_oldest_connections_without_credentials_are_closed_first(
     clients: Clients, sent: bytes | None
 ) -> None:
-    readers = [await clients.connect(sent) for _ in range(2 * ROOM)]
+    readers = [await clients.connect(sent) for _ in range(2 * MAX_CONNECTIONS)]
 
-    for reader in readers[:ROOM]:
+    for reader in readers[:MAX_CONNECTIONS]:
         await closed(reader)
     await clients.connect(AS_ALICE)
 
 
 async def test_an_authenticated_connection_stays_open(clients: Clients) -> None:
     alice = await clients.connect(AS_ALICE)
-    strangers = [await clients.connect(PROBE) for _ in range(2 * ROOM)]
+    strangers = [await clients.connect(PROBE) for _ in range(2 * MAX_CONNECTIONS)]
     await closed(strangers[0])
 
     clients.writers[0].write(AS_ALICE)

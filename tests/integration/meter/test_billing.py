@@ -116,7 +116,7 @@ class TestBilling:
         assert "requests.storage" not in bill
         assert await spent(metered, team) == bill
 
-    async def test_removing_the_last_gate_is_the_charged_write(
+    async def test_removing_the_last_gate_is_the_charged_update(
         self, metered: MeteredCluster
     ) -> None:
         team = await metered.namespace({"requests.cpu": "2"})

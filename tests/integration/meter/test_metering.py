@@ -74,7 +74,7 @@ class TestMetering:
         await asyncio.to_thread(meter.start)
         await metered.until_no_claims(team)
 
-    async def test_a_write_that_does_not_land_holds_room_until_the_hold_ends(
+    async def test_a_failed_create_reserves_quota_until_the_reservation_ends(
         self, metered: MeteredCluster
     ) -> None:
         team = await metered.namespace({"pods": "1"})
@@ -101,7 +101,7 @@ class TestMetering:
         finally:
             await metered.kube.request("DELETE", f"{CONFIGURATIONS}/veto")
 
-    async def test_no_room_is_held_in_a_claim_that_only_the_finalizer_of_another_keeps(
+    async def test_no_quota_is_reserved_in_a_claim_that_only_the_finalizer_of_another_keeps(
         self, metered: MeteredCluster
     ) -> None:
         team = await metered.namespace({"pods": "1"})

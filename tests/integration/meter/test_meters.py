@@ -140,7 +140,7 @@ async def test_the_largest_amounts_add_up_in_ledgers_budgets_and_reports(api: Ap
     assert more.status == 200
 
 
-async def test_a_deleted_shoot_returns_all_that_it_held_and_lets_its_binding_go(
+async def test_a_deleted_shoot_returns_all_its_quota_and_lets_its_binding_go(
     api: Api, server: ServerProcess
 ) -> None:
     await api.have(a_profile(), a_quota(), a_binding(quotas=["quota"]), a_meter())

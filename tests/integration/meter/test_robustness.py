@@ -175,7 +175,7 @@ async def test_large_referenced_objects_set_prices_but_take_no_memory(
     assert meter.resident_bytes - before < 200_000_000
 
 
-async def test_retries_of_one_workload_hold_the_room_of_one_pod(metered: MeteredCluster) -> None:
+async def test_retries_of_one_workload_reserve_quota_for_one_pod(metered: MeteredCluster) -> None:
     team, sibling = [await metered.namespace({"pods": "99"}) for _ in range(2)]
     await share(metered, {"pods": "8"}, team, sibling)
     await metered.start_meter()
@@ -203,7 +203,7 @@ async def test_retries_of_one_workload_hold_the_room_of_one_pod(metered: Metered
     assert Counter(answer.status for answer in await asyncio.gather(*burst)) == {201: 7, 403: 2}
 
 
-async def test_a_namespace_that_joins_stops_growth_on_its_quotas_until_it_is_charged(
+async def test_a_namespace_that_joins_stops_increases_on_its_quotas_until_it_is_charged(
     metered: MeteredCluster, fake: SlowCluster
 ) -> None:
     sibling, joining, stranger = [await metered.namespace({"pods": "99"}) for _ in range(3)]

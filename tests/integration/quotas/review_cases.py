@@ -12,7 +12,7 @@ from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_
 from tests.harness.api import Answer, Api, Object
 
 NAMESPACE: Final = "garden-dev"
-SPONSOR: Final = "garden-trial"
+QUOTA_NAMESPACE: Final = "garden-trial"
 
 WORLD: Final = (
     a_profile(),
@@ -86,7 +86,7 @@ class Cases:
                 [("account", "cpu"), ("strict", "cpus"), ("project", "cpu")]
             )
             patch = {"spec": {"metrics": {metric: str(chance.randint(10, 60))}}}
-            assert (await api.patch("Quota", SPONSOR, name, patch)).status == 200
+            assert (await api.patch("Quota", QUOTA_NAMESPACE, name, patch)).status == 200
         if chance.random() < 0.25:
             await api.delete("Shoot", NAMESPACE, chance.choice(self._names))
         if chance.random() < 0.15:

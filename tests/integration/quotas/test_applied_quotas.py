@@ -8,7 +8,7 @@ TWO = "garden-two"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 
 
-async def have_two_projects(api: Api) -> None:
+async def have_two_namespaces(api: Api) -> None:
     await api.have(
         a_profile(),
         a_quota(name="account", metrics={"cpu": "20"}),
@@ -22,7 +22,7 @@ async def have_two_projects(api: Api) -> None:
 
 
 async def test_limits_and_usage_follow_every_write(api: Api) -> None:
-    await have_two_projects(api)
+    await have_two_namespaces(api)
 
     found = await api.get("AppliedQuota", ONE, "garden-trial.account")
     assert found.body["status"]["used"] == {"cpu": "4"}
@@ -36,8 +36,8 @@ async def test_limits_and_usage_follow_every_write(api: Api) -> None:
     assert len(await api.items("AppliedQuota", ONE)) == 2
 
 
-async def test_the_table_has_limits_and_what_is_left(api: Api) -> None:
-    await have_two_projects(api)
+async def test_the_table_has_limits_and_the_remaining_quota(api: Api) -> None:
+    await have_two_namespaces(api)
 
     answer = await api.request("GET", f"namespaces/{ONE}/appliedquotas", headers={"Accept": TABLE})
 
@@ -50,7 +50,7 @@ async def test_the_table_has_limits_and_what_is_left(api: Api) -> None:
 
 
 async def test_only_get_and_list_are_allowed(api: Api) -> None:
-    await have_two_projects(api)
+    await have_two_namespaces(api)
     path = f"namespaces/{ONE}/appliedquotas"
     named = f"{path}/garden-trial.account"
     current = await api.request("GET", named)

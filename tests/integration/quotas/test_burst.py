@@ -4,7 +4,7 @@ import re
 
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
-from tests.harness.burst import CLIENTS, CREATES, ROOM, burst, split
+from tests.harness.burst import CLIENTS, CREATES, LIMIT, burst, split
 from tests.harness.etcd import assert_exact, counters
 from tests.harness.server import ServerProcess
 
@@ -20,7 +20,7 @@ async def test_a_burst_is_admitted_exactly_in_few_transactions_and_no_compare_fa
 ) -> None:
     await api.have(
         a_profile(),
-        a_quota(name="burst", metrics={"shoots": str(ROOM), "cpu": "10k"}),
+        a_quota(name="burst", metrics={"shoots": str(LIMIT), "cpu": "10k"}),
         a_binding(name="burst", quotas=["burst"]),
     )
     before = counters(etcd_url)
@@ -32,9 +32,9 @@ async def test_a_burst_is_admitted_exactly_in_few_transactions_and_no_compare_fa
 
     cost = counters(etcd_url) - before
     created, refused, unknown = split(answers)
-    assert (len(created), len(refused), len(unknown)) == (ROOM, CREATES - ROOM, 0)
-    assert len(await api.items("Shoot", "garden-dev")) == ROOM
+    assert (len(created), len(refused), len(unknown)) == (LIMIT, CREATES - LIMIT, 0)
+    assert len(await api.items("Shoot", "garden-dev")) == LIMIT
     assert await api.used("garden-trial", "burst") == {"shoots": "700", "cpu": "1400"}
-    assert assert_exact(etcd_url, "--from-revision", str(before.revision))["shoots"] == ROOM
+    assert assert_exact(etcd_url, "--from-revision", str(before.revision))["shoots"] == LIMIT
     assert cost.proposals < 60
     assert failed_compares(server) == failed

@@ -1,7 +1,7 @@
 """Two children of 40 under a parent of 64, on two replicas, while labels and the parent's selector change.
 
 A namespace that joins a quota is counted whatever the limit, so a sum may then be higher. What must never happen is that
-a *write* takes it there. `quotaapi verify --check-limits` checks this at every revision.
+an *API request* takes it there. `quotaapi verify --check-limits` checks this at every revision.
 """
 
 import asyncio
@@ -40,7 +40,8 @@ class Department:
     """Clients that claim and release 4 GPUs at a time."""
 
     def __init__(self, folder: AdmissionFolder) -> None:
-        self.folder, self.random = folder, random.Random(35)
+        self.folder = folder
+        self.random = random.Random(35)
         self.apis: list[Api] = []
         self.statuses: Counter[int] = Counter()
         self.site = "a"
@@ -106,7 +107,7 @@ class Department:
 @pytest.mark.parametrize(
     ("clients", "steps"), [(12, 1), pytest.param(100, 5, marks=pytest.mark.slow)]
 )
-async def test_no_write_exceeds_a_child_or_its_parent_even_if_the_leader_is_killed(
+async def test_no_request_exceeds_a_child_or_its_parent_even_if_the_leader_is_killed(
     tmp_path: Path, own_etcd_url: str, clients: int, steps: int
 ) -> None:
     department = Department(AdmissionFolder(tmp_path / "manifests"))
@@ -116,7 +117,8 @@ async def test_no_write_exceeds_a_child_or_its_parent_even_if_the_leader_is_kill
     with replica(tmp_path / "one") as leader, replica(tmp_path / "two") as other:
         # The clients can take all connections of a session, so the administrator has one of her own.
         async with leader.client() as first, other.client() as second, other.client() as own:
-            department.apis, api = [Api(first), Api(second)], Api(own)
+            department.apis = [Api(first), Api(second)]
+            api = Api(own)
             await api.have(*quotas())
             for team in TEAMS:
                 await until(partial(is_ready, api, team))

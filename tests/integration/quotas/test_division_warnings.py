@@ -65,9 +65,9 @@ async def test_the_warning_about_a_grant_and_the_report_have_the_same_sums(api: 
         [gpus | {"limit": "8", "limitPerNamespace": "3", "granted": "2"}],
         [gpus | {"limit": "4"}],
     ]
-    of_member = await api.request("GET", "namespaces/a/appliedquotas/platform.research/usage")
-    assert of_member.status == 200
-    assert not of_member.body.keys() & {"sums", "descendants"}
+    of_user = await api.request("GET", "namespaces/a/appliedquotas/platform.research/usage")
+    assert of_user.status == 200
+    assert not of_user.body.keys() & {"sums", "descendants"}
 
 
 @pytest.mark.parametrize("has_budget", [False, True])

@@ -212,8 +212,8 @@ async def test_the_command_in_the_message_takes_out_kube_system_and_nothing_else
 async def test_a_child_is_told_no_namespace_outside_its_parent(api: Api, clock: SetClock) -> None:
     await api.have(a_meter(namespaceSelector=METERED))
     await report(api, clock, "True")
-    child = for_pods({}, namespace="head")
-    path = "namespaces/head/quotas/quota"
+    child = for_pods({}, namespace="department")
+    path = "namespaces/department/quotas/quota"
     child["spec"]["parentRef"] = {"namespace": "garden-trial", "name": "quota"}
 
     orphan = await api.create(child, dry_run=True)
@@ -258,7 +258,7 @@ async def test_cost_needs_a_price_for_something_that_pods_are_charged(
     await becomes(api, "False", "NothingCharges")
 
 
-async def test_only_a_write_that_changes_what_is_limited_is_warned(api: Api) -> None:
+async def test_only_an_update_that_changes_what_is_limited_is_warned(api: Api) -> None:
     await api.have(for_pods())
 
     raised = await api.patch(

@@ -25,12 +25,12 @@ async def test_the_charges_of_5000_shoots_move_in_one_transaction_under_concurre
     with ServerProcess(tmp_path / "one", etcd_servers=own_etcd_url) as server:
         async with server.client() as session:
             api = Api(session)
-            roomy = {"cpu": "100k", "shoots": "100k"}
+            high_limits = {"cpu": "100k", "shoots": "100k"}
             await api.have(
                 a_profile(),
-                a_quota(name="first", metrics=roomy),
-                a_quota(name="second", metrics=roomy),
-                a_quota(name="project", scope="project", metrics=roomy),
+                a_quota(name="first", metrics=high_limits),
+                a_quota(name="second", metrics=high_limits),
+                a_quota(name="project", scope="project", metrics=high_limits),
                 a_quota(name="small", metrics={"shoots": "10"}),
                 a_binding(name="binding", quotas=["first"]),
             )

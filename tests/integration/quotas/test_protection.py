@@ -60,7 +60,7 @@ async def test_a_deleted_quota_names_its_users_and_stays_in_force(api: Api) -> N
     assert "is being deleted" in (await api.create(a_binding(name="b", quotas=["quota"]))).message
 
 
-async def test_a_deleted_binding_keeps_its_clusters_and_admits_no_growth(api: Api) -> None:
+async def test_a_deleted_binding_keeps_its_clusters_and_admits_no_increase(api: Api) -> None:
     await api.have(a_profile(), QUOTA, BINDING, SHOOT)
 
     deleted = await api.delete_object(BINDING)

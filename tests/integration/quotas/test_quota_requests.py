@@ -255,13 +255,13 @@ async def test_decisions_expiries_and_creates_at_once_end_exact(
 
 
 @pytest.mark.usefixtures("verified")
-async def test_all_of_many_projects_show_a_lowered_limit_without_a_resync(api: Api) -> None:
+async def test_all_of_many_namespaces_show_a_lowered_limit_without_a_resync(api: Api) -> None:
     await prepare(api)
-    projects = [f"project-{number}" for number in range(REFRESHED_USAGES + 10)]
+    namespaces = [f"team-{number}" for number in range(REFRESHED_USAGES + 10)]
     await asyncio.gather(
         *(
             api.have(a_binding(namespace=namespace, quotas=["share"]), a_shoot(namespace=namespace))
-            for namespace in projects
+            for namespace in namespaces
         )
     )
 
@@ -269,6 +269,6 @@ async def test_all_of_many_projects_show_a_lowered_limit_without_a_resync(api: A
 
     async def all_show_it() -> bool:
         limits = [usage["status"]["hard"]["cpu"] for usage in await api.items("QuotaUsage")]
-        return limits == ["3"] * len(projects)
+        return limits == ["3"] * len(namespaces)
 
     await until(all_show_it)

@@ -58,7 +58,7 @@ def assert_varied(outcomes: Counter[str]) -> None:
 
 
 @pytest.mark.slow
-async def test_review_dry_run_and_write_agree(world: Api, etcd_url: str) -> None:
+async def test_review_dry_run_and_real_request_agree(world: Api, etcd_url: str) -> None:
     cases = Cases(Random(1), NAMES)
     outcomes = Counter[str]()
 

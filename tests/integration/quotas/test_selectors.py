@@ -133,9 +133,9 @@ class Chaos:
         labels = {"team": self.random.choice(TEAMS)}
         if self.random.random() < 0.3:
             await api.delete("Quota", "garden-trial", name)
-        room = {"shoots": "5" if scope == "shared" else "2"}
+        limits = {"shoots": "5" if scope == "shared" else "2"}
         if (
-            await api.create(a_quota(name=name, scope=scope, metrics=room, selects=labels))
+            await api.create(a_quota(name=name, scope=scope, metrics=limits, selects=labels))
         ).status != 201:
             patch = {"spec": {"namespaceSelector": {"matchLabels": labels}}}
             assert (await api.patch("Quota", "garden-trial", name, patch)).status == 200

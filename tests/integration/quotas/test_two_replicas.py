@@ -6,7 +6,7 @@ import pytest
 
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
-from tests.harness.burst import CREATES, ROOM, burst, split
+from tests.harness.burst import CREATES, LIMIT, burst, split
 from tests.harness.etcd import assert_exact
 from tests.harness.server import ServerProcess
 
@@ -23,7 +23,7 @@ async def test_two_replicas_admit_exactly_what_fits_and_no_client_sees_a_conflic
             apis = [Api(first), Api(second)]
             await apis[0].have(
                 a_profile(),
-                a_quota(name="burst", scope=scope, metrics={"shoots": str(ROOM)}),
+                a_quota(name="burst", scope=scope, metrics={"shoots": str(LIMIT)}),
                 a_binding(name="burst", quotas=["burst"]),
             )
 
@@ -32,14 +32,14 @@ async def test_two_replicas_admit_exactly_what_fits_and_no_client_sees_a_conflic
             )
 
             created, refused, unknown = split(answers)
-            assert (len(created), len(refused)) == (ROOM, CREATES - ROOM), {
+            assert (len(created), len(refused)) == (LIMIT, CREATES - LIMIT), {
                 name: answers[name] for name in sorted(unknown)
             }
             for api in apis:
                 stored = {shoot["metadata"]["name"] for shoot in await api.items("Shoot")}
                 assert stored == created
-                assert await api.namespace_used("garden-dev", "burst") == {"shoots": str(ROOM)}
-    assert assert_exact(own_etcd_url)["shoots"] == ROOM
+                assert await api.namespace_used("garden-dev", "burst") == {"shoots": str(LIMIT)}
+    assert assert_exact(own_etcd_url)["shoots"] == LIMIT
 
 
 async def test_what_one_replica_wrote_the_other_reads_at_once(

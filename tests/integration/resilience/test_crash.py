@@ -8,7 +8,7 @@ import pytest
 
 from tests.etcd_process import DURABLE, EtcdProcess
 from tests.harness.api import Answer, Api
-from tests.harness.burst import ROOM, assert_kept, burst, have_quota, shoots, split
+from tests.harness.burst import LIMIT, assert_kept, burst, have_quota, shoots, split
 from tests.harness.etcd import assert_exact
 from tests.harness.server import ServerProcess
 
@@ -48,8 +48,8 @@ async def test_a_server_that_is_killed_in_a_burst_leaves_exact_accounts(
             again = await burst([api], missing)
 
             created, _, unknown = split(again)
-            assert (len(stored) + len(created), unknown) == (ROOM, set())
-    assert assert_exact(own_etcd_url)["shoots"] == ROOM
+            assert (len(stored) + len(created), unknown) == (LIMIT, set())
+    assert assert_exact(own_etcd_url)["shoots"] == LIMIT
 
 
 @pytest.mark.parametrize("after", KILLED_AFTER)
@@ -77,8 +77,8 @@ async def test_an_etcd_that_is_killed_in_a_burst_loses_nothing_that_was_answered
             stored = await assert_kept(api, answers)
             missing = [s for s in shoots() if s["metadata"]["name"] not in stored]
             created, _, unknown = split(await burst([api], missing))
-            assert (len(stored) + len(created), unknown) == (ROOM, set())
-    assert assert_exact(own_etcd.endpoint)["shoots"] == ROOM
+            assert (len(stored) + len(created), unknown) == (LIMIT, set())
+    assert assert_exact(own_etcd.endpoint)["shoots"] == LIMIT
 
 
 async def test_an_embedded_etcd_survives_its_servers_kill(tmp_path: Path) -> None:

@@ -63,7 +63,7 @@ async def text(session: aiohttp.ClientSession, path: str) -> tuple[int, str]:
         return answer.status, await answer.text()
 
 
-async def make_room(etcd: EtcdProcess) -> None:
+async def free_space(etcd: EtcdProcess) -> None:
     """The recovery steps for an operator."""
     async with aiohttp.ClientSession(etcd.endpoint) as session:
 
@@ -108,7 +108,7 @@ async def test_clients_and_operators_are_told_and_reads_go_on(
             assert (await api.create(huge)).status == 403
             assert (await api.create(a_shoot(name="dry"), dry_run=True)).status == 201
 
-            await make_room(full_etcd)
+            await free_space(full_etcd)
 
             async def is_well() -> bool:
                 return (await text(session, "/healthz/etcd-space"))[0] == 200
@@ -120,7 +120,7 @@ async def test_clients_and_operators_are_told_and_reads_go_on(
     assert await asyncio.to_thread(assert_exact, full_etcd.endpoint)
 
 
-async def test_the_guides_commands_make_room_in_an_embedded_etcd(tmp_path: Path) -> None:
+async def test_the_guides_commands_free_space_in_an_embedded_etcd(tmp_path: Path) -> None:
     binaries = Path(sys.executable).parent
     if not (binaries / "etcdctl").exists():
         pytest.skip("etcdctl is not there")

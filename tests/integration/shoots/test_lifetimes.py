@@ -93,7 +93,8 @@ async def test_expired_shoots_are_deleted_by_whoever_leads_next_and_their_charge
                     if len(seen) == 2:
                         break
 
-            (ended, gone), (marked, going) = seen["old"], seen["held"]
+            ended, gone = seen["old"]
+            marked, going = seen["held"]
             assert (ended, marked) == ("DELETED", "MODIFIED")
             assert going["metadata"]["deletionTimestamp"]
             assert going["metadata"]["finalizers"] == [FINALIZER]
@@ -242,12 +243,12 @@ async def test_a_shoot_stays_writable_when_its_expiration_takes_its_annotations_
     async def expires() -> bool:
         return EXPIRATION in await annotations()
 
-    room = MAX_ANNOTATIONS_BYTES - 1 - sum(map(len, chain(*(await annotations()).items())))
-    assert (await pad(room + 1), await pad(room)) == (422, 200)
+    free_bytes = MAX_ANNOTATIONS_BYTES - 1 - sum(map(len, chain(*(await annotations()).items())))
+    assert (await pad(free_bytes + 1), await pad(free_bytes)) == (422, 200)
     await api.patch("Quota", "garden-trial", "quota", {"spec": {"clusterLifetimeDays": 7}})
     await until(expires)
 
     status = await api.patch("Shoot", "garden-dev", "full/status", {"status": {"seed": "east"}})
 
     assert status.status == 200, status.message
-    assert (await pad(room + 1), await pad(room - 1)) == (422, 200)
+    assert (await pad(free_bytes + 1), await pad(free_bytes - 1)) == (422, 200)

@@ -146,7 +146,7 @@ async def test_a_dry_run_is_judged_and_not_charged(trial: Api) -> None:
     assert await trial.used(TRIAL, "account") == {"cpus": "0", "memory": "0"}
 
 
-async def test_a_dry_run_of_a_growth_is_judged_and_not_charged(trial: Api) -> None:
+async def test_a_dry_run_of_an_increase_is_judged_and_not_charged(trial: Api) -> None:
     await fill(trial, ONE, 1, machines=8)
 
     assert await scale(trial, ONE, "8-0", 10, dry=True) == 200

@@ -36,8 +36,8 @@ def test_canonical_text_means_the_same(text: str, labels: dict[str, str]) -> Non
 def test_a_selector_matches_when_each_requirement_does(
     parts: list[str], labels: dict[str, str]
 ) -> None:
-    each = [LabelSelector.parse(part).matches(labels) for part in parts]
-    assert LabelSelector.parse(",".join(parts)).matches(labels) == all(each)
+    results = [LabelSelector.parse(part).matches(labels) for part in parts]
+    assert LabelSelector.parse(",".join(parts)).matches(labels) == all(results)
 
 
 @given(keys, values, label_sets)

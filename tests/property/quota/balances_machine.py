@@ -262,9 +262,9 @@ class BalancesMachine(RuleBasedStateMachine):
         namespace = shoot["metadata"]["namespace"]
         for key in (*self.quotas_of(binding), *self.selected_quotas(namespace)):
             quota = self.simulator.get(key)
-            is_project = quota["spec"]["scope"] == "project"
-            used = parts[key, namespace] if is_project else whole[key]
-            askers = [namespace] if is_project else NAMESPACES
+            is_per_namespace = quota["spec"]["scope"] == "project"
+            used = parts[key, namespace] if is_per_namespace else whole[key]
+            askers = [namespace] if is_per_namespace else NAMESPACES
             grants = [grant for asker in askers for grant in self.grants()[key, asker]]
             limits = by_canonical_name(quota["spec"]["metrics"])
             for metric, limit in limits.items():

@@ -87,7 +87,7 @@ def is_admitted(simulator: QuotaSimulator, shoot: Object) -> bool:
 
 @given(
     account=limits("cpu", "gpu", "machines"),
-    project=limits("cpus", "shoots", "loadbalancer"),
+    per_namespace=limits("cpus", "shoots", "loadbalancer"),
     stored=st.none() | shoots(),
     shoot=shoots(),
     lowered=st.none() | limits("cpu", "gpu"),
@@ -95,7 +95,7 @@ def is_admitted(simulator: QuotaSimulator, shoot: Object) -> bool:
 )
 def test_the_largest_group_is_admitted_and_one_more_machine_is_refused(
     account: dict[str, str],
-    project: dict[str, str],
+    per_namespace: dict[str, str],
     stored: Object | None,
     shoot: Object,
     lowered: dict[str, str] | None,
@@ -109,7 +109,7 @@ def test_the_largest_group_is_admitted_and_one_more_machine_is_refused(
     simulator.put(builders.a_binding(quotas=["account", "project"]))
     if stored is not None:
         simulator.put(stored)
-    for name, metrics in (("account", lowered or account), ("project", project)):
+    for name, metrics in (("account", lowered or account), ("project", per_namespace)):
         with_limits(simulator, name, metrics)
     if repriced is not None:
         simulator.put(profile(repriced[0], with_gpu=repriced[1]))

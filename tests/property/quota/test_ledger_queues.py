@@ -34,25 +34,25 @@ def test_lanes_are_connected_by_what_is_waiting_and_by_nothing_else(
 ) -> None:
     loop = asyncio.new_event_loop()
     try:
-        room = LedgerQueues(125)
+        by_ledger = LedgerQueues(125)
         waiters = [a_waiter(number, queue, loop) for number, queue in enumerate(entering)]
         for waiter in waiters:
-            room.enter(waiter)
+            by_ledger.enter(waiter)
         for number in leaving & set(range(1, len(waiters))):
-            assert room.leave(waiters[number])
+            assert by_ledger.leave(waiters[number])
         left = [waiter for waiter in waiters if waiter.is_queued]
         waiting = {waiter.required_keys.exclusive for waiter in left}
 
-        for head in room.heads():
-            connected = room.connected(head)
+        for head in by_ledger.heads():
+            connected = by_ledger.connected(head)
             assert connected[0] == head.required_keys.exclusive
             assert set(connected) == reached_from(head.required_keys.exclusive, waiting)
             assert len(connected) == len(set(connected))
 
         for waiter in left:
-            assert room.leave(waiter)
-        assert not room
-        assert room._queues_by_ledger == {}
+            assert by_ledger.leave(waiter)
+        assert not by_ledger
+        assert by_ledger._queues_by_ledger == {}
     finally:
         loop.close()
 
@@ -61,15 +61,18 @@ def test_lanes_are_connected_by_what_is_waiting_and_by_nothing_else(
 def test_clients_that_take_turns_fall_into_even_groups(clients: int, data: st.DataObject) -> None:
     loop = asyncio.new_event_loop()
     try:
-        room, ledger, numbers = LedgerQueues(1000), frozenset("a"), count()
+        by_ledger = LedgerQueues(1000)
+        ledger = frozenset("a")
+        numbers = count()
         committing = data.draw(st.integers(1, clients - 1))
         arriving = clients - committing
         for _ in range(4):
             for _ in range(arriving):
-                room.enter(a_waiter(next(numbers), ledger, loop))
-            batch = room.oldest([ledger], committing)
-            assert all(map(room.leave, batch))
-            arriving, committing = committing, len(batch)
+                by_ledger.enter(a_waiter(next(numbers), ledger, loop))
+            batch = by_ledger.oldest([ledger], committing)
+            assert all(map(by_ledger.leave, batch))
+            arriving = committing
+            committing = len(batch)
 
         assert abs(arriving - committing) <= 1
     finally:

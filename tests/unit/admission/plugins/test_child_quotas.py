@@ -41,7 +41,7 @@ def view_of(quota: Object) -> QuotaView:
 
 
 class Department:
-    """Stored quotas, of which only the user `head` may divide any, and only `auditor` may read their usage."""
+    """Stored quotas, of which only the user `department-admin` may divide any, and only `auditor` may read their usage."""
 
     def __init__(self, *stored: Object) -> None:
         self._stored = stored

@@ -36,7 +36,7 @@ OF_CLUSTER = a_claim(namespace=NAMESPACE, objectRef={"cluster": "east"})
 @pytest.fixture
 def lookups() -> FakeLookups:
     lookups = FakeLookups()
-    lookups.sponsors = {(OBSERVER.name, f"{NAMESPACE}/")}
+    lookups.quota_owners = {(OBSERVER.name, f"{NAMESPACE}/")}
     return lookups
 
 
@@ -140,8 +140,9 @@ async def test_the_number_of_claims_in_a_namespace_is_bounded_only_for_claimants
         await full.validate(CreateAttributes(*common, CLAIMANT, PLAIN, dry_run=True))
 
 
-async def test_a_binding_that_waits_for_its_secret_admits_no_growth(lookups: FakeLookups) -> None:
-    lookups.bound, lookups.missing_secrets = a_binding(), {(NAMESPACE, "core")}
+async def test_a_binding_that_waits_for_its_secret_admits_no_increase(lookups: FakeLookups) -> None:
+    lookups.bound = a_binding()
+    lookups.missing_secrets = {(NAMESPACE, "core")}
     lookups.bound["metadata"] |= {"uid": "1", "annotations": {ALLOW_MISSING: "true"}}
 
     await validate(lookups, write(OBSERVER, EMPTY))

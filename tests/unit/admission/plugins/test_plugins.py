@@ -212,7 +212,7 @@ async def test_the_clock_extends_no_life(lookups: FakeLookups) -> None:
 
 
 @pytest.mark.parametrize("old", [None, shoot_with(annotations={EXPIRATION: LATEST})])
-async def test_who_sponsors_every_quota_that_is_exceeded_may_extend(
+async def test_the_owner_of_every_quota_that_is_exceeded_may_extend(
     lookups: FakeLookups, old: Object | None
 ) -> None:
     lookups.quotas = [a_quota("a", days=14), a_quota("b", days=30), a_quota("c")]
@@ -221,12 +221,12 @@ async def test_who_sponsors_every_quota_that_is_exceeded_may_extend(
         shoot = shoot_with(annotations={EXPIRATION: until})
         await lending(lookups).admit(updating(shoot, old) if old else creating(shoot))
 
-    lookups.sponsors = {("mia", "garden-trial/a")}
+    lookups.quota_owners = {("mia", "garden-trial/a")}
     await extend("2019-05-01T12:00:00Z")
     assert lookups.asked == ["update quotas garden-trial/a"]
     with pytest.raises(StatusError, match="of quota garden-trial/b"):
         await extend("2019-05-01T12:00:01Z")
-    lookups.sponsors |= {("mia", "garden-trial/b")}
+    lookups.quota_owners |= {("mia", "garden-trial/b")}
     await extend("2099-05-01T12:00:01Z")
 
 
@@ -338,7 +338,7 @@ async def test_an_update_of_other_parts_passes_beside_a_worker_above_a_new_maxim
 
 
 async def test_both_sides_of_an_update_are_at_the_same_prices(lookups: FakeLookups) -> None:
-    """What a machine type costs since it was admitted is no growth of the shoot."""
+    """A rise in the price of a machine type since admission is not new usage by the shoot."""
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "1"}})]
     lookups.prices = {"machines": {"m4.large": {"cpu": "1", "gpu": "0", "memory": "1Gi"}}}
     new = shoot_with(a_worker(autoScalerMax=1), nginx=True)
@@ -412,7 +412,7 @@ async def test_status_and_deletes_are_not_judged(lookups: FakeLookups) -> None:
     await plugin.validate(removing(old))
 
 
-async def test_growth_of_a_terminating_shoot_is_judged_and_nothing_else_of_it(
+async def test_an_increase_of_a_terminating_shoot_is_judged_and_nothing_else_of_it(
     lookups: FakeLookups,
 ) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "1"}})]
@@ -601,7 +601,8 @@ async def test_an_annotated_binding_may_precede_its_secret(lookups: FakeLookups)
 async def test_an_annotated_binding_needs_the_same_rights(
     lookups: FakeLookups, what: tuple[str, str, str]
 ) -> None:
-    lookups.missing_secrets, lookups.unreadable = {(NAMESPACE, "core")}, {what}
+    lookups.missing_secrets = {(NAMESPACE, "core")}
+    lookups.unreadable = {what}
     with pytest.raises(StatusError, match="you are not allowed to read"):
         await referring(lookups).validate(creating(a_waiting_binding(quotas=["b"])))
 
@@ -609,7 +610,8 @@ async def test_an_annotated_binding_needs_the_same_rights(
 async def test_an_annotated_binding_admits_no_shoot_until_its_secret_exists(
     lookups: FakeLookups,
 ) -> None:
-    lookups.bound, lookups.missing_secrets = a_waiting_binding(), {(NAMESPACE, "core")}
+    lookups.bound = a_waiting_binding()
+    lookups.missing_secrets = {(NAMESPACE, "core")}
     shoot = shoot_with(a_worker())
     with pytest.raises(StatusError, match=f"the secret {NAMESPACE}/core, which does not exist"):
         await referring(lookups).validate(creating(shoot))
@@ -636,7 +638,8 @@ async def test_a_secret_that_cannot_be_checked_closes_only_an_annotated_binding(
 async def test_a_shoot_on_a_binding_whose_secret_is_gone_gets_a_warning(
     lookups: FakeLookups,
 ) -> None:
-    lookups.bound, lookups.missing_secrets = a_binding(), {(NAMESPACE, "core")}
+    lookups.bound = a_binding()
+    lookups.missing_secrets = {(NAMESPACE, "core")}
     attributes = creating(shoot_with(a_worker()))
 
     await referring(lookups).validate(attributes)

@@ -22,7 +22,7 @@ class Case:
     scope: str = "shared"
     request_phase: str = "Granted"
     namespace_phase: NamespacePhase | None = NamespacePhase.ACTIVE
-    user: str = "member"
+    user: str = "developer"
 
     async def quotas(self, keys: Collection[str]) -> list[QuotaView]:
         return [quota_view(key, a_quota(scope=self.scope)) for key in keys]
@@ -32,7 +32,7 @@ class Case:
 
     async def may(self, user: UserInfo, verb: str, *target: str) -> bool:
         return (user.name, verb, *target[1:]) == (
-            "sponsor",
+            "approver",
             "approve",
             "quotas",
             "garden-trial",
@@ -54,7 +54,7 @@ class Case:
 
 
 @pytest.mark.parametrize("phase", [NamespacePhase.ACTIVE, NamespacePhase.UNKNOWN])
-async def test_a_member_cannot_delete_a_grant_that_others_rely_on(phase: NamespacePhase) -> None:
+async def test_a_user_cannot_delete_a_grant_that_others_rely_on(phase: NamespacePhase) -> None:
     with pytest.raises(StatusError, match="this requires the approve verb"):
         await Case(namespace_phase=phase).delete()
 
@@ -62,7 +62,7 @@ async def test_a_member_cannot_delete_a_grant_that_others_rely_on(phase: Namespa
 @pytest.mark.parametrize(
     "case",
     [
-        Case(user="sponsor"),
+        Case(user="approver"),
         Case(scope="project"),
         Case(request_phase="Pending"),
         Case(namespace_phase=NamespacePhase.TERMINATING),

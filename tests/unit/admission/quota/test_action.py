@@ -97,7 +97,9 @@ def test_a_binding_can_move_to_a_quota_that_only_warns(simulator: QuotaSimulator
     assert len(warnings_of(simulator, a_binding(quotas=["quota"]))) == 1
 
 
-def test_verify_accepts_growth_beyond_a_limit_that_only_warns(simulator: QuotaSimulator) -> None:
+def test_verify_accepts_an_increase_beyond_a_limit_that_only_warns(
+    simulator: QuotaSimulator,
+) -> None:
     simulator.put(team_quota("team", "4", "Warn"))
     simulator.put(cpus(1))
     verifier = Verifier(check_limits=True)

@@ -11,15 +11,15 @@ from tests.builders import a_shoot
 from tests.fakes.quota_simulator import QuotaSimulator
 
 SECRET = "garden.sapcloud.io/quotas/garden-trial/secret"
-PROJECT = "garden.sapcloud.io/quotas/garden-trial/project"
-PROJECT_USAGE = "garden.sapcloud.io/quotausages/garden-dev/garden-trial.project"
+PER_NAMESPACE = "garden.sapcloud.io/quotas/garden-trial/project"
+NAMESPACE_USAGE = "garden.sapcloud.io/quotausages/garden-dev/garden-trial.project"
 SECRET_USAGE = "garden.sapcloud.io/quotausages/garden-dev/garden-trial.secret"
 LEDGER = ".ledger/bindings/crosssecretbindings/garden-dev/binding"
 
 
 @pytest.fixture
 def simulator() -> QuotaSimulator:
-    """A secret quota of 20 cpu, a project quota of 8 cpu, and one binding that names both."""
+    """A secret quota of 20 cpu, a per-namespace quota of 8 cpu, and one binding that names both."""
     simulator = QuotaSimulator()
     simulator.put(builders.a_profile())
     simulator.put(builders.a_quota(name="secret", metrics={"cpus": "20", "memory": "400Gi"}))
@@ -35,15 +35,15 @@ def test_a_new_secret_quota_shows_zero_used(simulator: QuotaSimulator) -> None:
     assert status["used"] == {"cpus": "0", "memory": "0"}
 
 
-def test_a_new_project_quota_has_no_status(simulator: QuotaSimulator) -> None:
-    assert "status" not in simulator.get(PROJECT)
+def test_a_new_per_namespace_quota_has_no_status(simulator: QuotaSimulator) -> None:
+    assert "status" not in simulator.get(PER_NAMESPACE)
 
 
 def test_a_shoot_is_charged_on_every_ledger_of_its_route(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot(machines=3))
 
     assert simulator.get(SECRET)["status"]["used"] == {"cpus": "6", "memory": "24Gi"}
-    assert simulator.get(PROJECT_USAGE)["status"] == {"used": {"cpu": "6"}, "hard": {"cpu": "8"}}
+    assert simulator.get(NAMESPACE_USAGE)["status"] == {"used": {"cpu": "6"}, "hard": {"cpu": "8"}}
     assert simulator.get(SECRET_USAGE)["status"] == {"used": {"cpus": "6", "memory": "24Gi"}}
     assert simulator.charge(LEDGER)["shoots"] == "1"
     assert simulator.records[LEDGER].header.count == 1
@@ -95,16 +95,16 @@ def test_scaling_up_charges_the_difference(simulator: QuotaSimulator) -> None:
 
     simulator.put(a_shoot(machines=4))
 
-    assert simulator.get(PROJECT_USAGE)["status"]["used"] == {"cpu": "8"}
+    assert simulator.get(NAMESPACE_USAGE)["status"]["used"] == {"cpu": "8"}
 
 
 def test_scaling_down_passes_above_a_lowered_limit(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot(machines=4))
-    simulator.put(_with_hard(simulator, PROJECT, {"cpu": "2"}))
+    simulator.put(_with_hard(simulator, PER_NAMESPACE, {"cpu": "2"}))
 
     simulator.put(a_shoot(machines=3))
 
-    status = simulator.get(PROJECT_USAGE)["status"]
+    status = simulator.get(NAMESPACE_USAGE)["status"]
     assert (status["used"], status["hard"]) == ({"cpu": "6"}, {"cpu": "2"})
     with pytest.raises(StatusError):
         simulator.put(a_shoot(machines=4))
@@ -112,7 +112,7 @@ def test_scaling_down_passes_above_a_lowered_limit(simulator: QuotaSimulator) ->
 
 def test_labels_of_a_shoot_over_its_limit_can_be_changed(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot(machines=4))
-    simulator.put(_with_hard(simulator, PROJECT, {"cpu": "0"}))
+    simulator.put(_with_hard(simulator, PER_NAMESPACE, {"cpu": "0"}))
     shoot = simulator.get("garden.sapcloud.io/shoots/garden-dev/shoot")
     shoot["metadata"]["labels"] = {"a": "b"}
 
@@ -127,7 +127,7 @@ def test_removing_the_last_shoot_removes_usages_and_ledger(simulator: QuotaSimul
     simulator.delete("Shoot", "garden-dev", "shoot")
 
     assert simulator.get(SECRET)["status"]["used"] == {"cpus": "0", "memory": "0"}
-    assert not {PROJECT_USAGE, SECRET_USAGE, LEDGER} & simulator.records.keys()
+    assert not {NAMESPACE_USAGE, SECRET_USAGE, LEDGER} & simulator.records.keys()
 
 
 def test_a_release_returns_what_was_charged_whatever_the_profile_says_today(
@@ -141,7 +141,7 @@ def test_a_release_returns_what_was_charged_whatever_the_profile_says_today(
 
     simulator.delete("Shoot", "garden-dev", "one")
 
-    assert simulator.get(PROJECT_USAGE)["status"]["used"] == {"cpu": "2"}
+    assert simulator.get(NAMESPACE_USAGE)["status"]["used"] == {"cpu": "2"}
 
 
 def test_a_machine_type_removed_from_the_profile_blocks_nobody_else(
@@ -165,7 +165,7 @@ def test_a_shoot_whose_machine_type_is_gone_can_be_scaled_down(simulator: QuotaS
 
     simulator.put(a_shoot(machines=1))
 
-    assert simulator.get(PROJECT_USAGE)["status"]["used"] == {"cpu": "2"}
+    assert simulator.get(NAMESPACE_USAGE)["status"]["used"] == {"cpu": "2"}
 
 
 def terminating(machines: int) -> Object:
@@ -180,23 +180,23 @@ def test_a_terminating_shoot_cannot_grow_even_within_its_quotas(simulator: Quota
 
     with pytest.raises(StatusError, match="is being deleted, so its usage cannot increase"):
         simulator.put(terminating(2))
-    assert simulator.get(PROJECT_USAGE)["status"]["used"] == {"cpu": "2"}
+    assert simulator.get(NAMESPACE_USAGE)["status"]["used"] == {"cpu": "2"}
 
 
 def test_a_terminating_shoot_above_its_limit_shrinks_and_loses_finalizers(
     simulator: QuotaSimulator,
 ) -> None:
     simulator.put(a_shoot(machines=4))
-    simulator.put(_with_hard(simulator, PROJECT, {"cpu": "0"}))
+    simulator.put(_with_hard(simulator, PER_NAMESPACE, {"cpu": "0"}))
     simulator.put(terminating(4))
 
     simulator.put(terminating(2))
-    assert simulator.get(PROJECT_USAGE)["status"]["used"] == {"cpu": "4"}
+    assert simulator.get(NAMESPACE_USAGE)["status"]["used"] == {"cpu": "4"}
     unfinished = terminating(2)
     unfinished["metadata"]["finalizers"] = []
     simulator.put(unfinished)
     simulator.delete("Shoot", "garden-dev", "shoot")
-    assert PROJECT_USAGE not in simulator.records
+    assert NAMESPACE_USAGE not in simulator.records
 
 
 DEARER = {**builders.MACHINES, "small": {"cpu": "10", "gpu": "0", "memory": "8Gi"}}
@@ -204,7 +204,7 @@ CHEAPER = {**builders.MACHINES, "small": {"cpu": "1", "gpu": "0", "memory": "8Gi
 
 
 def used(simulator: QuotaSimulator) -> str:
-    found: str = simulator.get(PROJECT_USAGE)["status"]["used"]["cpu"]
+    found: str = simulator.get(NAMESPACE_USAGE)["status"]["used"]["cpu"]
     return found
 
 
@@ -217,10 +217,10 @@ def test_shrinking_after_a_price_rise_returns_what_was_charged(simulator: QuotaS
     assert used(simulator) == "4"
 
 
-def test_growth_after_a_price_rise_has_to_fit_at_the_new_price_and_is_charged_at_the_old(
+def test_an_increase_after_a_price_rise_has_to_fit_at_the_new_price_and_is_charged_at_the_old(
     simulator: QuotaSimulator,
 ) -> None:
-    simulator.put(_with_hard(simulator, PROJECT, {"cpu": "16"}))
+    simulator.put(_with_hard(simulator, PER_NAMESPACE, {"cpu": "16"}))
     simulator.put(a_shoot(machines=1))
     simulator.put(builders.a_profile(machines=DEARER))
 
@@ -247,7 +247,7 @@ def test_a_change_to_a_type_that_only_the_new_prices_have_is_charged_by_them(
 
 
 def test_an_update_after_a_fall_of_prices_has_the_new_ones(simulator: QuotaSimulator) -> None:
-    simulator.put(_with_hard(simulator, PROJECT, {"cpu": "6"}))
+    simulator.put(_with_hard(simulator, PER_NAMESPACE, {"cpu": "6"}))
     simulator.put(a_shoot(machines=3))
     simulator.put(builders.a_profile(machines=CHEAPER))
 
@@ -268,7 +268,7 @@ def test_a_shoot_without_its_binding_is_refused_at_the_field(simulator: QuotaSim
 
 
 def test_a_machine_type_outside_the_quotas_list_is_refused(simulator: QuotaSimulator) -> None:
-    quota = simulator.get(PROJECT)
+    quota = simulator.get(PER_NAMESPACE)
     quota["spec"]["machineTypes"] = ["large"]
     simulator.put(quota)
 
@@ -383,7 +383,7 @@ def test_charges_move_when_the_quotas_of_a_binding_change(simulator: QuotaSimula
     simulator.delete("Quota", "garden-trial", "secret")
 
 
-def test_charges_do_not_move_into_a_quota_without_room(simulator: QuotaSimulator) -> None:
+def test_charges_do_not_move_into_a_full_quota(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot(machines=3))
     simulator.put(builders.a_quota(name="second", metrics={"cpu": "5"}))
 

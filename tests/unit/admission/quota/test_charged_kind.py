@@ -78,7 +78,7 @@ def test_an_object_is_charged_on_all_of_its_bindings_or_on_none(simulator: Quota
     assert used(simulator) == [None, None]
 
 
-def test_an_exempt_write_is_charged_beyond_the_limit(simulator: QuotaSimulator) -> None:
+def test_an_exempt_request_is_charged_beyond_the_limit(simulator: QuotaSimulator) -> None:
     simulator.put(a_trial("9", "narrow", exempt=True))
 
     assert used(simulator) == [None, "9"]

@@ -75,7 +75,7 @@ def fill_grants(simulator: QuotaSimulator, quota: str) -> None:
 @pytest.mark.parametrize(
     ("scope", "pad"), [("shared", annotate), ("shared", add_limits), ("project", add_budgets)]
 )
-async def test_the_largest_children_leave_room_for_a_claim(
+async def test_the_largest_children_leave_space_for_a_claim(
     scope: str, pad: Callable[[Object, int], None]
 ) -> None:
     def claim(name: str, metrics: list[str]) -> Object:

@@ -81,7 +81,7 @@ async def test_refusals_and_dry_runs_in_the_same_batch_take_no_place() -> None:
     assert (dry, admitted) == (None, True)
 
 
-async def test_a_full_quota_allows_updates_and_a_deletion_makes_room_at_once() -> None:
+async def test_a_full_quota_allows_updates_and_a_deletion_releases_quota_at_once() -> None:
     async with replica(MemoryBackend()) as one:
         await limit("1", one)
         await one.put(a_shoot())
@@ -105,7 +105,7 @@ def test_quotas_with_scopes_or_for_other_resources_count_nothing() -> None:
     assert hard_counts(quotas, SHOOT) == [("a", "0"), ("b", "2")]
 
 
-async def test_a_limit_that_is_too_large_to_parse_leaves_room() -> None:
+async def test_a_limit_that_is_too_large_to_parse_refuses_nothing() -> None:
     async with replica(MemoryBackend()) as one:
         await limit("10e999", one)
 

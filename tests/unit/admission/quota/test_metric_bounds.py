@@ -53,7 +53,7 @@ def test_a_quota_with_too_many_metrics_still_takes_those_that_it_limits(
     simulator.put(a_claim("many", many | {"requests.cpu": "1"}))
 
 
-def test_fixed_names_take_no_room(simulator: QuotaSimulator) -> None:
+def test_fixed_names_take_no_space(simulator: QuotaSimulator) -> None:
     fixed = dict.fromkeys(("pods", "count/pods", "requests.cpu", "nodes.gpu"), "1")
     simulator.put(a_claim("before", fixed, namespace="noisy", binding=None))
 
@@ -62,7 +62,7 @@ def test_fixed_names_take_no_room(simulator: QuotaSimulator) -> None:
     simulator.put(a_claim("after", {"count/services": "1"}, namespace="noisy"))
 
 
-def test_long_names_take_more_room(simulator: QuotaSimulator) -> None:
+def test_long_names_take_more_space(simulator: QuotaSimulator) -> None:
     def claim(name: str) -> Object:
         names = (f"count/{name}{n}.{'x' * 200}" for n in range(MAX_CLAIMED_METRICS))
         return a_claim(name, dict.fromkeys(names, "1"))

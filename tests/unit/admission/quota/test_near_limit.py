@@ -15,7 +15,7 @@ from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 
 SECRET = object_key("quotas", "garden-trial", "secret")
-PROJECT = object_key("quotas", "garden-trial", "project")
+PER_NAMESPACE = object_key("quotas", "garden-trial", "project")
 USAGE = object_key("quotausages", "garden-dev", "garden-trial.project")
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
@@ -62,7 +62,7 @@ def test_the_condition_comes_and_goes_with_the_usage(simulator: QuotaSimulator) 
 def test_a_new_limit_or_threshold_changes_the_condition(simulator: QuotaSimulator) -> None:
     simulator.put(shoot(3))
 
-    for key, of_usage, limit in ((SECRET, SECRET, "7"), (PROJECT, USAGE, "7")):
+    for key, of_usage, limit in ((SECRET, SECRET, "7"), (PER_NAMESPACE, USAGE, "7")):
         quota = simulator.get(key)
         quota["spec"]["metrics"] = {"cpu": limit}
         simulator.put(quota)

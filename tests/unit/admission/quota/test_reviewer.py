@@ -44,7 +44,7 @@ async def figures(reviewer: ShootReviewer) -> Mapping[str, Object]:
     return {figures["name"]: figures["metrics"] for figures in quota_figures(reviewed.judgement)}
 
 
-async def test_figures_say_what_is_left_before_and_used_after() -> None:
+async def test_figures_show_the_remaining_quota_before_and_the_usage_after() -> None:
     quota = builders.a_quota(metrics={"cpus": "4", "shoots": "5"})
     store = await a_store(builders.a_profile(), quota, builders.a_binding(quotas=["quota"]))
 

@@ -165,7 +165,7 @@ def test_a_binding_cannot_move_its_charges_to_a_spent_budget(simulator: QuotaSim
     ]
 
 
-def test_a_total_is_the_sum_of_its_projects_although_clocks_differ(
+def test_a_total_is_the_sum_of_its_namespaces_although_clocks_differ(
     simulator: QuotaSimulator,
 ) -> None:
     simulator.put(a_binding(namespace="other", quotas=["quota"]))
@@ -209,7 +209,7 @@ def test_a_flood_of_names_is_bounded_and_erases_neither_older_nor_limited_ones(
         assert len(names) < MAX_IDLE_NAMES + 10
 
 
-def test_long_names_that_are_no_longer_used_take_no_more_room_than_short_ones(
+def test_long_names_that_are_no_longer_used_take_no_more_space_than_short_ones(
     simulator: QuotaSimulator,
 ) -> None:
     verifier = Verifier()

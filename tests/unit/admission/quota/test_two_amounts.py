@@ -48,7 +48,7 @@ def test_the_sum_of_stored_charges_has_both_sums(objects) -> None:
     assert rate_of(ledger) == sum((Counter(amounts) for _, amounts in objects), Counter())
 
 
-def test_a_claim_holds_its_charge_and_spends_what_runs() -> None:
+def test_a_claim_keeps_its_charge_and_spends_what_runs() -> None:
     quota = budgeted("100")
     quota["spec"]["metrics"] = {"cpu": "4"}
     simulator = with_quota(quota)
@@ -107,7 +107,7 @@ def test_the_state_says_whether_an_object_spends(claim: Object, state: str) -> N
     assert state_of(claim) == state
 
 
-def test_a_write_that_would_spend_a_budget_in_a_minute_is_no_exceeded_quota() -> None:
+def test_a_request_that_would_spend_a_budget_in_a_minute_is_no_exceeded_quota() -> None:
     quota = budgeted("10")
     quota["spec"]["metrics"] = {"cpu": "1000"}
     simulator = with_quota(quota)

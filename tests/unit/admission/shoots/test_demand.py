@@ -50,7 +50,7 @@ def test_a_renamed_pool_that_shrinks_is_a_reduction() -> None:
     assert is_reduction(shoot_with(a_worker("new", autoScalerMax=3)), old)
 
 
-def test_growth_anywhere_is_no_reduction() -> None:
+def test_an_increase_anywhere_is_no_reduction() -> None:
     old = shoot_with(a_worker(autoScalerMax=4), a_worker("b", machineType="p2.xlarge"))
     fewer = a_worker(autoScalerMax=1)
     assert not is_reduction(

@@ -71,7 +71,8 @@ def test_a_size_without_a_suffix_and_a_removed_metric_cause_warnings() -> None:
 
 def test_a_budget_without_a_limit_causes_a_warning_when_it_comes_about() -> None:
     limited, unlimited = (settle(with_budget({"gpus": "500"})) for _ in range(2))
-    limited["spec"]["metrics"], unlimited["spec"]["metrics"] = {"gpu": "8"}, {"cpu": "8"}
+    limited["spec"]["metrics"] = {"gpu": "8"}
+    unlimited["spec"]["metrics"] = {"cpu": "8"}
 
     [warning] = QUOTA.warnings(unlimited, None)
 

@@ -163,7 +163,7 @@ def test_a_shared_quota_shows_its_limits_with_what_was_granted() -> None:
     assert row(quota)["Used"] == "pods: 3/4"
 
 
-def test_a_project_quota_shows_that_usage_is_each_projects_own() -> None:
+def test_a_per_namespace_quota_shows_that_usage_is_each_namespaces_own() -> None:
     assert row(a_quota(scope="project", metrics={"cpu": "20"}))["Used"] == "cpu: -/20"
 
 

@@ -69,6 +69,6 @@ def test_a_refusal_quotes_the_contact_and_gives_its_advice_once() -> None:
     )
 
 
-@pytest.mark.parametrize("message", ["", "no room", "requested=x,used=1,limited=1", None])
+@pytest.mark.parametrize("message", ["", "no quota", "requested=x,used=1,limited=1", None])
 def test_a_cause_of_another_form_is_skipped(message: str | None) -> None:
     assert shortages_of([{"reason": "QuotaExceeded", "field": "a/b[c]", "message": message}]) == []

@@ -11,7 +11,7 @@ SHARE = applied("share", gpu="12/12", days=14)
 
 
 @pytest.mark.parametrize(("more", "usable"), [("1", True), ("2", False)])
-def test_a_grant_is_usable_only_if_the_total_has_room(more, usable) -> None:
+def test_a_grant_is_usable_only_if_the_total_has_headroom(more, usable) -> None:
     total = applied("total", scope="secret", gpus="15/16")
 
     (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": more}}, [SHARE, total])
@@ -20,7 +20,7 @@ def test_a_grant_is_usable_only_if_the_total_has_room(more, usable) -> None:
     assert "the shared total garden-trial/total has 1 of 16 left" in effect.other_limits[0].text
 
 
-def test_the_unused_part_of_the_share_needs_room_too() -> None:
+def test_the_unused_part_of_the_share_needs_headroom_too() -> None:
     quotas = [applied("share", gpu="0/4"), applied("team", (), scope="shared", gpu="4/8")]
 
     (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": "1"}}, quotas)

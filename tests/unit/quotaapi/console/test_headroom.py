@@ -19,14 +19,14 @@ def left(headroom: Headroom) -> dict[str, tuple[str, str]]:
     }
 
 
-def test_the_quota_with_the_least_room_sets_each_metric_and_the_lifetime() -> None:
+def test_the_quota_with_the_least_headroom_sets_each_metric_and_the_lifetime() -> None:
     (only,) = headroom_by_binding([SHARE, TOTAL, TEAM])
 
     assert left(only) == {"cpu": ("12", "share"), "gpu": ("1", "total"), "pods": ("9", "team")}
     assert only.lifetime == (14, "garden-trial/total")
 
 
-def test_of_two_limits_with_equal_room_the_shared_one_is_named() -> None:
+def test_of_two_limits_with_equal_headroom_the_shared_one_is_named() -> None:
     (only,) = headroom_by_binding([applied("share", gpu="0/1"), TOTAL])
 
     assert left(only)["gpu"] == ("1", "total")
@@ -51,7 +51,7 @@ def test_a_team_without_bindings_has_one_answer() -> None:
     assert (only.bindings, left(only)) == ([], {"gpu": ("3", "team"), "pods": ("2", "each")})
 
 
-def test_a_binding_that_admits_nothing_does_not_hide_what_is_left_without_it() -> None:
+def test_a_binding_that_admits_nothing_does_not_hide_the_remaining_quota_without_it() -> None:
     waiting = a_binding(name="trial", quotas=["share", "later"])
 
     closed, rest = headroom_by_binding([SHARE, TEAM], [waiting])

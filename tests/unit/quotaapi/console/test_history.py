@@ -50,7 +50,7 @@ def test_a_chart_shows_a_corrected_day_once_and_with_its_correction() -> None:
 @pytest.mark.parametrize(
     ("shared", "name", "value"), [(True, "3 others", 6), (False, "Highest of 3 others", 3)]
 )
-def test_small_projects_become_one_series_and_today_is_not_lower(shared, name, value) -> None:
+def test_small_namespaces_become_one_series_and_today_is_not_lower(shared, name, value) -> None:
     series = chart(history(*range(1, 9)), "cpu", [], shared=shared).series
 
     assert list(series) == ["p8", "p7", "p6", "p5", "p4", name]

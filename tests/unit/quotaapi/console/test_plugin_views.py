@@ -124,13 +124,13 @@ def test_an_administrator_reads_a_quota_once_with_the_fullest_namespace_of_each_
         "RawQuota", a_quota(name="share", scope="project", metrics={"cpu": "20", "gpu": "2"})
     )
     usage = {"blue": ("24/20", "0/2"), "green": ("21/20", "0/2"), "red": ("30/40", "1/2")}
-    projects: list[RawAppliedQuota] = [
+    applied_quotas: list[RawAppliedQuota] = [
         applied("share", cpu=cpu, gpu=gpu) | {"metadata": {"namespace": name}}
         for name, (cpu, gpu) in usage.items()
     ]
     requests = [decided(a_request(name="more"))]
 
-    assert shown(lambda view: print_quota(view, QuotaSummary(quota, projects, requests))) == [
+    assert shown(lambda view: print_quota(view, QuotaSummary(quota, applied_quotas, requests))) == [
         "garden-trial/share highest usage of 3 namespaces",
         "cpu 24 of 20 4 over (blue)",
         "gpu 1 of 2 1 left (red)",

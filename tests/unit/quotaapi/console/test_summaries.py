@@ -23,11 +23,11 @@ SHARE = cast("RawQuota", a_quota(scope="project", metrics={"cpu": "20"}, days=14
 AMOUNTS = st.from_regex(r"[0-9]{1,7}(\.[0-9])?(k|G|Mi|Gi)?", fullmatch=True).map(canonical_quantity)
 
 
-def usage(project: str, used: int, hard: int = 20) -> RawAppliedQuota:
+def usage(namespace: str, used: int, hard: int = 20) -> RawAppliedQuota:
     status = {"used": {"cpu": str(used)}, "hard": {"cpu": str(hard)}}
     spec = cast("Object", SHARE["spec"]) | {"quotaRef": SHARE["metadata"]}
     return cast(
-        "RawAppliedQuota", {"metadata": {"namespace": project}, "spec": spec, "status": status}
+        "RawAppliedQuota", {"metadata": {"namespace": namespace}, "spec": spec, "status": status}
     )
 
 
@@ -62,7 +62,7 @@ def test_a_search_takes_only_its_first_words() -> None:
     assert excerpt([many], {"q": f"{many} absent"}, "q", str).total == 1
 
 
-def test_quotas_are_ordered_by_their_fullest_project() -> None:
+def test_quotas_are_ordered_by_their_fullest_namespace() -> None:
     cards = [of_quota(SHARE, [usage("a", used), usage("b", 30, 100)]) for used in (2, 21, 16, 20)]
 
     assert [(card.level, card.limits[0].used) for card in sorted(cards, key=Fullness.urgency)] == [
@@ -154,10 +154,10 @@ def test_a_dot_in_a_metric_does_not_make_it_a_volume_class() -> None:
 
 
 def test_a_quota_of_another_namespace_is_not_taken_for_the_total_of_that_name() -> None:
-    total = cast("RawQuota", a_quota(name="total", namespace="sponsor"))
+    total = cast("RawQuota", a_quota(name="total", namespace="platform"))
     foreign, own = (
         a_binding(quotas=["total"], quota_namespace=namespace)
-        for namespace in ("finance", "sponsor")
+        for namespace in ("finance", "platform")
     )
 
     assert OwnedAccounts((), [foreign], {"total": total}).total_of("account") is None

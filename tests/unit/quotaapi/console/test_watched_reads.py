@@ -63,7 +63,7 @@ async def test_without_the_right_to_watch_a_list_is_polled() -> None:
         assert client.lists == 2
 
 
-async def test_the_oldest_list_makes_room() -> None:
+async def test_the_oldest_list_is_evicted_first() -> None:
     client = CountingClient()
     async with watched_reads(capacity=2) as reads:
         kept = [

@@ -115,7 +115,8 @@ async def test_the_leader_writes_once_at_each_threshold_and_renewal_and_never_be
     for hours in sorted({*range(0, JUNE + 30, 6), 39.999, 40, 49.999, SPENT, JUNE - 0.001}):
         for _ in range(await scene.advance(hours) + await scene.advance(hours)):
             status = await scene.status(scope)
-            [condition], cpus = status["conditions"], status["budget"]["metrics"]["cpus"]
+            [condition] = status["conditions"]
+            cpus = status["budget"]["metrics"]["cpus"]
             assert status["budget"]["asOf"] == condition["lastUpdateTime"] == at(hours)
             written.append((hours, cpus["spent"], cpus["state"], condition["reason"]))
 
@@ -145,9 +146,9 @@ async def test_a_limit_that_is_used_up_does_not_hide_the_thresholds_of_the_budge
 
 
 async def test_a_new_threshold_reaches_the_usages_that_it_does_not_rewrite(scene: Scene) -> None:
-    projects = [f"project-{number:03}" for number in range(REFRESHED_USAGES + 1)]
+    namespaces = [f"team-{number:03}" for number in range(REFRESHED_USAGES + 1)]
     await scene.put(each(selects=True))
-    await scene.put(*(a_claim(metrics={"cpu": "2"}, namespace=n, binding=None) for n in projects))
+    await scene.put(*(a_claim(metrics={"cpu": "2"}, namespace=n, binding=None) for n in namespaces))
     await scene.advance(1)
     earlier = each(selects=True)
     earlier["spec"]["warnAtPercent"] = 10
@@ -155,7 +156,7 @@ async def test_a_new_threshold_reaches_the_usages_that_it_does_not_rewrite(scene
 
     await scene.advance(5)
 
-    statuses = [await scene.status(namespace=project) for project in projects]
+    statuses = [await scene.status(namespace=namespace) for namespace in namespaces]
     assert {status["budget"]["metrics"]["cpus"]["state"] for status in statuses} == {"NearLimit"}
 
 
@@ -202,7 +203,7 @@ async def test_a_spent_budget_expires_the_shoots_that_are_charged_its_metric_on_
     assert await scene.leader.violations() == []
 
 
-async def test_a_project_does_not_expire_for_the_spending_of_another(scene: Scene) -> None:
+async def test_a_namespace_does_not_expire_for_the_spending_of_another(scene: Scene) -> None:
     await scene.begin(expiring(), a_shoot(machines=2))
     await scene.put(a_binding(namespace="blue", quotas=["each"]), a_shoot(namespace="blue"))
 

@@ -108,7 +108,8 @@ async def test_an_object_is_deleted_with_its_only_owner() -> None:
 
 async def test_references_to_one_name_share_a_read() -> None:
     async with collected() as garden:
-        owner, store = await garden.quota("owner"), type(garden.quotas)
+        owner = await garden.quota("owner")
+        store = type(garden.quotas)
         gone = [owner | {"metadata": {"name": "owner", "uid": str(n)}} for n in range(50)]
 
         with patch.object(store, "get", autospec=True, side_effect=store.get) as get:
@@ -131,7 +132,8 @@ async def test_a_chain_of_owners_is_deleted_completely() -> None:
 
 async def test_an_object_with_another_owner_loses_only_the_reference_to_the_absent_one() -> None:
     async with collected() as garden:
-        one, other = await garden.quota("one"), await garden.quota("other")
+        one = await garden.quota("one")
+        other = await garden.quota("other")
         await garden.quota("dependent", one, other)
 
         await garden.delete("one", "Background")
@@ -263,7 +265,8 @@ async def test_a_delete_that_is_refused_is_tried_again() -> None:
     async with collected() as garden:
         owner = await garden.quota("owner")
         await garden.quota("dependent", owner)
-        delete, refusals = garden.quotas.delete, [service_unavailable("not now", 1)]
+        delete = garden.quotas.delete
+        refusals = [service_unavailable("not now", 1)]
 
         async def refuse_once(*arguments: Any) -> Written:
             if "dependent" in arguments and refusals:
@@ -292,7 +295,8 @@ async def test_a_cluster_scoped_object_can_own_a_namespaced_one() -> None:
 
 async def test_what_happens_while_a_watch_is_broken_is_found_afterwards() -> None:
     async with a_registry() as (served, _):
-        garden, broke = Garden(served), asyncio.Event()
+        garden = Garden(served)
+        broke = asyncio.Event()
         await garden.quota("dependent", await garden.quota("owner"))
 
         async def breaking(*_arguments: object) -> None:

@@ -175,12 +175,12 @@ async def test_an_earlier_time_does_not_protect_a_shoot_from_a_shorter_lifetime(
 async def test_of_two_lifetimes_that_arrive_together_the_shorter_counts_without_managed_fields(
     leader: LeaderReplica, each_days: int, total_days: int
 ) -> None:
-    each = builders.a_quota(name="each", scope="project", metrics={"cpu": "1000"})
-    await leader.one.put(each)
+    per_namespace = builders.a_quota(name="each", scope="project", metrics={"cpu": "1000"})
+    await leader.one.put(per_namespace)
     await leader.one.put(builders.a_binding(quotas=["quota", "each"]))
     await leader.one.put(aged_shoot("shoot"))
-    each["spec"]["clusterLifetimeDays"] = each_days
-    await leader.one.put(each)
+    per_namespace["spec"]["clusterLifetimeDays"] = each_days
+    await leader.one.put(per_namespace)
     await set_lifetime(leader, total_days)
 
     await shorten(leader)
@@ -239,15 +239,15 @@ async def test_a_quota_that_the_binding_no_longer_names_shortens_nothing(
 
 
 async def test_a_grant_is_added_to_the_lifetime(leader: LeaderReplica) -> None:
-    each = builders.a_quota(name="each", scope="project", metrics={"cpu": "1000"}, days=20)
-    await leader.one.put(each)
+    per_namespace = builders.a_quota(name="each", scope="project", metrics={"cpu": "1000"}, days=20)
+    await leader.one.put(per_namespace)
     await leader.one.put(builders.a_binding(quotas=["each"]))
     await leader.one.put(aged_shoot("shoot"))
     request = builders.a_request(quota="each")
     request["status"] = {"phase": "Granted", "granted": {"additionalLifetimeDays": 3}}
     await leader.one.put(request)
-    each["spec"]["clusterLifetimeDays"] = 10
-    await leader.one.put(each)
+    per_namespace["spec"]["clusterLifetimeDays"] = 10
+    await leader.one.put(per_namespace)
 
     await shorten(leader)
 

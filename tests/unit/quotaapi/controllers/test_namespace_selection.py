@@ -35,7 +35,9 @@ class Platform:
     """A leader whose rounds the test runs. The namespace garden-dev has a binding."""
 
     def __init__(self, leader: LeaderReplica) -> None:
-        self.leader, self.one, self.namespaces = leader, leader.one, leader.namespaces
+        self.leader = leader
+        self.one = leader.one
+        self.namespaces = leader.namespaces
         self._uids = count()
         self._controller = namespace_selection(leader.context(), self.one.resolver, self.namespaces)
 
@@ -45,12 +47,12 @@ class Platform:
     async def quota(
         self,
         name: str = "team",
-        room: int = 2,
+        limit: int = 2,
         labels: Mapping[str, str] = BLUE,
         scope: str = "shared",
         parent: str | None = None,
     ) -> None:
-        metrics = {"shoots": str(room)}
+        metrics = {"shoots": str(limit)}
         parent = parent and f"garden-trial/{parent}"
         quota = a_quota(name=name, scope=scope, metrics=metrics, selects=labels, parent=parent)
         old = self.stored(name)
@@ -129,7 +131,7 @@ async def test_a_first_write_follows_a_selector_that_its_replica_has_not_seen(
         nonlocal created
         if not created:
             created = True
-            await platform.quota(room=1)
+            await platform.quota(limit=1)
         return await backend.commit(transaction)
 
     async with replica(backend, commit_after_a_new_quota, platform.namespaces) as other:
@@ -161,7 +163,7 @@ async def test_a_write_that_is_resolved_again_survives_the_end_of_its_first_batc
 
 
 async def test_a_refused_first_write_and_a_dry_run_store_nothing(platform: Platform) -> None:
-    await platform.quota(room=0)
+    await platform.quota(limit=0)
     await platform.quota("wide", 5, {})
     revision = platform.leader.backend.revision
 
@@ -193,7 +195,7 @@ async def test_only_a_new_selector_makes_a_quota_unready(platform: Platform) -> 
     await platform.quota()
     await platform.round()
 
-    await platform.quota(room=7)
+    await platform.quota(limit=7)
     assert (platform.ready()["status"], platform.ready()["observedGeneration"]) == ("True", 2)
     await platform.quota(labels=RED)
     assert (platform.ready()["status"], platform.ready()["observedGeneration"]) == ("False", 3)
@@ -281,7 +283,7 @@ async def test_a_binding_neither_uses_nor_keeps_a_quota_with_a_selector(platform
 async def test_a_grant_raises_one_namespace_and_must_end_before_its_quota(
     platform: Platform,
 ) -> None:
-    await platform.quota(room=1, scope="project")
+    await platform.quota(limit=1, scope="project")
     request = a_request(quota="team", metrics={"shoots": "1"})
     request["status"] = {"phase": "Granted", "granted": {"metrics": {"shoots": "1"}}}
     await platform.one.put(request)
@@ -291,7 +293,7 @@ async def test_a_grant_raises_one_namespace_and_must_end_before_its_quota(
         await platform.one.write(None, "Quota", "garden-trial", "team")
 
 
-async def test_too_many_quotas_stop_growth_and_the_condition_names_the_namespace(
+async def test_too_many_quotas_stop_increases_and_the_condition_names_the_namespace(
     platform: Platform,
 ) -> None:
     await platform.fill("a", "b")
@@ -345,7 +347,7 @@ async def test_a_create_is_admitted_while_the_last_object_takes_the_ledger_with_
 async def test_a_write_touches_as_many_keys_with_many_selected_namespaces_as_with_one(
     platform: Platform,
 ) -> None:
-    await platform.quota(room=10)
+    await platform.quota(limit=10)
     await platform.leader.one.put(a_shoot("creates-the-usages"))
     backend = platform.leader.backend
     touched = []

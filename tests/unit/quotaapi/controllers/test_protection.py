@@ -75,7 +75,8 @@ async def test_the_removal_of_the_last_user_ends_the_protection() -> None:
 async def test_a_leader_whose_cache_misses_the_users_removes_nothing() -> None:
     async with a_registry() as (served, _):
         reader = await create_then_delete(served, QUOTA, BINDING)
-        lagging, run_write = Mock(wraps=reader), AsyncMock(side_effect=directly)
+        lagging = Mock(wraps=reader)
+        run_write = AsyncMock(side_effect=directly)
         lagging.by_index = Mock(return_value=())
         context = replace(context_of(served, run_write=run_write), reader=lagging)
 

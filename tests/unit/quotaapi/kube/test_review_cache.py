@@ -117,7 +117,8 @@ async def test_a_decision_with_a_ttl_of_zero_is_not_cached() -> None:
 async def test_an_error_reaches_all_waiting_requests_and_is_not_cached() -> None:
     clock = Clock()
     ask = Asked()
-    ask.fault, ask.go = ValueError("away"), asyncio.Event()
+    ask.fault = ValueError("away")
+    ask.go = asyncio.Event()
     async with asyncio.TaskGroup() as tasks:
         kept = decisions(tasks, clock)
         waiting = [asyncio.ensure_future(kept.get("a", ask)) for _ in range(3)]
@@ -167,7 +168,7 @@ async def test_cancelling_a_review_cancels_the_requests_that_wait_for_it() -> No
             await asking
 
 
-async def test_a_heavy_decision_takes_the_room_of_several() -> None:
+async def test_a_heavy_decision_takes_the_space_of_several() -> None:
     async with asyncio.TaskGroup() as tasks:
         cache: ReviewCache[str, int] = ReviewCache(
             lambda _key: 10.0, size=4, monotonic=Clock(), spawn=tasks.create_task, weight_of=len

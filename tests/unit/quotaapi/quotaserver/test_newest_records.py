@@ -52,7 +52,7 @@ async def test_a_binding_or_kind_that_does_not_exist_has_no_lifetimes() -> None:
     assert await newest.lifetimes_of("garden-dev", "Bogus", "binding") == []
 
 
-async def test_project_quotas_are_those_that_bindings_name() -> None:
+async def test_per_namespace_quotas_are_those_that_bindings_name() -> None:
     storage = MemoryStorage()
     await storage.put(a_binding(name="one", quotas=("total", "share")))
     await storage.put(a_binding(name="two", quotas=("share",)))

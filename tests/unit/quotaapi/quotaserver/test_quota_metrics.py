@@ -40,25 +40,25 @@ def quota(name: str, **status: Mapping[str, str]) -> Object:
     return {**a_quota(name=name), "status": status}
 
 
-def project_quota(name: str) -> Object:
+def per_namespace_quota(name: str) -> Object:
     return a_quota(name=name, scope="project")
 
 
-def usage(project: str, of: str, scope: str = "project") -> Object:
+def usage(namespace: str, of: str, scope: str = "project") -> Object:
     reference = {"namespace": "garden-trial", "name": of}
     status = {"used": {"cpu": "1500m"}, "hard": {"cpu": "20"}}
     made = an_object(
         "QuotaUsage",
         name=usage_name("garden-trial", of),
-        namespace=project,
+        namespace=namespace,
         spec={"quotaRef": reference, "scope": scope},
     )
     return {**made, "status": status}
 
 
-def scrape(cached: Cached, projects: int = 10) -> dict[tuple[str, ...], float]:
+def scrape(cached: Cached, max_quotas: int = 10) -> dict[tuple[str, ...], float]:
     """Returns the values by metric name and label values."""
-    families = quota_metrics(cached, projects, lambda: datetime.now(UTC))  # type: ignore[arg-type]
+    families = quota_metrics(cached, max_quotas, lambda: datetime.now(UTC))  # type: ignore[arg-type]
     return {(s.name, *s.labels.values()): s.value for family in families for s in family.samples}
 
 
@@ -80,10 +80,10 @@ def test_amounts_are_numbers_in_the_unit_of_the_metric() -> None:
 @pytest.mark.parametrize(
     ("most", "reported", "left_out"), [(0, [], 2), (1, ["a"], 1), (2, ["a", "b"], 0)]
 )
-def test_projects_are_reported_for_a_limited_number_of_quotas(most, reported, left_out) -> None:
+def test_namespaces_are_reported_for_a_limited_number_of_quotas(most, reported, left_out) -> None:
     cached = Cached(
-        project_quota("a"),
-        project_quota("b"),
+        per_namespace_quota("a"),
+        per_namespace_quota("b"),
         usage("blue", "a"),
         usage("blue", "b"),
         usage("red", "total", scope="secret"),
@@ -96,10 +96,10 @@ def test_projects_are_reported_for_a_limited_number_of_quotas(most, reported, le
     assert found[("quotaapi_quotas_left_out",)] == left_out
 
 
-def test_projects_are_reported_for_a_quota_with_the_longest_name() -> None:
+def test_namespaces_are_reported_for_a_quota_with_the_longest_name() -> None:
     name = "q" * 253
 
-    found = scrape(Cached(project_quota(name), usage("garden-blue", name)))
+    found = scrape(Cached(per_namespace_quota(name), usage("garden-blue", name)))
 
     assert found["quotaapi_quota_used", "garden-trial", name, "garden-blue", "cpu"] == 1.5
 
@@ -118,7 +118,9 @@ def test_projects_are_reported_for_a_quota_with_the_longest_name() -> None:
 def test_bindings_that_omit_the_quota_of_their_account_are_counted(bound, omitting) -> None:
     bindings = [a_binding(name=f"b{n}", quotas=[name]) for n, name in enumerate(bound.split())]
     elsewhere = a_binding(name="elsewhere", secret="another")
-    cached = Cached(quota("total"), quota("other"), project_quota("share"), elsewhere, *bindings)
+    cached = Cached(
+        quota("total"), quota("other"), per_namespace_quota("share"), elsewhere, *bindings
+    )
 
     found = scrape(cached)
 

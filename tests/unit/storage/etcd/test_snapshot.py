@@ -17,7 +17,8 @@ class HeldSnapshot:
     """A client whose stream waits for `released`."""
 
     def __init__(self) -> None:
-        self.opened, self.released = asyncio.Event(), asyncio.Event()
+        self.opened = asyncio.Event()
+        self.released = asyncio.Event()
         self._blobs = iter(BLOBS)
 
     @asynccontextmanager

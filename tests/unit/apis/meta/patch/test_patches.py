@@ -313,7 +313,7 @@ def test_the_most_operations_are_carried_out() -> None:
     assert times_longer(lambda: applied(*operations), lambda: applied(*few)) < 40
 
 
-def test_growth_by_copying_is_bounded() -> None:
+def test_expansion_by_copying_is_bounded() -> None:
     doubling = {"op": "copy", "from": "/spec", "path": "/spec/again"}
     # All of them would be 2^100 times as large.
     copies = [{**doubling, "path": f"/spec/again{i}"} for i in range(100)]

@@ -41,7 +41,8 @@ class Files:
     def served(self) -> bytes:
         """Returns the certificate that a new client gets, as PEM."""
         asking = ssl.create_default_context()
-        asking.check_hostname, asking.verify_mode = False, ssl.CERT_NONE
+        asking.check_hostname = False
+        asking.verify_mode = ssl.CERT_NONE
         client, _ = connect(asking, self.tls.context)
         return ssl.DER_cert_to_PEM_cert(client.getpeercert(binary_form=True) or b"").encode()
 

@@ -32,7 +32,9 @@ class Recorded:
         parent: Mapping[str, str],
         attributes: Mapping[str, str | int],
     ) -> None:
-        self.name, self.parent, self.attributes = name, parent.get("traceparent"), attributes
+        self.name = name
+        self.parent = parent.get("traceparent")
+        self.attributes = attributes
         self.steps = [step for step, _ in trace.steps]
 
     def close(self, timeout_seconds: float) -> None: ...

@@ -8,7 +8,7 @@ from apis.meta.metrics import exposition
 from hack.metrics_page import PATH, declarations, page
 
 
-def test_the_page_lists_the_declared_metrics() -> None:
+def test_the_reference_lists_the_declared_metrics() -> None:
     assert PATH.read_text() == page(), "run `.venv/bin/python -m hack.metrics_page`"
 
 

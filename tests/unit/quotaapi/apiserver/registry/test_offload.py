@@ -120,7 +120,8 @@ class Gate:
     def __init__(self) -> None:
         self.order: list[str] = []
         self.opened = threading.Event()
-        self.begun, self.ended = threading.Semaphore(0), threading.Semaphore(0)
+        self.begun = threading.Semaphore(0)
+        self.ended = threading.Semaphore(0)
 
     def step(self, name: str) -> None:
         self.begun.release()

@@ -31,7 +31,8 @@ class Gated:
 
     def __init__(self) -> None:
         self.seen: list[Attributes] = []
-        self.opened, self._arrived = asyncio.Event(), asyncio.Event()
+        self.opened = asyncio.Event()
+        self._arrived = asyncio.Event()
         self.refuses = False
 
     async def validate(self, attributes: Attributes) -> None:

@@ -22,7 +22,7 @@ from tests.fakes.stored_registry import a_registry
 ONE = "garden-one"
 TWO = "garden-two"
 SECRET = "garden-trial.account"
-PROJECT = "garden-trial.project"
+PER_NAMESPACE = "garden-trial.project"
 
 Served = Mapping[str, Rest]
 
@@ -51,9 +51,9 @@ async def served() -> AsyncIterator[Served]:
         metrics = {"cpus": "30", "memory": "400Gi"}
         await create(served, "cloudprofiles", a_profile())
         await create(served, "quotas", a_quota(name="account", metrics=metrics, days=14))
-        project = a_quota(name="project", scope="project", metrics={"cpu": "10", "gpu": "0"})
-        project["spec"] |= {"machineTypes": ["small"], "warnAtPercent": 70}
-        await create(served, "quotas", project)
+        per_namespace = a_quota(name="project", scope="project", metrics={"cpu": "10", "gpu": "0"})
+        per_namespace["spec"] |= {"machineTypes": ["small"], "warnAtPercent": 70}
+        await create(served, "quotas", per_namespace)
         for namespace in (ONE, TWO):
             binding = a_binding(namespace=namespace, quotas=["account", "project"])
             await create(served, "crosssecretbindings", binding)
@@ -95,11 +95,11 @@ async def test_a_secret_quota_shows_the_total_and_the_own_part(served: Served) -
     }
 
 
-async def test_a_project_quota_shows_nothing_of_other_projects(served: Served) -> None:
+async def test_a_per_namespace_quota_shows_nothing_of_other_namespaces(served: Served) -> None:
     await create_shoot(served, TWO, 5)
     await create_shoot(served, ONE, 3)
 
-    found = await get(served, ONE, PROJECT)
+    found = await get(served, ONE, PER_NAMESPACE)
 
     assert found["spec"]["machineTypes"] == ["small"]
     assert found["spec"]["warnAtPercent"] == 70
@@ -122,7 +122,7 @@ async def test_left_is_never_negative(served: Served) -> None:
     quota["spec"]["metrics"] = {"cpu": "4"}
     await served["quotas"].update(USER, "garden-trial", "project", Decoded(quota), WriteOptions())
 
-    status = (await get(served, ONE, PROJECT))["status"]
+    status = (await get(served, ONE, PER_NAMESPACE))["status"]
 
     assert (status["left"], status["percent"]) == ({"cpu": "0"}, 250)
 
@@ -145,11 +145,11 @@ async def test_a_quota_without_a_binding_here_is_not_found(served: Served) -> No
 
 
 async def test_selectors(served: Served) -> None:
-    both = [f"{ONE}/{SECRET}", f"{ONE}/{PROJECT}"]
+    both = [f"{ONE}/{SECRET}", f"{ONE}/{PER_NAMESPACE}"]
 
     assert await names(served, ONE, a_query()) == both
     assert await names(served, ONE, a_query(fields="spec.scope=secret")) == both[:1]
-    assert await names(served, ONE, a_query(fields=f"metadata.name={PROJECT}")) == both[1:]
+    assert await names(served, ONE, a_query(fields=f"metadata.name={PER_NAMESPACE}")) == both[1:]
     assert await names(served, ONE, a_query(fields=f"metadata.namespace={TWO}")) == []
     assert await names(served, ONE, a_query(labels="team")) == []
     assert await names(served, ONE, a_query(labels="!team")) == both
@@ -178,10 +178,10 @@ async def test_the_version_is_that_of_a_list(served: Served) -> None:
 async def test_its_row_shows_how_much_is_left(served: Served) -> None:
     await create_shoot(served, ONE, 3)
 
-    row = cells(APPLIED_QUOTA, await get(served, ONE, PROJECT), NO_HEADER, now=NOW)
+    row = cells(APPLIED_QUOTA, await get(served, ONE, PER_NAMESPACE), NO_HEADER, now=NOW)
 
     assert row[:7] == [
-        PROJECT, "garden-trial/project", "project", "6/10 CPUs", "cpu: 6/10, gpu: 0/0", "60%", "cpu: 4, gpu: 0",
+        PER_NAMESPACE, "garden-trial/project", "project", "6/10 CPUs", "cpu: 6/10, gpu: 0/0", "60%", "cpu: 4, gpu: 0",
     ]  # fmt: skip
 
 

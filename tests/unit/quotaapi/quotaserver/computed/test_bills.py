@@ -293,10 +293,10 @@ async def test_a_quotas_report_reveals_nothing_of_another_department(world: Worl
     await world.correct("hidden", "shop", "2026-01-30", "-1")
 
     reports = [
-        await world.quota_bill(quota, groupBy=by, project=project, interval=interval)
+        await world.quota_bill(quota, groupBy=by, project=namespace, interval=interval)
         for quota in (RESEARCH, "leads/vision")
         for by in ("namespace", "label:department", "quota")
-        for project in ("", "shop")
+        for namespace in ("", "shop")
         for interval in ("", "day")
     ]
     reports.append(await world.report(RESEARCH))

@@ -80,7 +80,7 @@ async def test_a_new_shoot_that_fits(reviews: Reviews) -> None:
     assert reviews.backend.commits == before
 
 
-async def test_a_refusal_is_that_of_the_write(reviews: Reviews) -> None:
+async def test_a_refusal_is_that_of_the_real_request(reviews: Reviews) -> None:
     with pytest.raises(StatusError) as refused:
         await reviews.have(shoot("new", machines=9))
 

@@ -140,11 +140,11 @@ async def test_a_narrow_right_shows_no_other_quota_and_no_shared_limit(world: Wo
     await start(world, RESEARCH, child, quota("secret", "project", 1))
 
     department = await world.quota_bill("platform/research", groupBy="team", outlook="true")
-    member = await overview(world, within="train")
+    of_team = await overview(world, within="train")
 
     assert gpu_limits(department) == {"leads/vision": "8", "speech": None}
     assert "secret" not in str(department)
-    assert gpu_limits(member) == {"train": "1"}
+    assert gpu_limits(of_team) == {"train": "1"}
 
 
 async def test_the_outlook_adds_up_and_follows_corrections_of_the_previous_month(

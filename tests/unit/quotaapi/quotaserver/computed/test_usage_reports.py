@@ -35,7 +35,7 @@ def names(items: list[Object]) -> list[str]:
     return [f"{item['metadata']['namespace']}/{item['metadata']['name']}" for item in items]
 
 
-async def test_a_project_that_has_left_stays_only_in_the_bill(world: World) -> None:
+async def test_a_namespace_that_has_left_stays_only_in_the_bill(world: World) -> None:
     world.now += timedelta(hours=2)
     await world.delete("shoots", ONE, "shoot")
     await world.delete("crosssecretbindings", ONE, "binding")
@@ -52,7 +52,7 @@ async def test_a_project_that_has_left_stays_only_in_the_bill(world: World) -> N
 
 
 @pytest.mark.parametrize("name", ["a.b", "x" * 253])
-async def test_a_project_finds_its_report_by_the_name_of_the_applied_quota(
+async def test_a_namespace_finds_its_report_by_the_name_of_the_applied_quota(
     world: World, name: str
 ) -> None:
     await world.have(a_quota(name=name), a_binding(name="other", namespace=ONE, quotas=[name]))
@@ -62,7 +62,7 @@ async def test_a_project_finds_its_report_by_the_name_of_the_applied_quota(
     assert (report["quotaRef"]["name"], report["projects"][0]["name"]) == (name, ONE)
 
 
-async def test_a_project_that_has_deleted_everything_still_has_its_budget_spent(
+async def test_a_namespace_that_has_deleted_everything_still_has_its_budget_spent(
     world: World,
 ) -> None:
     quota = a_quota(name="trial", scope="project")
@@ -137,7 +137,7 @@ async def test_pages_have_every_item_once(world: World, limit: int) -> None:
 
 
 @pytest.mark.parametrize("limit", ["1", "500"])
-async def test_objects_and_groups_are_sorted_over_all_projects_and_pages(
+async def test_objects_and_groups_are_sorted_over_all_namespaces_and_pages(
     world: World, limit: str
 ) -> None:
     for name, namespace, cpu, team in (
@@ -187,7 +187,7 @@ async def test_a_page_ends_when_it_has_enough_amounts(
     assert [entry["name"] for entry in report["projects"]] == [ONE, TWO]
 
 
-async def test_a_project_cannot_tell_the_quotas_of_others_from_missing_ones(world: World) -> None:
+async def test_a_namespace_cannot_tell_the_quotas_of_others_from_missing_ones(world: World) -> None:
     for name in ("garden-trial.quota", "garden-trial.missing"):
         with pytest.raises(StatusError, match=f'appliedquotas.* "{name}" not found'):
             await world.report(name, project="garden-stranger")

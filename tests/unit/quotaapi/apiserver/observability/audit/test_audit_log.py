@@ -18,7 +18,8 @@ class Output:
     def __init__(self) -> None:
         self.written = b""
         self.fault: OSError | None = None
-        self.free, self.asked = Signal(), Signal()
+        self.free = Signal()
+        self.asked = Signal()
         self.free.set()
         self.closed = False
 

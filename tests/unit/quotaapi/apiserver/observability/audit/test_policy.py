@@ -33,11 +33,11 @@ def request(
     )  # fmt: skip
 
 
-ANN = UserInfo("ann", ("sponsors", "system:authenticated"))
+ANN = UserInfo("ann", ("admins", "system:authenticated"))
 
 _few = {
     "users": st.frozensets(st.sampled_from(["ann", "ben"]), max_size=2),
-    "groups": st.frozensets(st.sampled_from(["sponsors", "members"]), max_size=2),
+    "groups": st.frozensets(st.sampled_from(["admins", "users"]), max_size=2),
     "verbs": st.frozensets(st.sampled_from(["get", "create"]), max_size=2),
     "namespaces": st.frozensets(st.sampled_from(["dev", ""]), max_size=2),
 }
@@ -55,7 +55,7 @@ _requests = st.builds(
 _users = st.builds(
     UserInfo,
     st.sampled_from(["ann", "cleo"]),
-    st.lists(st.sampled_from(["sponsors", "others"]), max_size=2).map(tuple),
+    st.lists(st.sampled_from(["admins", "others"]), max_size=2).map(tuple),
 )
 
 

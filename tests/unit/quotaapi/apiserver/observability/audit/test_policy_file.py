@@ -25,7 +25,7 @@ omitManagedFields: true
 rules:
 - level: RequestResponse
   users: [ann]
-  userGroups: [sponsors]
+  userGroups: [admins]
   verbs: [create]
   namespaces: [dev]
   resources: [{{group: example.com, resources: [shoots], resourceNames: [one]}}]
@@ -39,7 +39,7 @@ rules:
         Rule(
             Recording(Level.RESPONSE, one({"RequestReceived", "Panic"})),
             one({"ann"}),
-            one({"sponsors"}),
+            one({"admins"}),
             one({"create"}),
             one({"dev"}),
             (GroupResources("example.com", ("shoots",), one({"one"})),),

@@ -86,7 +86,7 @@ def verdict(*states: list[Change], check_limits: bool = True) -> list[LedgerViol
     return found
 
 
-def test_growth_beyond_the_limit_is_reported() -> None:
+def test_an_increase_beyond_the_limit_is_reported() -> None:
     found = verdict(at(1, limit=4, used=2), at(2, limit=4, used=6))
 
     assert [(v.revision, v.what, v.expected, v.found) for v in found] == [
@@ -94,7 +94,7 @@ def test_growth_beyond_the_limit_is_reported() -> None:
     ]
 
 
-def test_growth_is_reported_only_if_requested() -> None:
+def test_an_increase_is_reported_only_if_requested() -> None:
     assert verdict(at(1, limit=4, used=2), at(2, limit=4, used=6), check_limits=False) == []
 
 
@@ -116,7 +116,7 @@ def test_a_shoot_whose_price_rose_above_the_limit_is_not_reported() -> None:
     assert verdict(at(1, limit=4, used=2, machines=2), dearer) == []
 
 
-def test_growth_beside_a_higher_price_must_fit_without_the_repricing() -> None:
+def test_an_increase_beside_a_higher_price_must_fit_without_the_repricing() -> None:
     before = at(1, limit=4, used=2, machines=2)
 
     assert verdict(before, at(2, limit=4, used=3, machines=2, more=2)) == []
@@ -124,7 +124,7 @@ def test_growth_beside_a_higher_price_must_fit_without_the_repricing() -> None:
     assert (found.what, found.found) == ("increase of cpu", "2 to 5")
 
 
-def test_growth_beside_a_lower_price_must_fit_after_the_repricing() -> None:
+def test_an_increase_beside_a_lower_price_must_fit_after_the_repricing() -> None:
     before = at(1, limit=4, used=4, machines=4)
 
     assert verdict(before, at(2, limit=4, used=2, machines=4, more=2)) == []

@@ -146,7 +146,7 @@ async def ask(
     return "" if response["allowed"] else str(response["status"]["message"])
 
 
-async def test_writes_that_do_not_land_hold_room_once_for_each_name_and_in_bounded_number(
+async def test_failed_creates_reserve_quota_once_for_each_name_and_in_bounded_number(
     team, bench
 ) -> None:
     first, second = team.namespaces
@@ -171,7 +171,7 @@ async def test_writes_that_do_not_land_hold_room_once_for_each_name_and_in_bound
     assert 'has no namespace "elsewhere"' in await ask(service, a_pod("web", "elsewhere"))
 
 
-async def test_a_hold_ends_only_while_the_cluster_answers(team, bench) -> None:
+async def test_a_reservation_ends_only_while_the_cluster_answers(team, bench) -> None:
     namespace = team.namespaces[0]
     service, link = await bench.start(reservation_seconds=0.1)
 
@@ -184,7 +184,7 @@ async def test_a_hold_ends_only_while_the_cluster_answers(team, bench) -> None:
     await bench.until_charged(namespace, "pods", [])
 
 
-async def test_a_claim_that_is_seen_only_after_its_object_has_gone_needs_no_hold(
+async def test_a_claim_that_is_seen_only_after_its_object_has_gone_needs_no_reservation(
     team, bench
 ) -> None:
     namespace = team.namespaces[0]

@@ -47,14 +47,15 @@ def veto(cluster: RealCluster, tmp_path: Path) -> Iterator[None]:
 
 @pytest.mark.usefixtures("veto")
 @pytest.mark.parametrize(
-    ("repeats", "real_hold"), [(40, False), pytest.param(1000, True, marks=pytest.mark.slow)]
+    ("repeats", "default_reservation"),
+    [(40, False), pytest.param(1000, True, marks=pytest.mark.slow)],
 )
-async def test_writes_that_never_land_hold_room_once_and_give_it_back(
-    metering: Metering, api: Api, repeats: int, real_hold: bool
+async def test_requests_that_never_succeed_reserve_quota_once_and_release_it(
+    metering: Metering, api: Api, repeats: int, default_reservation: bool
 ) -> None:
     team = metering.team({"pods": "3", "requests.cpu": "1000"})
     (here,) = team.namespaces
-    meters = metering.start(*([] if real_hold else [ENDLESS_RESERVATION]), replicas=2)
+    meters = metering.start(*([] if default_reservation else [ENDLESS_RESERVATION]), replicas=2)
     metering.enforce(team.meter())
     apply = partial(api.request, "PATCH", f"{pods_in(here)}/applied?fieldManager=a", headers=APPLY)
     vetoed = with_metadata(a_pod("vetoed", here, {"cpu": "400"}), labels=VETOED)
@@ -76,16 +77,20 @@ async def test_writes_that_never_land_hold_room_once_and_give_it_back(
     assert await api.used(here, team.name) == {"pods": "3", "requests.cpu": "520"}
     assert "exceeded quota" in (await create_pod(api, a_pod("next", here))).message
 
-    if not real_hold:  # No write is under way, so a short hold is safe from here on.
+    if (
+        not default_reservation
+    ):  # No request is under way, so a short reservation is safe from here on.
         for meter in meters:
             meter.kill9()
         meters[0].arguments[-1] = "--reservation-timeout=1s"
         meters[0].start()
-    await team.until_used(api, {"pods": "2", "requests.cpu": "3"}, 60 if real_hold else 120)
+    await team.until_used(
+        api, {"pods": "2", "requests.cpu": "3"}, 60 if default_reservation else 120
+    )
     assert (await create_pod(api, a_pod("next", here))).status == 201
 
 
-async def test_a_pod_frees_its_room_as_soon_as_it_is_gone_and_no_sooner(
+async def test_a_pod_releases_its_quota_as_soon_as_it_is_gone_and_no_sooner(
     metering: Metering, api: Api
 ) -> None:
     # Unlike `pods`, this metric counts a pod whose grace period is over.

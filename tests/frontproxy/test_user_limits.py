@@ -1,4 +1,4 @@
-"""A project member cannot fill the store, block the writes of others, or hide a deletion from the provisioner."""
+"""An ordinary user cannot fill the store, block the writes of others, or hide a deletion from the provisioner."""
 
 import asyncio
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ from tests.harness.api import path_of
 pytestmark = pytest.mark.integration
 
 MAX_OBJECTS = 3
-MEMBER_BYTES = {"Shoot": 128 * 1024, "QuotaRequest": 32 * 1024, "PrivateSecretBinding": 32 * 1024}
+MAX_USER_BYTES = {"Shoot": 128 * 1024, "QuotaRequest": 32 * 1024, "PrivateSecretBinding": 32 * 1024}
 
 
 @pytest.fixture(scope="module")
@@ -41,8 +41,8 @@ def server(
 
 
 @dataclass
-class Project:
-    """A namespace with a quota and a binding. The user `member` has no rights on subresources."""
+class Tenant:
+    """A namespace with a quota and a binding. The user `developer` has no rights on subresources."""
 
     server: BehindCluster
     namespace: str
@@ -71,14 +71,18 @@ class Project:
         )
 
     async def filled(self, kind: str) -> Object:
-        """Creates an object that a member has padded to the last byte."""
+        """Creates an object that an ordinary user has padded to the last byte."""
         obj = self.new(kind)
-        assert (await self.create("member", obj))[0] == 201
-        _, stored = await self.patch("member", obj, annotated("padding", "x"))
+        assert (await self.create("developer", obj))[0] == 201
+        _, stored = await self.patch("developer", obj, annotated("padding", "x"))
         stored.pop("status", None)
-        room = MEMBER_BYTES[kind] - len(codec.encode(stored))
-        assert (await self.patch("member", obj, annotated("padding", "x" * (room + 2))))[0] == 413
-        assert (await self.patch("member", obj, annotated("padding", "x" * (room + 1))))[0] == 200
+        free_bytes = MAX_USER_BYTES[kind] - len(codec.encode(stored))
+        assert (await self.patch("developer", obj, annotated("padding", "x" * (free_bytes + 2))))[
+            0
+        ] == 413
+        assert (await self.patch("developer", obj, annotated("padding", "x" * (free_bytes + 1))))[
+            0
+        ] == 200
         return obj
 
 
@@ -96,62 +100,60 @@ def padded(obj: Object, size: int) -> Object:
 
 
 def may(spec: Object) -> bool:
-    """Decides a SubjectAccessReview. The user `sponsor` is a member who may also update quotas."""
+    """Decides a SubjectAccessReview. The user `owner` is an ordinary user who may also update quotas."""
     asked = spec["resourceAttributes"]
-    if spec["user"] not in ("member", "sponsor"):
+    if spec["user"] not in ("developer", "owner"):
         return True
     if (asked["verb"], asked["resource"]) == ("update", "quotas"):
-        return bool(spec["user"] == "sponsor")
+        return bool(spec["user"] == "owner")
     return not asked.get("subresource")
 
 
 @pytest.fixture
-async def project(server: BehindCluster, cluster: Cluster, namespace: str) -> Project:
+async def tenant(server: BehindCluster, cluster: Cluster, namespace: str) -> Tenant:
     cluster.secrets.add((namespace, "account"))
     cluster.may = may
-    project = Project(server, namespace)
+    tenant = Tenant(server, namespace)
     for obj in (
         a_profile(name=namespace),
         a_quota(namespace=namespace, scope="project", metrics={"cpu": "100"}),
         a_binding(namespace=namespace, quotas=["quota"], quota_namespace=namespace),
     ):
-        assert (await project.create("operator", obj))[0] == 201
-    return project
+        assert (await tenant.create("operator", obj))[0] == 201
+    return tenant
 
 
-@pytest.mark.parametrize("kind", MEMBER_BYTES)
-async def test_a_member_cannot_store_a_large_object(project: Project, kind: str) -> None:
-    status, body = await project.create("member", padded(project.new(kind), MEMBER_BYTES[kind]))
+@pytest.mark.parametrize("kind", MAX_USER_BYTES)
+async def test_a_user_cannot_store_a_large_object(tenant: Tenant, kind: str) -> None:
+    status, body = await tenant.create("developer", padded(tenant.new(kind), MAX_USER_BYTES[kind]))
 
     assert status == 413
-    assert f"the maximum for non-administrators is {MEMBER_BYTES[kind]}" in body["message"]
+    assert f"the maximum for non-administrators is {MAX_USER_BYTES[kind]}" in body["message"]
 
 
 @pytest.mark.parametrize("kind", ["QuotaRequest", "PrivateSecretBinding"])
-async def test_nobody_can_store_a_megabyte_in_a_small_kind(project: Project, kind: str) -> None:
-    status, body = await project.create("operator", padded(project.new(kind), 1_000_000))
+async def test_nobody_can_store_a_megabyte_in_a_small_kind(tenant: Tenant, kind: str) -> None:
+    status, body = await tenant.create("operator", padded(tenant.new(kind), 1_000_000))
 
     assert status == 413
     assert "the maximum is 262144" in body["message"]
 
 
-@pytest.mark.parametrize("kind", MEMBER_BYTES)
-async def test_members_get_exactly_the_allowed_number_of_objects(
-    project: Project, kind: str
-) -> None:
+@pytest.mark.parametrize("kind", MAX_USER_BYTES)
+async def test_users_get_exactly_the_allowed_number_of_objects(tenant: Tenant, kind: str) -> None:
     answers = await asyncio.gather(
-        *(project.create("member", project.new(kind, f"n{number}")) for number in range(8))
+        *(tenant.create("developer", tenant.new(kind, f"n{number}")) for number in range(8))
     )
 
     refusals = [body["message"] for status, body in answers if status != 201]
     assert len(refusals) == 8 - MAX_OBJECTS
     assert all(f"non-administrators is {MAX_OBJECTS}: delete some" in text for text in refusals)
-    assert (await project.create("operator", project.new(kind)))[0] == 201
+    assert (await tenant.create("operator", tenant.new(kind)))[0] == 201
 
 
-async def test_a_department_admin_cannot_fill_the_store_with_quotas(project: Project) -> None:
-    """Like `member`, a department admin may create quotas but may not update their status."""
-    namespace = project.namespace
+async def test_a_department_admin_cannot_fill_the_store_with_quotas(tenant: Tenant) -> None:
+    """Like `developer`, a department admin may create quotas but may not update their status."""
+    namespace = tenant.namespace
 
     def child(name: str) -> Object:
         return a_quota(
@@ -159,61 +161,61 @@ async def test_a_department_admin_cannot_fill_the_store_with_quotas(project: Pro
         )
 
     large = padded(a_quota(name="large", namespace=namespace), 64 * 1024)
-    assert (await project.create("member", large))[0] == 413
+    assert (await tenant.create("developer", large))[0] == 413
     answers = await asyncio.gather(
-        *(project.create("member", child(f"n{number}")) for number in range(8))
+        *(tenant.create("developer", child(f"n{number}")) for number in range(8))
     )
 
     # The namespace has one quota already.
     assert sorted(status for status, _ in answers) == [201] * 2 + [403] * 6
-    assert (await project.create("operator", large))[0] == 201
+    assert (await tenant.create("operator", large))[0] == 201
 
 
-async def test_a_review_knows_the_allowed_number(project: Project) -> None:
+async def test_a_review_knows_the_allowed_number(tenant: Tenant) -> None:
     for number in range(MAX_OBJECTS):
-        await project.create("member", project.new("Shoot", f"n{number}"))
-    spec = {"shoot": project.new("Shoot")}
+        await tenant.create("developer", tenant.new("Shoot", f"n{number}"))
+    spec = {"shoot": tenant.new("Shoot")}
 
-    _, review = await project.create(
-        "member", an_object("QuotaReview", name="r", namespace=project.namespace, spec=spec)
+    _, review = await tenant.create(
+        "developer", an_object("QuotaReview", name="r", namespace=tenant.namespace, spec=spec)
     )
 
     assert "--max-objects-per-namespace" in review["status"]["reason"]
 
 
-async def test_a_full_request_can_be_denied(project: Project) -> None:
-    request = await project.filled("QuotaRequest")
+async def test_a_full_request_can_be_denied(tenant: Tenant) -> None:
+    request = await tenant.filled("QuotaRequest")
     decision = an_object("QuotaDecision", name="one", decision="Deny", message="x" * 4000)
 
-    status, body = await project.patch("operator", request, decision, "/approval")
+    status, body = await tenant.patch("operator", request, decision, "/approval")
 
     assert (status, body["status"]["phase"]) == (200, "Denied")
 
 
-async def test_a_full_shoot_takes_a_status_a_finalizer_and_an_expiration(project: Project) -> None:
-    shoot = await project.filled("Shoot")
+async def test_a_full_shoot_takes_a_status_a_finalizer_and_an_expiration(tenant: Tenant) -> None:
+    shoot = await tenant.filled("Shoot")
 
     for user, patch, subresource in (
         ("provisioner", {"status": {"log": "x" * 200_000}}, "/status"),
         ("provisioner", {"metadata": {"finalizers": ["gardener"]}}, ""),
         ("operator", annotated(EXPIRATION, "2999-01-01T00:00:00Z"), ""),
-        ("member", annotated("padding", "less"), ""),
-        ("member", annotated("note", "the status is not counted"), ""),
+        ("developer", annotated("padding", "less"), ""),
+        ("developer", annotated("note", "the status is not counted"), ""),
     ):
-        status, body = await project.patch(user, shoot, patch, subresource)
+        status, body = await tenant.patch(user, shoot, patch, subresource)
         assert status == 200, body
 
 
 async def test_only_who_may_update_finalizers_removes_a_protected_one(
-    project: Project, cluster: Cluster
+    tenant: Tenant, cluster: Cluster
 ) -> None:
-    shoot = project.new("Shoot")
+    shoot = tenant.new("Shoot")
     shoot["metadata"]["finalizers"] = ["gardener", "example.com/own"]
-    await project.create("member", shoot)
+    await tenant.create("developer", shoot)
     only_protected, none = ({"metadata": {"finalizers": left}} for left in (["gardener"], None))
 
-    assert (await project.patch("member", shoot, only_protected))[0] == 200
-    status, body = await project.patch("member", shoot, none)
+    assert (await tenant.patch("developer", shoot, only_protected))[0] == 200
+    status, body = await tenant.patch("developer", shoot, none)
     assert status == 403
     assert "this requires the update verb on shoots/finalizers" in body["message"]
     asked = cluster.reviewed[-1]["resourceAttributes"]
@@ -222,54 +224,54 @@ async def test_only_who_may_update_finalizers_removes_a_protected_one(
         "shoots",
         "finalizers",
     )
-    assert (await project.patch("provisioner", shoot, none))[0] == 200
+    assert (await tenant.patch("provisioner", shoot, none))[0] == 200
 
 
-async def test_a_sponsor_of_the_quota_sets_an_expiration_on_a_full_shoot(project: Project) -> None:
-    shoot = await project.filled("Shoot")
+async def test_an_owner_of_the_quota_sets_an_expiration_on_a_full_shoot(tenant: Tenant) -> None:
+    shoot = await tenant.filled("Shoot")
     expiration = annotated(EXPIRATION, "2999-01-01T00:00:00Z")
 
-    assert (await project.patch("member", shoot, expiration))[0] == 413
-    assert (await project.patch("sponsor", shoot, expiration))[0] == 200
+    assert (await tenant.patch("developer", shoot, expiration))[0] == 413
+    assert (await tenant.patch("owner", shoot, expiration))[0] == 200
 
 
-async def test_a_member_cannot_keep_swapping_the_additions_of_others_for_padding(
-    project: Project,
+async def test_a_user_cannot_keep_swapping_the_additions_of_others_for_padding(
+    tenant: Tenant,
 ) -> None:
-    shoot = await project.filled("Shoot")
+    shoot = await tenant.filled("Shoot")
     statuses = []
     for _ in range(3):
-        _, stored = await project.patch("provisioner", shoot, annotated("note", "x" * 20_000))
+        _, stored = await tenant.patch("provisioner", shoot, annotated("note", "x" * 20_000))
         padding = stored["metadata"]["annotations"]["padding"] + "x" * 20_000
         swap = {"metadata": {"annotations": {"note": None, "padding": padding}}}
-        statuses.append((await project.patch("member", shoot, swap))[0])
+        statuses.append((await tenant.patch("developer", shoot, swap))[0])
 
     assert statuses == [200, 413, 413]
-    assert (await project.patch("member", shoot, {}))[0] == 200
-    assert (await project.patch("member", shoot, annotated("padding", None)))[0] == 200
+    assert (await tenant.patch("developer", shoot, {}))[0] == 200
+    assert (await tenant.patch("developer", shoot, annotated("padding", None)))[0] == 200
 
 
-async def test_a_member_cannot_store_thousands_of_labels(project: Project) -> None:
-    shoot = project.new("Shoot")
+async def test_a_user_cannot_store_thousands_of_labels(tenant: Tenant) -> None:
+    shoot = tenant.new("Shoot")
     shoot["metadata"]["labels"] = {f"l{number}": "" for number in range(100)}
-    assert (await project.create("member", shoot))[0] == 201
+    assert (await tenant.create("developer", shoot))[0] == 201
 
-    status, body = await project.patch("member", shoot, {"metadata": {"labels": {"more": ""}}})
+    status, body = await tenant.patch("developer", shoot, {"metadata": {"labels": {"more": ""}}})
 
     assert status == 413
     assert "has 101 labels, but the maximum for non-administrators is 100" in body["message"]
-    assert (await project.patch("operator", shoot, {"metadata": {"labels": {"a": ""}}}))[0] == 200
-    assert (await project.patch("member", shoot, annotated("note", "no more labels")))[0] == 200
+    assert (await tenant.patch("operator", shoot, {"metadata": {"labels": {"a": ""}}}))[0] == 200
+    assert (await tenant.patch("developer", shoot, annotated("note", "no more labels")))[0] == 200
 
 
 @pytest.mark.parametrize("policy", ["Orphan", "Foreground", "Background"])
-async def test_no_other_verb_removes_a_protected_finalizer(project: Project, policy: str) -> None:
-    shoot = project.new("Shoot")
+async def test_no_other_verb_removes_a_protected_finalizer(tenant: Tenant, policy: str) -> None:
+    shoot = tenant.new("Shoot")
     path = f"{path_of(shoot)}/one"
-    ask = partial(project.server.ask, pair=project.server.authorities.users.client("member"))
+    ask = partial(tenant.server.ask, pair=tenant.server.authorities.users.client("developer"))
     apply = partial(
         ask,
-        f"{path}?fieldManager=member",
+        f"{path}?fieldManager=developer",
         method="PATCH",
         headers={"Content-Type": "application/apply-patch+yaml"},
     )
