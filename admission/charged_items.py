@@ -7,9 +7,10 @@ from collections.abc import Mapping
 
 from admission.plugins.created_by import CREATED_BY
 from admission.shoots.lifetimes import expiration_of
+from apis.garden.v1beta1.bill import LABEL_PREFIX
 from apis.garden.v1beta1.quotaclaim import charged_of, running_of, state_of
 from apis.garden.v1beta1.register import SHOOT
-from apis.garden.v1beta1.usagereport import CREATOR, LABEL_PREFIX, WORKLOAD, revealed
+from apis.garden.v1beta1.usagereport import CREATOR, WORKLOAD, revealed
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, ReadOnlyObject

@@ -67,15 +67,15 @@ class LockTable(Generic[Ticket]):
     def try_lock(self, exclusive: Collection[str], shared: Collection[str]) -> bool:
         """Locks either all of the keys or none. The two collections must be disjoint and contain no duplicates."""
         held = self._exclusive
-        shares = self._shared
+        shared_counts = self._shared
         waiting = self._waiting
-        if any(key in held or key in shares or key in waiting for key in exclusive):
+        if any(key in held or key in shared_counts or key in waiting for key in exclusive):
             return False
         if any(key in held or key in waiting for key in shared):
             return False
         held.update(exclusive)
         for key in shared:
-            shares[key] = shares.get(key, 0) + 1
+            shared_counts[key] = shared_counts.get(key, 0) + 1
         return True
 
     def release(

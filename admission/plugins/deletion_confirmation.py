@@ -20,7 +20,7 @@ from apis.meta.values import Object
 CONFIRMS_DELETION: Final = f"{GROUP}/require-deletion-confirmation"
 """The namespace annotation that requires Shoots to be annotated before they are deleted.
 
-It is on the namespace because the cluster's default roles do not let project members change namespaces.
+It is on the namespace because the cluster's default roles do not let team members change namespaces.
 """
 
 EXEMPT = frozenset(

@@ -32,7 +32,7 @@ _BUDGET = {"metrics": {"cost": "1G"}}
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class TeamNamespace:
     """A namespace, and the team and department that it belongs to."""
 
     namespace: str
@@ -68,28 +68,31 @@ class Company:
     def claims(self) -> int:
         return self.namespaces * self.claims_per_namespace
 
-    def members(self) -> Iterator[Member]:
+    def team_namespaces(self) -> Iterator[TeamNamespace]:
         departments = max(1, self.quotas // _QUOTAS_PER_DEPARTMENT)
         teams = self.quotas - departments - 1
         for number in range(self.namespaces):
             team = number * teams // self.namespaces
             department = team * departments // teams
-            yield Member(f"workspace-{number}", f"team-{team}", f"department-{department}")
+            yield TeamNamespace(f"workspace-{number}", f"team-{team}", f"department-{department}")
 
     def manifests(self) -> list[Object]:
         """Returns the Namespace manifests, from which a stand-alone server reads the namespaces' labels."""
-        return [workloads.namespace(member.namespace, member.labels) for member in self.members()]
+        return [
+            workloads.namespace(workspace.namespace, workspace.labels)
+            for workspace in self.team_namespaces()
+        ]
 
     def create_quotas(self, server: Server) -> None:
         """Creates the Meter and the quotas, parents first."""
         everyone = {"matchExpressions": [{"key": "team", "operator": "Exists"}]}
         departments: dict[str, Write] = {}
         teams: dict[str, Write] = {}
-        for member in self.members():
-            _, department, team = member.quotas
-            of_department = {"matchLabels": {"department": member.department}}
-            departments[member.department] = _quota(*department, of_department)
-            teams[member.team] = _quota(*team, {"matchLabels": {"team": member.team}})
+        for workspace in self.team_namespaces():
+            _, department, team = workspace.quotas
+            of_department = {"matchLabels": {"department": workspace.department}}
+            departments[workspace.department] = _quota(*department, of_department)
+            teams[workspace.team] = _quota(*team, {"matchLabels": {"team": workspace.team}})
         first = [pods.METER, _quota(_COMPANY, "", everyone)]
         for writes in (first, departments.values(), teams.values()):
             asyncio.run(clients.send(server, writes, _CONNECTIONS))
@@ -99,10 +102,10 @@ class Company:
         creates: list[Write] = []
         starts: list[Write] = []
         for number in range(self.claims_per_namespace):
-            for member in self.members():
-                path = workloads.claims_in(member.namespace)
+            for workspace in self.team_namespaces():
+                path = workloads.claims_in(workspace.namespace)
                 name = f"web-{number}"
-                creates.append(Write(path, _claim(member.namespace, name)))
+                creates.append(Write(path, _claim(workspace.namespace, name)))
                 starts.append(Write(f"{path}/{name}/status", {"status": {"running": POD}}, "PATCH"))
         asyncio.run(clients.send(server, creates, _CONNECTIONS))
         asyncio.run(clients.send(server, starts, _CONNECTIONS))

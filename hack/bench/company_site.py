@@ -148,7 +148,7 @@ class Site:
 
     def measure_selector_edit(self) -> None:
         """Measures an edit that takes one namespace out of a team's quota, and then undoes it."""
-        namespace = next(self.company.members()).namespace
+        namespace = next(self.company.team_namespaces()).namespace
         excluded = {
             "key": "kubernetes.io/metadata.name",
             "operator": "NotIn",

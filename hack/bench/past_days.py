@@ -17,7 +17,7 @@ from apis.garden.storage_keys import account_index_prefix, day_key
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.types.quantity import nanos_of
 from hack.bench import clients
-from hack.bench.company import POD, Company, Member
+from hack.bench.company import POD, Company, TeamNamespace
 from hack.bench.servers import Etcd
 from hack.bench.workloads import Object
 from storage.etcd import records
@@ -46,7 +46,9 @@ def store(etcd: Etcd, company: Company, uids: Mapping[str, str], today: date, da
 def _records(
     company: Company, uids: Mapping[str, str], dates: list[date]
 ) -> Iterator[tuple[str, bytes]]:
-    owners = {member.namespace: _owners(member, uids) for member in company.members()}
+    owners = {
+        workspace.namespace: _owners(workspace, uids) for workspace in company.team_namespaces()
+    }
     pod_hours = 24 * company.claims_per_namespace
     daily = {metric: nanos_of(amount) * pod_hours for metric, amount in POD.items()}
     for day in dates:
@@ -59,9 +61,9 @@ def _records(
                     yield account_index_prefix(day, quota.name) + namespace, b"{}"
 
 
-def _owners(member: Member, uids: Mapping[str, str]) -> Owners:
-    quotas = tuple(OwningQuota(name, uids[name], parent) for name, parent in member.quotas)
-    return Owners(quotas, member.labels)
+def _owners(workspace: TeamNamespace, uids: Mapping[str, str]) -> Owners:
+    quotas = tuple(OwningQuota(name, uids[name], parent) for name, parent in workspace.quotas)
+    return Owners(quotas, workspace.labels)
 
 
 def _put(key: str, value: bytes) -> Object:

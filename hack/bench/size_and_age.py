@@ -110,14 +110,14 @@ class SizeAndAge:
 
     def _company_reports(self, site: Site, *, has_history: bool) -> dict[str, list[float]]:
         """Measures the company-wide reports. The server is restarted before each one, so that its caches are empty."""
-        *_, last_member = site.company.members()
+        *_, last_workspace = site.company.team_namespaces()
         for _ in range(self._rounds):
             site.restart()
             site.measure_overview()
             site.restart()
             report = site.measure_report(f"{self._end_of_last_month:%Y-%m}")
-            if has_history and last_member.namespace not in report:
-                raise BenchError(f"last month's report lacks {last_member.namespace}")
+            if has_history and last_workspace.namespace not in report:
+                raise BenchError(f"last month's report lacks {last_workspace.namespace}")
         return _take_figures(site)
 
     def _team_reports(self, site: Site) -> dict[str, list[float]]:

@@ -109,7 +109,7 @@ def write_namespaces(directory: Path, namespaces: Iterable[Object]) -> None:
 
 
 @asynccontextmanager
-async def showing_page(
+async def showing_ui(
     listener: socket.socket, admin: AdminAccess, notice: str, example: str
 ) -> AsyncIterator[str]:
     """Serves the web UI for the duration of the `with` block.

@@ -75,7 +75,7 @@ async def read_evictions(asker: Asker, quotas: Iterable[RawAnyQuota]) -> Evictio
 
 def _report_of(quota: RawAnyQuota) -> tuple[QuotaKey, str]:
     if "quotaRef" in quota["spec"]:
-        return quota_of(quota), usage_path(*quota_of(quota), member_of=own_namespace(quota))
+        return quota_of(quota), usage_path(*quota_of(quota), in_namespace=own_namespace(quota))
     return namespace_and_name(quota), usage_path(*namespace_and_name(quota))
 
 

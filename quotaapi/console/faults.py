@@ -38,7 +38,7 @@ _LABELS: Final = {
     "secretRef": "Account",
     "until": "Last day",
 }
-_NAMESPACE_FIELDS: Final = ("project", "metadata.namespace")
+_NAMESPACE_FIELDS: Final = ("bindToNamespace", "metadata.namespace")
 
 
 @dataclass(frozen=True, slots=True)

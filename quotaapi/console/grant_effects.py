@@ -19,7 +19,7 @@ from apis.garden.v1beta1.amounts import (
     parsed_nanos,
     readable,
 )
-from apis.garden.v1beta1.budget import budget_metrics, unit_of
+from apis.garden.v1beta1.budget import budget_metrics, unit_suffix
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
@@ -127,7 +127,7 @@ def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
         )
     for name, amount in sorted(budget.items()):
         if name == COST:
-            parts.append(f"{readable(COST, amount)}{unit_of(COST, currency)} more budget")
+            parts.append(f"{readable(COST, amount)}{unit_suffix(COST, currency)} more budget")
         else:
             parts.append(f"{amount} more {metric_noun(name, budget, 'hours')}")
     if days := terms.get("additionalLifetimeDays"):

@@ -107,7 +107,7 @@ def _report_paths(scope: BillQuery) -> tuple[str, ...]:
     """
     if scope.quota is None:
         return ()
-    for_users = [usage_path(*scope.quota, member_of=scope.namespace)] if scope.namespace else []
+    for_users = [usage_path(*scope.quota, in_namespace=scope.namespace)] if scope.namespace else []
     return usage_path(*scope.quota), *for_users
 
 

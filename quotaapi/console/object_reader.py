@@ -189,7 +189,7 @@ async def _reported(
         if asker.home and parameters["project"] == asker.home:
             # Team members can only read their own namespace's share of a quota's report.
             paths += tuple(
-                usage_path(*namespace_and_name(quota), member_of=asker.home) for quota in quotas
+                usage_path(*namespace_and_name(quota), in_namespace=asker.home) for quota in quotas
             )
     fields = ",".join((f"kind={BY_PLURAL[query.plural].kind}", *query.terms))
     asked = {**parameters, "fieldSelector": fields} | (

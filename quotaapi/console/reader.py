@@ -146,7 +146,9 @@ async def _paths_by_quota(asker: Asker, namespace: str) -> dict[QuotaKey, str] |
     applied = await if_allowed(asker.items("appliedquotas", namespace)) if namespace else None
     if applied is None:
         return None
-    return {quota_of(quota): usage_path(*quota_of(quota), member_of=namespace) for quota in applied}
+    return {
+        quota_of(quota): usage_path(*quota_of(quota), in_namespace=namespace) for quota in applied
+    }
 
 
 async def report_paths(asker: Asker, namespace: str = "") -> tuple[str, ...]:

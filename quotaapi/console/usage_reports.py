@@ -11,14 +11,16 @@ Get = Callable[[str, Mapping[str, str]], Awaitable[Object]]
 """A function that sends a GET request with a path and query parameters, and returns the body. It raises KubeError."""
 
 
-def usage_path(namespace: str, name: str, *, member_of: str = "") -> str:
+def usage_path(namespace: str, name: str, *, in_namespace: str = "") -> str:
     """Returns the API path of a quota's UsageReport.
 
     By default, this is the report for the quota's owner, which covers all of the quota's namespaces. If
-    `member_of` names a namespace, it is the report that the users of that namespace may read.
+    `in_namespace` names a namespace, it is the report that the users of that namespace may read.
     """
-    if member_of:
-        return f"{path_of('appliedquotas', member_of, usage_name(namespace, name))}/{SUBRESOURCE}"
+    if in_namespace:
+        return (
+            f"{path_of('appliedquotas', in_namespace, usage_name(namespace, name))}/{SUBRESOURCE}"
+        )
     return f"{path_of('quotas', namespace, name)}/{SUBRESOURCE}"
 
 

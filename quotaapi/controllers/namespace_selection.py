@@ -249,7 +249,7 @@ class _Selections:
         faults = {key: readiness.too_many_quotas(names) for key, names in crowded.items()}
         faults |= {key: readiness.detached(reason) for key, reason in selectors.detached.items()}
         metering = await self._metered.metering(cached=True)
-        members = self._members(seen)
+        selected = self._selected_namespaces(seen)
         for record in quotas:
             quota = record.object()
             if record.key in faults:
@@ -258,7 +258,7 @@ class _Selections:
                 ready = readiness.PROGRESSING
                 enforced = readiness.NOT_JUDGED
             else:
-                verdict = judge(quota, members.get(record.key, {}), metering)
+                verdict = judge(quota, selected.get(record.key, {}), metering)
                 ready = readiness.APPLIED
                 enforced = verdict._asdict()
             if (change := readiness.ReadinessChange(record.key, quota, ready, enforced)).is_needed:
@@ -267,16 +267,16 @@ class _Selections:
             await asyncio.sleep(0)
         return has_reported
 
-    def _members(self, seen: Mapping[str, _Seen]) -> Mapping[str, Mapping[str, Object]]:
+    def _selected_namespaces(self, seen: Mapping[str, _Seen]) -> Mapping[str, Mapping[str, Object]]:
         """Returns the Namespaces that each quota selects. The result is keyed by the quota's storage key.
         Namespaces that aren't in the cache are left out.
         """
-        members: dict[str, dict[str, Object]] = {}
+        selected: dict[str, dict[str, Object]] = {}
         for name, selection in self._selected.items():
             if (namespace := seen[name].namespace) is not None:
                 for quota in selection.quotas:
-                    members.setdefault(quota.key, {})[name] = namespace
-        return members
+                    selected.setdefault(quota.key, {})[name] = namespace
+        return selected
 
 
 def _is_used(ledger: Record) -> bool:

@@ -34,7 +34,7 @@ from apis.meta.storage.transaction import Committed, Unavailable
 from apis.meta.storage.transactor import Transactor
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.quotaserver.computed.shares import read_share
+from quotaapi.quotaserver.computed.reported_sums import read_share
 from storage.interface import ListOptions, Reader, StorageError
 
 _SAMPLED_BINDINGS = 100

@@ -36,7 +36,7 @@ REQUEST = "/requests/garden-blue/gpus"
 GRANT = "/requests/garden-blue/workshop"
 CLUSTER = "/clusters/garden-blue/staging"
 LOCAL_ADMIN = "operator@garden-trial"
-UNBIND = f"{QUOTA}/unbind?project=garden-blue&kind=CrossSecretBinding&binding=trial"
+UNBIND = f"{QUOTA}/unbind?bindToNamespace=garden-blue&kind=CrossSecretBinding&binding=trial"
 VIEWS = {
     "overview": (ADMIN, "/"),
     "quota": (ADMIN, QUOTA),

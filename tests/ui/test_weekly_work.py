@@ -191,7 +191,7 @@ def test_the_export_has_each_object_once_with_plain_numbers(site, user) -> None:
 
 def test_the_bindings_and_requests_of_a_quota_are_sorted_and_exported(site) -> None:
     page = start(site, LOCAL)
-    page.open("/quotas/lab/share?bindings-sort=-project")
+    page.open("/quotas/lab/share?bindings-sort=-namespace")
 
     def exported(key: str) -> list[dict[str, str]]:
         address = site.url + page.control(f"Export CSV of {key}").attrib["href"]

@@ -102,13 +102,18 @@ PARAMETERS: Final = {
     ),
     "groupBy": (
         "string",
-        f"How to group the rows: `{BY_NAMESPACE}` (the default), `{LABEL_PREFIX}KEY`, `{BY_QUOTA}` or `{BY_TEAM}`. "
-        "A team is a shared quota that no narrower quota divides, or else a single namespace.",
+        f"How to group the rows. `{BY_NAMESPACE}`, the default, returns one row for each namespace. "
+        f"`{LABEL_PREFIX}KEY` returns one row for each value of that namespace label. "
+        f"`{BY_QUOTA}` returns one row for each quota, and these rows can overlap. "
+        f"`{BY_TEAM}` returns one row for each team. Namespaces form a team if the same shared quota "
+        "is the most specific quota for all of them. Any other namespace is a team of its own.",
     ),
     "outlook": (
         "boolean",
-        "Also return the forecast for the current month and the cost of the previous month, in `outlook`. "
-        "The bill must be one sum of the current month, and not by quota.",
+        "Set this to true to add the field `outlook`, which has the forecast for the current month "
+        "and the cost of the previous month. This only works for the current month, so omit `from` "
+        f"and `to`. You can't combine it with `interval={DAY}` or `groupBy={BY_QUOTA}`. If you set "
+        "`metrics`, it must include `cost`.",
     ),
     "interval": (
         "string",

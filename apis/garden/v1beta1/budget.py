@@ -256,10 +256,10 @@ def spending_text(metric: str, amount: str, currency: str = "") -> str:
     """Formats an amount of spending or budget with its unit, such as `500.00 EUR` or `100 hours`."""
     if metric == COST and (nanos := parsed_nanos(amount)) is not None:
         return money_text(nanos, currency)
-    return f"{amount}{unit_of(metric)}"
+    return f"{amount}{unit_suffix(metric)}"
 
 
-def unit_of(metric: str, currency: str = "") -> str:
+def unit_suffix(metric: str, currency: str = "") -> str:
     """Returns the unit to display after a budget amount, with a leading space."""
     return f" {PlainUnit(metric == COST, False, currency).name_over_time}".rstrip()
 

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.budget import unit_of
+from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.period import Period
@@ -88,7 +88,7 @@ class BudgetUse:
             nanos -= nanos % _CENT
         spent = self.unit.quantity(nanos)
         hard = self.unit.quantity(self.hard)
-        return f"{spent}{separator}{hard}{unit_of(self.name, self.currency)}"
+        return f"{spent}{separator}{hard}{unit_suffix(self.name, self.currency)}"
 
     def __str__(self) -> str:
         """Returns text such as `gpu budget 410.5 of 500 hours (82%, runs out at 2026-05-28T10:00:00Z)`."""
@@ -164,7 +164,7 @@ def _cell(obj: Object, now: datetime) -> str | None:
             note = " (overdrawn)" if use.spent > use.hard else " (spent)"
         found.append(f"{use.name}: {use.amounts('/')}{note}")
     declared = sorted(dict_at(obj, "spec", "budget", "metrics").items())
-    return ", ".join(found or (f"{m}: -/{hard}{unit_of(m)}" for m, hard in declared)) or None
+    return ", ".join(found or (f"{m}: -/{hard}{unit_suffix(m)}" for m, hard in declared)) or None
 
 
 BUDGET_COLUMN: Final = Column(

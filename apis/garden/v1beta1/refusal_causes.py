@@ -22,7 +22,7 @@ from typing import Any, ClassVar, Final
 from urllib.parse import quote, unquote
 
 from apis.garden.v1beta1.amounts import shown_amount
-from apis.garden.v1beta1.budget import unit_of
+from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of_limit
 from apis.meta.errors import Cause
@@ -166,7 +166,7 @@ class TooFastForBudget(_QuotaMetric):
         requested, budget = (
             shown_amount(self.metric, nanos, self.format) for nanos in (self.requested, self.budget)
         )
-        budget += unit_of(self.metric, self.currency)
+        budget += unit_suffix(self.metric, self.currency)
         return (
             f"{self.name}={requested} would spend the whole budget of {budget} "
             "within a minute: check the amount and its unit"

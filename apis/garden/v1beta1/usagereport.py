@@ -18,6 +18,7 @@ from apis.garden.v1beta1.bill import (
     BY_TEAM,
     GROUP_SUMMARY,
     GROUPS,
+    LABEL_PREFIX,
     OBJECT_GROUP,
     WITHIN_DOC,
 )
@@ -66,8 +67,7 @@ REFUSALS: Final = "refusals"
 
 WORKLOAD: Final = "workload"
 CREATOR: Final = "creator"
-LABEL_PREFIX: Final = "label:"
-"""The values of the `groupBy` parameter. To group by a label, the label's key is appended to `LABEL_PREFIX`."""
+"""The values of the `groupBy` parameter. As in a bill, `LABEL_PREFIX` followed by a key groups by that label."""
 
 DEFAULT_LIMIT: Final = 500
 MAX_LIMIT: Final = 5000

@@ -28,12 +28,12 @@ def run(arguments: Sequence[str]) -> int:
 async def _serve(options: argparse.Namespace) -> None:
     with temporary.workspace(options.port) as (directory, stop, listener):
         print("Making up two months of history, which takes about ten seconds.", flush=True)
-        await serve_demo(directory, stop, partial(_show_page, listener), port=options.secure_port)
+        await serve_demo(directory, stop, partial(_show_ui, listener), port=options.secure_port)
 
 
-async def _show_page(listener: socket.socket, admin: AdminAccess) -> None:
+async def _show_ui(listener: socket.socket, admin: AdminAccess) -> None:
     """Serves the web UI until cancelled."""
     example = "kubectl quota -n vision-training"
-    async with temporary.showing_page(listener, admin, NOTICE, example) as directions:
+    async with temporary.showing_ui(listener, admin, NOTICE, example) as directions:
         print(f"\n{NOTICE}\n\n{directions}\n\nCtrl-C stops the demo.", flush=True)
         await asyncio.Event().wait()

@@ -142,8 +142,8 @@ async def _show(
         suggested = await _suggest(server, cluster, options) if options.suggest else ""
         notice = f"Observing {name} since {since}. Nothing is limited or changed there."
         notice = " ".join((notice, "The prices are examples.", *left_out, *uncounted))
-        page = temporary.showing_page(listener, admin, notice, "kubectl quota top -A")
-        directions = await stack.enter_async_context(page)
+        web_ui = temporary.showing_ui(listener, admin, notice, "kubectl quota top -A")
+        directions = await stack.enter_async_context(web_ui)
         print(f"{counting.PRICES_TEXT}\n\n{suggested}{directions}")
         print("\nPress Ctrl-C to stop.", flush=True)
         while True:

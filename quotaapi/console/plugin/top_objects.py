@@ -42,7 +42,7 @@ async def read_objects(session: Session, bill: Bill, metric: str, limit: int) ->
 async def _report_path(session: Session, bill: Bill) -> str:
     """Returns the path of a usage report that covers exactly the same objects as the bill, or "" if there is none."""
     if quota := scope_of(bill).quota:
-        return usage_path(*quota, member_of=bill.namespace)
+        return usage_path(*quota, in_namespace=bill.namespace)
     if bill.namespace:
         for applied in (
             cast(
@@ -52,7 +52,7 @@ async def _report_path(session: Session, bill: Bill) -> str:
             or ()
         ):
             if not bindings_of(applied):
-                return usage_path(*quota_of(applied), member_of=bill.namespace)
+                return usage_path(*quota_of(applied), in_namespace=bill.namespace)
     return ""
 
 

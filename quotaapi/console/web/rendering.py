@@ -12,7 +12,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from admission.quota.usage import encode
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
-from apis.garden.v1beta1.budget import unit_of
+from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.common import enforced_condition, some_names
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, canonical_name
@@ -175,7 +175,7 @@ _TEMPLATES: Final = Environment(
 _TEMPLATES.filters.update(
     amounts=amounts_words,
     budgets=lambda quotas, now: tightest_budgets(applied_budgets(quotas, now)),
-    budget_unit=unit_of,
+    budget_unit=unit_suffix,
     canonical_name=canonical_name,
     day=day_text,
     declared_budgets=declared_budgets,

@@ -20,7 +20,7 @@ from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object, valueclass
 from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
-from quotaapi.quotaserver.computed.bill_shares import shares
+from quotaapi.quotaserver.computed.billed_accounts import billed_accounts
 
 _CENT: Final = NANOS // 100
 
@@ -66,18 +66,20 @@ class BillSums:
         """Adds the spending of one date. `days` is keyed by account, and `corrections` is keyed by namespace."""
         row_date = when.isoformat() if self._query.by_day else ""
         total: Amounts = {}
-        for share in shares(self._query, {account: day.owners for account, day in days.items()}):
-            spent = self._wanted(days[share.account].spent)
-            lines = self._wanted_lines(corrections.get(share.account, ()))
+        for billed in billed_accounts(
+            self._query, {account: day.owners for account, day in days.items()}
+        ):
+            spent = self._wanted(days[billed.account].spent)
+            lines = self._wanted_lines(corrections.get(billed.account, ()))
             if not spent and not lines:
                 continue
             _add(total, spent)
             for line in lines:
                 _add(total, line.spent)
-            for name in share.groups:
+            for name in billed.groups:
                 group = self._groups[row_date, name]
                 _add(group.spent, spent)
-                group.labels = share.labels
+                group.labels = billed.labels
                 group.corrections += lines
         if total:
             self._days[when] = total
@@ -169,20 +171,20 @@ class PresentUsage:
         self._total: Usage = {}
         self._groups: defaultdict[str, Usage] = defaultdict(dict)
         self._owners: dict[str, Object] = {}
-        for share in shares(query, owners):
+        for billed in billed_accounts(query, owners):
             # A stored charge also contains adjustments, such as `-cpu`, which are added up like metrics.
-            inside = inside_shoots.get(share.account, {})
+            inside = inside_shoots.get(billed.account, {})
             charge = {
                 name: nanos - inside.get(name, 0)
-                for name, nanos in charges[share.account].items()
+                for name, nanos in charges[billed.account].items()
                 if query.has_metric(name.lstrip("+-")) and nanos > inside.get(name, 0)
             }
             _add(self._total, charge)
-            for name in share.groups:
+            for name in billed.groups:
                 _add(self._groups[name], charge)
                 if query.group_by == BY_NAMESPACE:
-                    quotas = [quota.name for quota in share.quotas]
-                    self._owners[name] = {"quotas": quotas, "labels": dict(share.labels)}
+                    quotas = [quota.name for quota in billed.quotas]
+                    self._owners[name] = {"quotas": quotas, "labels": dict(billed.labels)}
 
     def metrics(self) -> set[str]:
         """Returns all metrics that appear in the rows."""

@@ -37,8 +37,8 @@ from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.computed.bill_outlook import outlook
 from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery, ProposedPrices, invalid
-from quotaapi.quotaserver.computed.bill_shares import visible_quotas
 from quotaapi.quotaserver.computed.bill_sums import BillSums, CorrectionLine, PresentUsage
+from quotaapi.quotaserver.computed.billed_accounts import visible_quotas
 from quotaapi.quotaserver.computed.days_reader import DaysReader
 from quotaapi.quotaserver.computed.inside_shoots import requests_inside_shoots
 from quotaapi.quotaserver.computed.team_limits import TeamLimits, present_teams

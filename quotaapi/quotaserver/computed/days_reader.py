@@ -15,7 +15,7 @@ account, so:
   is stored for each month (`account_index_prefix`), and then reads their keys in the same way.
 
 This module only narrows down the data to read. It may return days that don't belong in the bill, such as the
-days before a quota selected a namespace. `bill_shares.py` decides what is included.
+days before a quota selected a namespace. `billed_accounts.py` decides what is included.
 
 **Only one date is in memory at a time**, however long the range is. Dates that are in the future or are no
 longer retained aren't read at all.
@@ -45,7 +45,7 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
-from quotaapi.quotaserver.computed.bill_shares import is_about_quotas
+from quotaapi.quotaserver.computed.billed_accounts import is_about_quotas
 from quotaapi.quotaserver.computed.ledger_indexes import IDLE_BY_USAGE, LEDGERS_BY_QUOTA
 from storage.interface import Backend, Reader
 from storage.paging import read_pages

@@ -16,11 +16,11 @@ from storage.interface import Reader
 class Descendants:
     """The descendants of the quota `root`, together with their usage.
 
-    The usage covers the namespace `project`, or all namespaces if `project` is empty. `records` contains each
+    The usage covers only `namespace`, or all namespaces if `namespace` is empty. `records` contains each
     descendant once, and never contains `root`, even if the parent references form a cycle.
     """
 
-    def __init__(self, reader: Reader, views: ViewCache, root: Record, project: str) -> None:
+    def __init__(self, reader: Reader, views: ViewCache, root: Record, namespace: str) -> None:
         found: dict[str, Record] = {}
         level = [root]
         for _ in range(1, MAX_DEPTH):
@@ -36,7 +36,7 @@ class Descendants:
         self._namespaces = Counter[str]()
         self._charged: defaultdict[str, Usage] = defaultdict(dict)
         for quota in map(views.quota, self.records):
-            for ledger in selected_ledgers(reader, views, quota, project):
+            for ledger in selected_ledgers(reader, views, quota, namespace):
                 self._namespaces[quota.uid] += 1
                 add(self._charged[quota.uid], without_adjustments(decode(ledger.header.charge)))
 

@@ -22,8 +22,8 @@ from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.metric_names import counts_as, measured
 from apis.meta.values import Object
 from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
-from quotaapi.quotaserver.computed.bill_shares import shares, visible_quotas
 from quotaapi.quotaserver.computed.bill_sums import PresentUsage
+from quotaapi.quotaserver.computed.billed_accounts import billed_accounts, visible_quotas
 from quotaapi.quotaserver.computed.teams import Team, Teams, form_teams, name_of
 from storage.interface import Reader
 
@@ -43,7 +43,7 @@ def present_teams(
     by_uid = {quota.uid: quota for quota in quotas}
     owners = {account: books.owners for account, books in present.items()}
     applying: dict[str, list[QuotaView]] = {
-        share.account.partition("/")[0]: [] for share in shares(query, owners)
+        billed.account.partition("/")[0]: [] for billed in billed_accounts(query, owners)
     }
     for account, recorded in owners.items():
         if (found := applying.get(account.partition("/")[0])) is not None:

@@ -85,15 +85,15 @@ def form_teams(quotas: Mapping[str, Sequence[QuotaView]], *, complete: bool) -> 
         return complete and quota.selects and quota.scope is Scope.SHARED
 
     candidates = {ranks[0].key: ranks[0] for ranks in ranked.values() if ranks}
-    members = {
+    namespaces_by_team = {
         name_of(quota): selected[key]
         for key, quota in candidates.items()
         if is_whole(quota) and all(ranked[name][0].key == key for name in selected[key])
     }
-    of_namespace = {name: team for team, names in members.items() for name in names}
-    members |= {name: [name] for name in quotas if name not in of_namespace}
+    of_namespace = {name: team for team, names in namespaces_by_team.items() for name in names}
+    namespaces_by_team |= {name: [name] for name in quotas if name not in of_namespace}
     teams = {}
-    for name, namespaces in sorted(members.items()):
+    for name, namespaces in sorted(namespaces_by_team.items()):
         applying = ranked[namespaces[0]]
         own = [
             quota

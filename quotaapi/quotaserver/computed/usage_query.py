@@ -30,7 +30,7 @@ class UsageQuery:
     """
 
     now: datetime
-    project: str
+    namespace: str
     bill: ParsedBillQuery | None
     expires_before: datetime | None
     fields: FieldSelector

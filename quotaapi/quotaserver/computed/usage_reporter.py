@@ -57,7 +57,7 @@ from quotaapi.quotaserver.computed.descendants import Descendants
 from quotaapi.quotaserver.computed.ledger_indexes import selected_ledgers
 from quotaapi.quotaserver.computed.object_groups import RankedGroups
 from quotaapi.quotaserver.computed.refusal_reader import RefusalReader
-from quotaapi.quotaserver.computed.shares import reported_sums
+from quotaapi.quotaserver.computed.reported_sums import reported_sums
 from quotaapi.quotaserver.computed.usage_objects import Items, position_of
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
@@ -102,46 +102,46 @@ class UsageReporter:
         return self._dependencies.clock()
 
     async def of_quota(self, namespace: str, name: str, query: UsageQuery) -> Object:
-        """Returns a report on all namespaces that use a quota, or only on `query.project` if that is set."""
+        """Returns a report on all namespaces that use a quota, or only on `query.namespace` if that is set."""
         try:
             quota = await self._reader.get(object_key(QUOTA.plural, namespace, name))
             if quota is None:
                 raise errors.not_found(QUOTA, name)
-            return await self._page(self._users(quota, query.project), query)
+            return await self._page(self._users(quota, query.namespace), query)
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
 
     async def of_applied_quota(self, name: str, query: UsageQuery) -> Object:
-        """Returns a report on the usage of a single namespace, `query.project`.
+        """Returns a report on the usage of a single namespace, `query.namespace`.
 
         If the quota doesn't apply to the namespace, it is reported as not found. That way, the namespace's
         users can't find out which other quotas exist.
         """
         try:
-            key = await self._applied_key(name, query.project)
+            key = await self._applied_key(name, query.namespace)
             if key and (quota := await self._reader.get(key)) is not None:
-                users = self._users(quota, query.project)
-                if users.links or await self._selects(quota, query.project):
+                users = self._users(quota, query.namespace)
+                if users.links or await self._selects(quota, query.namespace):
                     return await self._page(users, query)
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
         raise errors.not_found(APPLIED_QUOTA, name)
 
-    async def _applied_key(self, name: str, project: str) -> str:
+    async def _applied_key(self, name: str, namespace: str) -> str:
         """Converts an AppliedQuota's name to the storage key of its quota.
 
         Returns an empty string if the name doesn't refer to a quota.
         """
-        namespace, _, quota_name = name.partition(".")
-        if not dns1123_label(namespace):
-            return object_key(QUOTA.plural, namespace, quota_name) if quota_name else ""
+        quota_namespace, _, quota_name = name.partition(".")
+        if not dns1123_label(quota_namespace):
+            return object_key(QUOTA.plural, quota_namespace, quota_name) if quota_name else ""
         # A very long name begins with a digest and can't be parsed, so compare it with the names of the
         # namespace's quotas.
-        keys = [quota.key for quota in (await self._resolver.expected(project)).quotas]
-        for ledger in self._cached(namespace_ledgers_prefix(project)):
+        keys = [quota.key for quota in (await self._resolver.expected(namespace)).quotas]
+        for ledger in self._cached(namespace_ledgers_prefix(namespace)):
             keys += (quota.key for quota in self._views.selection(ledger).quotas)
         for plural in BINDING_PLURALS.values():
-            for binding in self._cached(resource_prefix(plural, project)):
+            for binding in self._cached(resource_prefix(plural, namespace)):
                 keys += self._views.binding(binding).quota_keys
         return next((key for key in keys if usage_name(*split_object_key(key)[1:]) == name), "")
 
@@ -150,18 +150,18 @@ class UsageReporter:
             raise Unavailable("the watch cache has not been loaded")
         return records
 
-    async def _selects(self, quota: Record, project: str) -> bool:
+    async def _selects(self, quota: Record, namespace: str) -> bool:
         """Reports whether a quota selects a namespace, even if the namespace's ledger doesn't record that yet."""
-        expected = await self._resolver.expected(project)
+        expected = await self._resolver.expected(namespace)
         return any(selecting.key == quota.key for selecting in expected.quotas)
 
-    def _users(self, record: Record, project: str) -> _Users:
+    def _users(self, record: Record, namespace: str) -> _Users:
         if not self._reader.synced:
             raise Unavailable("the watch cache has not been loaded")
         quota = self._views.quota(record)
         links: dict[str, list[Record]] = {}
         if quota.selects:
-            for ledger in selected_ledgers(self._reader, self._views, quota, project):
+            for ledger in selected_ledgers(self._reader, self._views, quota, namespace):
                 links[namespace_of_ledger(ledger.key)] = [ledger]
         else:
             for plural in BINDING_PLURALS.values():
@@ -169,8 +169,8 @@ class UsageReporter:
                     plural, "quota", f"{quota.namespace}/{quota.name}"
                 ):
                     links.setdefault(split_object_key(binding.key)[1], []).append(binding)
-        if project:
-            links = {project: links[project]} if project in links else {}
+        if namespace:
+            links = {namespace: links[namespace]} if namespace in links else {}
         return _Users(record, quota, links)
 
     async def _page(self, users: _Users, query: UsageQuery) -> Object:
@@ -209,7 +209,7 @@ class UsageReporter:
         if query.refusals is None:
             return {}
         name = f"{quota.namespace}/{quota.name}"
-        asked = replace(query.refusals, namespace=query.project, quota=name, quota_uid=quota.uid)
+        asked = replace(query.refusals, namespace=query.namespace, quota=name, quota_uid=quota.uid)
         page = await self._refusal_reader.page(asked)
         following = {"continue": page.continue_token} if page.continue_token else {}
         return {REFUSALS: list(page.items), **following}
@@ -219,7 +219,7 @@ class UsageReporter:
         if query.bill is None:
             return {}
         name = f"{quota.namespace}/{quota.name}"
-        asked = replace(query.bill, namespace=query.project, quota=name, quota_uid=quota.uid)
+        asked = replace(query.bill, namespace=query.namespace, quota=name, quota_uid=quota.uid)
         page = await self._biller.page(asked)
         if not page.continue_token:
             return {BILL: page.fields}
@@ -269,7 +269,7 @@ class UsageReporter:
             named = facts.fields["spec.quotaRef.namespace"], facts.fields["spec.quotaRef.name"]
             return named == (users.quota.namespace, users.quota.name)
 
-        prefix = resource_prefix(QUOTA_REQUEST.plural, query.project)
+        prefix = resource_prefix(QUOTA_REQUEST.plural, query.namespace)
         page = await self._reader.list(prefix, ListOptions(0, predicate=is_for_quota))
         async for position, record in _in_order(page.records, after):
             yield position, usage_items.request_item(record)
@@ -282,7 +282,7 @@ class UsageReporter:
             yield position, usage_items.binding_item(record)
 
     async def _descendants(self, users: _Users, query: UsageQuery, after: Position) -> Items:
-        descendants = Descendants(self._reader, self._views, users.record, query.project)
+        descendants = Descendants(self._reader, self._views, users.record, query.namespace)
         async for position, record in _in_order(descendants.records, after):
             yield position, descendants.item(record) | self._sums(record, query)
 
@@ -291,32 +291,32 @@ class UsageReporter:
 
     async def _objects(self, users: _Users, query: UsageQuery, after: Position) -> Items:
         # An unsorted page only needs to read namespaces until it is full.
-        projects = sorted(name for name in users.links if query.sort_by or (name,) >= after[:1])
-        for some in [projects] if query.sort_by else ([name] for name in projects):
+        namespaces = sorted(name for name in users.links if query.sort_by or (name,) >= after[:1])
+        for some in [namespaces] if query.sort_by else ([name] for name in namespaces):
             records = await self._charged_in(users, some, query)
             async with aclosing(usage_objects.objects(records, query, after)) as items:
                 async for item in items:
                     yield item
 
     async def _charged_in(
-        self, users: _Users, projects: Iterable[str], query: UsageQuery
+        self, users: _Users, namespaces: Iterable[str], query: UsageQuery
     ) -> list[Record]:
         records: list[Record] = []
-        for project in projects:
-            records += self._charged(users, project, query.fields.exact("kind"))
+        for namespace in namespaces:
+            records += self._charged(users, namespace, query.fields.exact("kind"))
             await asyncio.sleep(0)
         return records
 
-    def _charged(self, users: _Users, project: str, kind: str | None) -> list[Record]:
+    def _charged(self, users: _Users, namespace: str, kind: str | None) -> list[Record]:
         """Returns a namespace's objects that are charged to the quota. If `kind` is None, all kinds are included."""
         found: list[Record] = []
         for plural in CHARGED_KINDS:
             if kind not in (None, BY_PLURAL[plural].kind):
                 continue
             if users.quota.selects:
-                found += self._reader.cached(resource_prefix(plural, project)) or ()
+                found += self._reader.cached(resource_prefix(plural, namespace)) or ()
                 continue
-            for binding in users.links[project]:
+            for binding in users.links[namespace]:
                 path = "/".join(split_object_key(binding.key))
                 found += self._reader.by_index(plural, "binding", path)
         return found

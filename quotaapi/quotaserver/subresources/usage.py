@@ -73,8 +73,10 @@ async def own_usage(
     info = exchange.info
     representation = accepted(exchange.header("Accept"))
     asked = usage_query(query.parse(info.query), reporter.now())
-    if asked.project not in ("", info.namespace):
-        raise invalid("project", asked.project, "the same as the namespace in the URL, or omitted")
+    if asked.namespace not in ("", info.namespace):
+        raise invalid(
+            "project", asked.namespace, "the same as the namespace in the URL, or omitted"
+        )
     if asked.bill is not None:
         raise invalid("include", BILL, "one of the lists. For a namespace's bill, list its bills")
     if asked.refusals is not None:
@@ -82,7 +84,7 @@ async def own_usage(
             "include", REFUSALS, "one of the lists. List the namespace's refusals instead"
         )
     include = {GROUPS, "projects", "objects"}.intersection(asked.include)
-    own = replace(asked, project=info.namespace, include=include)
+    own = replace(asked, namespace=info.namespace, include=include)
     return _respond(exchange, representation, await reporter.of_applied_quota(info.name, own))
 
 
@@ -119,7 +121,7 @@ def usage_query(given: Query, now: datetime) -> UsageQuery:
         raise invalid("groupBy", group_by, "workload, creator or label:KEY")
     return UsageQuery(
         now=now,
-        project=namespace_parameter(given, "project"),
+        namespace=namespace_parameter(given, "project"),
         bill=bill,
         expires_before=_time(given, "expiresBefore"),
         fields=_fields(query.first(given, "fieldSelector")),

@@ -194,7 +194,7 @@ class _Review:
             )
             if only_replaces and not has_budget:
                 self._note_refusal(template, error)
-                return _Price(template.cost(), None)
+                return _Price(template.usage(), None)
             self._verdict.notes.append(
                 f"Not even one of its new {template.plural} would be admitted."
             )
@@ -228,15 +228,15 @@ class _Review:
         try:
             return await self._price(template)
         except Refused:
-            return _Price(template.cost(), None)
+            return _Price(template.usage(), None)
 
     async def _price(self, template: Template) -> _Price:
         """Creates one object from a template in a dry run, and returns its charge. Raises Refused."""
         path = self._path_of(template)
         admitted, charge = await self._dry_run("POST", path, template.obj, query=_DRY_RUN)
         if is_gated(admitted):  # A webhook has added a gate, as Kueue's does.
-            return _Price(template.cost(admitted), None, is_gated=True)
-        return _Price(template.cost(admitted), charge)
+            return _Price(template.usage(admitted), None, is_gated=True)
+        return _Price(template.usage(admitted), charge)
 
     async def _review_sum(self, increase: Usage) -> None:
         """Asks the server whether the total increase for all replicas fits the quotas."""

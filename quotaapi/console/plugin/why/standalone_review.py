@@ -61,7 +61,7 @@ def _charge(template: Template, meter_spec: Object) -> Usage:
     The cost assumes the most expensive node on which the object could run.
     """
     try:
-        usage = template.cost()
+        usage = template.usage()
     # No API server has validated the manifest, so any field may have the wrong type.
     except (ValueError, TypeError, AttributeError, KeyError) as error:
         raise ConsoleError(

@@ -20,7 +20,7 @@ class Template:
     obj: Object
     count: int
 
-    def cost(self, admitted: Object | None = None) -> Usage:
+    def usage(self, admitted: Object | None = None) -> Usage:
         """Returns the quota usage of one object that is created from this template.
 
         Admission plugins can change an object, for example by adding a sidecar. To take that into account,

@@ -186,9 +186,7 @@ def missing_totals(
         account = secret_of(binding)
         namespace = own_namespace(binding)
         for total, _ in usual[account].most_common(1):
-            address = (
-                f"/quotas/{total}/bind?{urlencode({'project': namespace, 'account': account[1]})}"
-            )
+            address = f"/quotas/{total}/bind?{urlencode({'bindToNamespace': namespace, 'account': account[1]})}"
             yield Item(
                 Topic.ENFORCEMENT,
                 Rank.IN_DOUBT,

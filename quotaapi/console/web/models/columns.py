@@ -84,7 +84,10 @@ def charged_columns(
         TableColumn("name", "Name", name),
         TableColumn("type", "Type", lambda row: Cell(row.type), shown=False),
         TableColumn(
-            "project", "Namespace", lambda row: namespace_cell(row.namespace), shown=show_namespace
+            "namespace",
+            "Namespace",
+            lambda row: namespace_cell(row.namespace),
+            shown=show_namespace,
         ),
         TableColumn("owner", "Owner", lambda row: Cell(row.owner)),
         TableColumn("place", "In", lambda row: Cell(row.place), shown=False),

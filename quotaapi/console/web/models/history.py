@@ -12,7 +12,7 @@ from datetime import date, timedelta
 from typing import Final
 
 from apis.garden.v1beta1.amounts import GIBI, PlainUnit, metric_title, rounded_parts
-from apis.garden.v1beta1.budget import unit_of
+from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.bill_values import Amounts, Bill
@@ -220,6 +220,6 @@ def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared:
     periods = [history.first + timedelta(at) for at in starts]
     total = sum(totals.values())
     stacked = shared or len(series) == 1
-    currency = unit_of(COST, history.currency)
+    currency = unit_suffix(COST, history.currency)
     remark = "so far" if history.ongoing else "in part" if len(history.hours) % step else ""
     return Chart(metric, unit > 1, total, step, periods, series, lines, stacked, currency, remark)

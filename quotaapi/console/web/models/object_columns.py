@@ -92,7 +92,7 @@ def request_columns(currency: str) -> Sequence[TableColumn[RawQuotaRequest]]:
 
 
 BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
-    TableColumn("project", "Namespace", lambda binding: namespace_cell(own_namespace(binding))),
+    TableColumn("namespace", "Namespace", lambda binding: namespace_cell(own_namespace(binding))),
     TableColumn("name", "Binding", _binding_name),
     TableColumn("account", "Account", lambda binding: Cell("/".join(secret_of(binding)))),
     _exported("Access ended", "metadata", "deletionTimestamp"),

@@ -102,7 +102,7 @@ async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
         )
         visit.form = {
             "total": "on",
-            "project": visit.query.get("project", ""),
+            "bindToNamespace": visit.query.get("bindToNamespace", ""),
             "secretRef.name": visit.query.get("account")
             or max(usual, key=usual.__getitem__, default=""),
         }
@@ -123,7 +123,7 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
     If the namespace already has bindings for the account, the quota is added to those. Creating another
     binding wouldn't limit anything, because the team could keep using the old ones.
     """
-    target_namespace = name_in(visit.form, "project")
+    target_namespace = name_in(visit.form, "bindToNamespace")
     secret = name_in(visit.form, "secretRef.name")
     namespace, name = namespace_and_name(quota)
     wants_total = visit.form.get("total") and quota["spec"]["scope"] != Scope.SECRET
@@ -166,7 +166,9 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
 
 
 def _confirmation(visit: Visit) -> str:
-    return fingerprint([visit.form.get(name) for name in ("project", "secretRef.name", "total")])
+    return fingerprint(
+        [visit.form.get(name) for name in ("bindToNamespace", "secretRef.name", "total")]
+    )
 
 
 def _effects(binding: Object, quotas: Sequence[RawQuota]) -> Iterator[str]:
@@ -229,7 +231,7 @@ async def end_access(visit: Visit) -> Screen:
 
 async def unbind(visit: Visit) -> Screen:
     namespace, kind, name = (
-        visit.query.get(parameter, "") for parameter in ("project", "kind", "binding")
+        visit.query.get(parameter, "") for parameter in ("bindToNamespace", "kind", "binding")
     )
     quota = visit.namespace, visit.name
     found = [

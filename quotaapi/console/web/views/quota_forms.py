@@ -98,7 +98,7 @@ async def _create(visit: Visit, *, selects: bool) -> Screen:
         ]
         if confirming.goes_ahead(visit, effects):
             created = (await write()).body
-            if form.get("project") or form.get("secretRef.name"):
+            if form.get("bindToNamespace") or form.get("secretRef.name"):
                 return await binding_forms.bind(visit, created)
             done = "selecting" if selector_of(created) is not None else "created"
             raise web.HTTPSeeOther(f"/quotas/{namespace}/{name}?done={done}")

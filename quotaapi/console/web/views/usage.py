@@ -77,7 +77,7 @@ async def quota_detail(visit: Visit) -> Screen:
         objects=_table(visit, "objects", charged, show_namespace=True) if reportable else None,
         bindings=None
         if bindings is None
-        else table("bindings", BINDING_COLUMNS, bindings, visit.query, order="project"),
+        else table("bindings", BINDING_COLUMNS, bindings, visit.query, order="namespace"),
         requests=None if requests is None else listings.table_of_requests(visit, requests),
         may_edit=await visit.may("patch", "quotas", visit.namespace, visit.name),
         may_delete=await visit.may("delete", "quotas", visit.namespace, visit.name),

@@ -38,13 +38,16 @@ async def test_a_server_without_the_api_is_named_as_such() -> None:
     ("error", "expected"),
     [
         (errors.already_exists(QUOTA, "q"), Fault('The name "q" is taken.', "metadata.name")),
-        (errors.namespace_not_found("lab"), Fault('There is no namespace "lab".', "project")),
+        (
+            errors.namespace_not_found("lab"),
+            Fault('There is no namespace "lab".', "bindToNamespace"),
+        ),
     ],
 )
 def test_the_field_of_a_status_is_found_whatever_its_message(error, expected) -> None:
     reworded = error_of(KubeResponse(error.code, error.status() | {"message": "other words"}))
 
-    assert faults(reworded, "", {"metadata.name": "q", "project": "lab"}) == [expected]
+    assert faults(reworded, "", {"metadata.name": "q", "bindToNamespace": "lab"}) == [expected]
 
 
 @pytest.mark.parametrize(

@@ -102,7 +102,7 @@ class Cluster:
             return KubeResponse(201, pod, warnings=(quote({"count/pods": NANOS}),))
         if not self.cpu_price:
             return KubeResponse(201, pod)
-        charge = Template("pods", pod, 1).cost()
+        charge = Template("pods", pod, 1).usage()
         charge["cost"] = charge["requests.cpu"] * self.cpu_price
         question = new_object("QuotaReview", spec={"metrics": encode(charge)})
         status = (await self.create("quotareviews", question))["status"]

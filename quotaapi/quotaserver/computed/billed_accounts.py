@@ -41,7 +41,9 @@ class BilledAccount:
     quotas: Sequence[OwningQuota]
 
 
-def shares(query: ParsedBillQuery, owners: Mapping[str, Owners]) -> Iterator[BilledAccount]:
+def billed_accounts(
+    query: ParsedBillQuery, owners: Mapping[str, Owners]
+) -> Iterator[BilledAccount]:
     """Yields the accounts that a bill includes on one day.
 
     `owners` maps each account to the quotas and billing labels that applied to it on that day.
