@@ -123,7 +123,8 @@ class _Step:
     async def run(self, attributes: Attributes) -> None:
         clock = time.monotonic
         name = ""
-        started = before = clock()
+        started = clock()
+        before = started
         try:
             for name, run, seconds in self._plugins:  # noqa: B007 -- for the refusal
                 await run(attributes)

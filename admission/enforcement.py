@@ -352,7 +352,9 @@ def _exclusion(quota: Object) -> str:
     if (selector := selector_of(quota)) is None:
         return f"kubectl edit {target}"
     term = {"key": _NAME_LABEL, "operator": "NotIn", "values": [_NEVER_METERED]}
-    end, value = ("/-", term) if selector.get("matchExpressions") else ("", [term])
+    has_terms = bool(selector.get("matchExpressions"))
+    end = "/-" if has_terms else ""
+    value = term if has_terms else [term]
     patch = [
         {"op": "add", "path": f"/spec/namespaceSelector/matchExpressions{end}", "value": value}
     ]

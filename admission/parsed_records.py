@@ -37,5 +37,6 @@ class ParsedRecords(Generic[T]):
     def of_record(self, record: Record) -> T:
         entry = self._entries.get(record.body)
         if entry is None:
-            entry = self._entries[record.body] = (len(record.body), self._parse(record.object()))
+            entry = (len(record.body), self._parse(record.object()))
+            self._entries[record.body] = entry
         return entry[1]

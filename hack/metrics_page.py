@@ -12,7 +12,7 @@ from apis.meta.metrics import DECLARED, Declaration
 
 PATH = Path(__file__).parent.parent / "docs/reference/metrics.md"
 
-_HEAD = """\
+_INTRODUCTION = """\
 # Metrics
 
 `/metrics` has these metrics in Prometheus' text format. [The monitoring guide](../tasks/monitoring.md) explains how to scrape
@@ -62,12 +62,14 @@ def page() -> str:
     shared = [metric for metric in declared if not metric.name.startswith("quotaapi_")]
     meter = [metric for metric in declared if metric.name.startswith(METER_PREFIX)]
     own = [metric for metric in declared if metric not in shared + meter]
-    return _HEAD + _KUBERNETES + _table(shared) + _OWN + _table(own) + _METER + _table(meter)
+    return (
+        _INTRODUCTION + _KUBERNETES + _table(shared) + _OWN + _table(own) + _METER + _table(meter)
+    )
 
 
 def _table(metrics: Iterable[Declaration]) -> str:
-    head = "\n| metric | type | labels | stability | meaning |\n| --- | --- | --- | --- | --- |\n"
-    return head + "".join(map(_row, metrics))
+    header = "\n| metric | type | labels | stability | meaning |\n| --- | --- | --- | --- | --- |\n"
+    return header + "".join(map(_row, metrics))
 
 
 def _row(metric: Declaration) -> str:

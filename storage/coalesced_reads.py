@@ -53,12 +53,14 @@ class CoalescedReads(Generic[Answer]):
         return request.outcome
 
     async def _lead(self, request: _SharedRequest[Answer]) -> Answer:
-        ended = request.ended = asyncio.Event()
+        ended = asyncio.Event()
+        request.ended = ended
         try:
             async with self._in_flight:
                 if request is self._next:
                     self._next = _SharedRequest()
-                answer = request.outcome = await self._send(request.keys)
+                answer = await self._send(request.keys)
+                request.outcome = answer
         except Unavailable as error:
             request.outcome = error
             raise

@@ -39,7 +39,7 @@ class LockTable(Generic[Ticket]):
         self._shared: dict[str, int] = {}
         self._waiting: dict[str, deque[Ticket]] = {}
 
-    def hold(self, key: str) -> bool:
+    def try_acquire(self, key: str) -> bool:
         """Locks `key` exclusively if it is free. Returns whether the lock was acquired."""
         if key in self._exclusive or key in self._shared:
             return False
@@ -47,7 +47,7 @@ class LockTable(Generic[Ticket]):
         return True
 
     def wait(self, key: str, ticket: Ticket) -> None:
-        """Adds a waiter to the queue for `key`. Call this only after `hold` has returned False."""
+        """Adds a waiter to the queue for `key`. Call this only after `try_acquire` has returned False."""
         self._waiting.setdefault(key, deque()).append(ticket)
 
     def withdraw(self, key: str, ticket: Ticket) -> bool:
@@ -143,7 +143,7 @@ class Locks:
 
     @asynccontextmanager
     async def lock_object(self, key: str) -> AsyncIterator[None]:
-        if not self.table.hold(key):
+        if not self.table.try_acquire(key):
             await self._wait(key)
         try:
             yield

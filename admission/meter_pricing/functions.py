@@ -108,8 +108,8 @@ def _pod_resources(frame: Frame, spec: dict[str, Any]) -> dict[str, QuantityValu
     if "spec" in spec or "template" in spec:
         raise ValueError(f"{_NEEDS_POD_SPEC}, such as object.spec.template.spec")
     try:
-        for holder in (spec, *(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
-            frame.charge(100 + 60 * sum(map(len, (holder.get("resources") or {}).values())))
+        for owner in (spec, *(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
+            frame.charge(100 + 60 * sum(map(len, (owner.get("resources") or {}).values())))
         frame.charge(len(spec) + 60 * len(spec.get("overhead") or ()))
         usage = pod_resources(with_default_requests(spec), {})
     except (AttributeError, KeyError, TypeError):

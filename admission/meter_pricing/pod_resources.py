@@ -84,18 +84,18 @@ def _as_applied(spec: Object, status: Object) -> Object:
     return {**result, "initContainers": init_containers}
 
 
-def _with_reported_resources(holder: Object, status: Object) -> Object:
+def _with_reported_resources(owner: Object, status: Object) -> Object:
     """Returns a copy of a container or pod spec, with its CPU and memory replaced by the values that its
     status reports.
     """
-    if not holder.get("resources") or not status.get("resources"):
-        return holder
-    resources = dict(holder["resources"])
+    if not owner.get("resources") or not status.get("resources"):
+        return owner
+    resources = dict(owner["resources"])
     for side in ("requests", "limits"):
         reported = status["resources"].get(side) or {}
         if resizable := {name: reported[name] for name in _RESIZABLE if name in reported}:
             resources[side] = (resources.get(side) or {}) | resizable
-    return {**holder, "resources": resources}
+    return {**owner, "resources": resources}
 
 
 def _usage(spec: Object, status: Object, resized: _Resized) -> Usage:
@@ -213,8 +213,8 @@ def _is_resize_infeasible(status: Object, generation: int) -> bool:
     return False
 
 
-def _stated(holder: Object, side: str) -> _Resources:
-    return amounts((holder.get("resources") or {}).get(side))
+def _stated(owner: Object, side: str) -> _Resources:
+    return amounts((owner.get("resources") or {}).get(side))
 
 
 def _add(total: _Resources, more: _Resources) -> None:

@@ -125,7 +125,8 @@ class StorageLimits:
         if not isinstance(limits, CountLimits):
             prefix = resource_prefix(attributes.resource.plural, attributes.namespace)
             limits = CountLimits((), prefix, self._count)
-        limits = attributes.relied_on[COUNT_LIMITS] = replace(limits, ceiling=self._max_objects)
+        limits = replace(limits, ceiling=self._max_objects)
+        attributes.relied_on[COUNT_LIMITS] = limits
         if attributes.dry_run:
             # A QuotaReview is a dry run that never reaches that transaction.
             limits.check(attributes, await self._count(limits.prefix))

@@ -42,7 +42,7 @@ class MatchConditions:
         self._expressions = [Expression(condition["expression"], scope) for condition in conditions]
         self._labels = labels
 
-    async def hold(self, activation: Activation) -> bool:
+    async def all_match(self, activation: Activation) -> bool:
         """Returns whether all conditions are true.
 
         If any condition is false, the result is False, and errors in other conditions are ignored. Otherwise,

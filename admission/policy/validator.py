@@ -92,7 +92,7 @@ class PolicyValidator:
             try:
                 # As in kube-apiserver, `namespaceObject` is null in match conditions.
                 activation = Activation(attributes, self._runtime, params)
-                if not await self._conditions.hold(activation):
+                if not await self._conditions.all_match(activation):
                     return [], {}
             except ExpressionError as error:
                 return [self._failure(0, error, started)], {}

@@ -117,23 +117,23 @@ class LedgerQueues:
                     del self._queues_by_ledger[key]
         return True
 
-    def heads(self) -> list[Waiter]:
+    def first_waiters(self) -> list[Waiter]:
         """Returns the first request in each queue, plus all requests that need a batch of their own, oldest first."""
-        heads = [*self._alone.values(), *(queue[0] for queue in self._queues.values())]
-        return sorted(heads, key=lambda waiter: waiter.sequence)
+        waiters = [*self._alone.values(), *(queue[0] for queue in self._queues.values())]
+        return sorted(waiters, key=lambda waiter: waiter.sequence)
 
-    def is_head(self, waiter: Waiter) -> bool:
+    def is_first(self, waiter: Waiter) -> bool:
         """Returns whether a request is still first in its queue, or is still waiting for a batch of its own."""
         if waiter.change.goes_alone:
             return waiter.sequence in self._alone
         queue = self._queues.get(waiter.required_keys.exclusive)
         return queue is not None and queue[0] is waiter
 
-    def connected(self, head: Waiter) -> list[LedgerSet]:
+    def connected(self, first: Waiter) -> list[LedgerSet]:
         """Returns the queue of the given request, followed by all queues that share a ledger with it,
         directly or transitively.
         """
-        own = head.required_keys.exclusive
+        own = first.required_keys.exclusive
         found = [own]
         seen = {own}
         for queue in found:  # the list grows during the loop

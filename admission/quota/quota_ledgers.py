@@ -42,7 +42,8 @@ class QuotaLedger(SpendingLedger):
     ) -> None:
         if record is None:
             raise InconsistentRecord(f"no quota to charge: {key}")
-        self._view = view = views.quota(record)
+        view = views.quota(record)
+        self._view = view
         super().__init__(
             key, record, total_spending(record.header, view.uid, now_millis), view.uid, now_millis
         )

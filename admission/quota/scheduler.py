@@ -199,65 +199,65 @@ class BatchScheduler:
         self._is_scheduled = False
         instant = asyncio.get_running_loop().time()
         reserved: set[str] = set()
-        for head in self._queues.heads():
+        for first in self._queues.first_waiters():
             if self._running >= self._workers or self._tasks is None:
                 return
-            if not self._queues.is_head(head):
+            if not self._queues.is_first(first):
                 continue
-            keys = head.required_keys.keys
-            if not head.change.goes_alone and not reserved.isdisjoint(keys):
+            keys = first.required_keys.keys
+            if not first.change.goes_alone and not reserved.isdisjoint(keys):
                 continue
-            batch = self._lock_batch(head)
+            batch = self._lock_batch(first)
             if batch is not None:
                 self._running += 1
                 self._tasks.create_task(self._run_batch(batch))
-            elif instant - head.since > STARVING_SECONDS:
+            elif instant - first.since > STARVING_SECONDS:
                 reserved |= keys
-                if head.sequence not in self._starving and _lockable_objects(keys):
-                    task = self._tasks.create_task(self._prevent_starvation(head))
-                    self._starving[head.sequence] = task
+                if first.sequence not in self._starving and _lockable_objects(keys):
+                    task = self._tasks.create_task(self._prevent_starvation(first))
+                    self._starving[first.sequence] = task
 
-    def _lock_batch(self, head: Waiter, held: frozenset[str] = frozenset()) -> Batch | None:
-        if head.change.goes_alone:
-            return self._try([head], held)
-        connected = self._queues.connected(head)
+    def _lock_batch(self, first: Waiter, held: frozenset[str] = frozenset()) -> Batch | None:
+        if first.change.goes_alone:
+            return self._try([first], held)
+        connected = self._queues.connected(first)
         batch = self._try(self._queues.oldest(connected, self._last_batch), held)
         if batch is None and len(connected) > 1:
             batch = self._try(self._queues.oldest(connected[:1], self._last_batch), held)
         return batch
 
-    async def _prevent_starvation(self, head: Waiter) -> None:
+    async def _prevent_starvation(self, first: Waiter) -> None:
         """Runs a batch for a request that has waited too long.
 
         Normally, the scheduler only takes locks that are free. Here it waits in line for the lock of each
         object that the request needs, so that other writers can't keep overtaking the request.
         """
         try:
-            required_keys = head.required_keys
+            required_keys = first.required_keys
             held = _lockable_objects(required_keys.keys)
             async with AsyncExitStack() as locks:
                 for key in held:
                     await locks.enter_async_context(self._transactor.lock_object(key))
-                batch = await self._lock_rest(head, required_keys, frozenset(held))
-                self._starving[head.sequence] = (
+                batch = await self._lock_rest(first, required_keys, frozenset(held))
+                self._starving[first.sequence] = (
                     None  # from here on, shutdown must not cancel this task
                 )
                 if batch is not None:
                     await self._run_batch(batch)
         finally:
-            del self._starving[head.sequence]
+            del self._starving[first.sequence]
 
     async def _lock_rest(
-        self, head: Waiter, required_keys: RequiredKeys, held: frozenset[str]
+        self, first: Waiter, required_keys: RequiredKeys, held: frozenset[str]
     ) -> Batch | None:
         """Waits until the rest of a request's keys can be locked, and returns its batch. `held` are the keys
         that are already locked.
 
         Returns None if the request is no longer queued, or now needs different keys.
         """
-        while head.is_queued and head.required_keys is required_keys:
+        while first.is_queued and first.required_keys is required_keys:
             if self._running < self._workers:
-                batch = self._lock_batch(head, held) or self._try([head], held)
+                batch = self._lock_batch(first, held) or self._try([first], held)
                 if batch is not None:
                     self._running += 1
                     return batch

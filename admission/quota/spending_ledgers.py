@@ -114,8 +114,8 @@ class NamespaceSpendingLedger(SpendingLedger):
         quota: QuotaView | None,
         now_millis: int,
     ) -> None:
-        holder = record or spare
-        header = holder.header if holder is not None else NO_HEADER
+        source = record or spare
+        header = source.header if source is not None else NO_HEADER
         stored = total_spending(header, quota.uid if quota else "", now_millis)
         super().__init__(key, record, stored, quota.uid if quota else stored.uid, now_millis)
         self._spare = spare

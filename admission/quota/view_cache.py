@@ -47,13 +47,15 @@ class ViewCache:
     def binding(self, record: Record) -> BindingView:
         found = self._bindings.get(record.key)
         if found is None or found[0] != record.body:
-            found = self._bindings[record.key] = (record.body, binding_view(record))
+            found = (record.body, binding_view(record))
+            self._bindings[record.key] = found
         return found[1]
 
     def selection(self, ledger: Record) -> Selection:
         found = self._selections.get(ledger.key)
         if found is None or found.body != ledger.body:
-            found = self._selections[ledger.key] = Selection.of_record(ledger)
+            found = Selection.of_record(ledger)
+            self._selections[ledger.key] = found
         return found
 
     def charge_targets(

@@ -139,9 +139,9 @@ def profile_key(shoot: Object) -> str:
 
 def _missing_prices(quota: QuotaView, shoot: Object, types: Set[TypeName]) -> Iterator[str]:
     for field, name in sorted(types)[:MAX_ERRORS]:
-        what, price = (
-            ("machine", MACHINE_PRICE) if field == "machineType" else ("volume", VOLUME_PRICE)
-        )
+        is_machine = field == "machineType"
+        what = "machine" if is_machine else "volume"
+        price = MACHINE_PRICE if is_machine else VOLUME_PRICE
         yield (
             f"quota {quota.namespace}/{quota.name} limits cost, but {what} type {go_quote(name)} "
             f"has no price: choose another type, or ask an administrator to set its {price} in "

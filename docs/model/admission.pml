@@ -60,7 +60,7 @@
 
 /* a request */
 #define IDLE 0
-#define HOLD 1     /* has locked its object, and reads it */
+#define READING 1     /* has locked its object, and reads it */
 #define QUEUED 2
 #define INBATCH 3
 #define DONE 4
@@ -95,7 +95,7 @@ bit grant_seen[NR * NB];  /* by a batch, which writes it back with the balance *
 #define GRANTED(revision) 0
 #define GRANT_SEEN(r, b) 0
 #endif
-#define ROOM(revision) (limit[revision] + GRANTED(revision))
+#define TOTAL_LIMIT(revision) (limit[revision] + GRANTED(revision))
 #define AT(revision, key) mod[(revision) * NK + (key)]
 #define NOW(key) AT(rev, key)
 
@@ -116,7 +116,7 @@ byte seen[NG];
 byte batch[NG];          /* 1 + worker */
 byte decision[NG];
 byte answer[NG];
-bit noroom[NG];            /* ghost: the quota had no room at some moment since the request */
+bit was_full[NG];            /* ghost: the quota was full at some moment since the request */
 byte written[NG];        /* ghost: how often the write was applied */
 
 /* batches */
@@ -199,10 +199,10 @@ inline learn_moved(r, key, revision) {
 	HOLDS(9, newest_is_no_older_than_the_cache)
 }
 
-inline note_room() {
+inline note_if_full() {
 	for (g : 0 .. NG - 1) {
-		noroom[g] = noroom[g] || (state[g] != IDLE && state[g] != DONE && !removes[g]
-			&& (used[rev] + 1 > ROOM(rev) || NOW(BINDING) == 0))
+		was_full[g] = was_full[g] || (state[g] != IDLE && state[g] != DONE && !removes[g]
+			&& (used[rev] + 1 > TOTAL_LIMIT(rev) || NOW(BINDING) == 0))
 	}
 }
 
@@ -223,7 +223,7 @@ inline check_promises() {
 	for (k : 0 .. NO - 1) { n = n + (NOW(k) != 0); at = at + (AT(rev - 1, k) != 0) };
 	promise_1_exact_accounting = used[rev] == n && (NOW(LEDGER) != 0) == (used[rev] || GRANTED(rev));
 	HOLDS(1, promise_1_exact_accounting);
-	promise_2_no_over_admission = n <= at || n <= ROOM(rev);
+	promise_2_no_over_admission = n <= at || n <= TOTAL_LIMIT(rev);
 	HOLDS(2, promise_2_no_over_admission);
 	no_dangling_reference = n == 0 || NOW(BINDING) != 0;
 	HOLDS(4, no_dangling_reference)
@@ -245,7 +245,7 @@ inline tell(g, what) {
 	:: batch[g] && stage[(g / NW) * NB + (batch[g] -> batch[g] - 1 : 0)] == LATE
 	:: else -> batch[g] = 0; decision[g] = 0; seen[g] = 0
 	fi;
-	noroom[g] = 0
+	was_full[g] = 0
 }
 
 /* With the object locked. 404 and 409 are confirmed by a read, whose values are learned. */
@@ -257,7 +257,7 @@ inline look(w) {
 		learn(w / NW, object[w], rev, NOW(object[w]) == 0);
 		if
 		:: NOW(object[w]) == value -> tell(w, FAILURE)
-		:: else -> state[w] = HOLD
+		:: else -> state[w] = READING
 		fi
 	fi
 }
@@ -268,8 +268,8 @@ inline arrive(w, name, is_removal) {
 #ifndef NO_OBJECT_LOCK
 	holder[(w / NW) * NO + name] = 1;
 #endif
-	state[w] = HOLD;
-	note_room()
+	state[w] = READING;
+	note_if_full()
 }
 
 #define MAY_ASK(w, name) (state[w] == IDLE && holder[(w / NW) * NO + name] == 0)
@@ -284,7 +284,7 @@ proctype Waiter(byte w) {
 		:: MAY_ASK(w, 1) -> arrive(w, 1, 0)
 		:: MAY_ASK(w, 1) -> arrive(w, 1, 1)
 #endif
-		:: state[w] == HOLD
+		:: state[w] == READING
 		fi;
 		look(w) }
 #if EXPIRY
@@ -310,7 +310,7 @@ inline end_batch(r, b) {
 	locked[r] = 0
 }
 
-/* Answer the members that have no answer yet. */
+/* Answer the batch's requests that have no answer yet. */
 inline fail_all(r, b, what) {
 	for (REQUESTS_OF(r)) {
 		if
@@ -379,7 +379,7 @@ inline refuse(r, b) {
 	for (REQUESTS_OF(r)) {
 		if
 		:: IN(g, r, b) && state[g] == INBATCH ->
-			refusal_is_true = decision[g] != REFUSE || noroom[g];
+			refusal_is_true = decision[g] != REFUSE || was_full[g];
 			HOLDS(7, refusal_is_true);
 			fault_is_true = decision[g] != FAULT;
 			HOLDS(8, fault_is_true);
@@ -399,7 +399,7 @@ inline hand_back(r, b) {
 			newest(r, object[g]);
 			decision[g] = 0;
 			if
-			:: value != seen[g] -> state[g] = HOLD; batch[g] = 0; seen[g] = 0
+			:: value != seen[g] -> state[g] = READING; batch[g] = 0; seen[g] = 0
 			:: else -> any = true
 			fi
 		:: else
@@ -440,7 +440,7 @@ inline check_refusals(r, b) {
 		if
 		:: IN(g, r, b) && decision[g] == ADMIT -> n = (removes[g] -> n - 1 : n + 1)
 		:: IN(g, r, b) && decision[g] == REFUSE ->
-			noroom[g] = noroom[g] || n + 1 > ROOM(rev) || NOW(BINDING) == 0
+			was_full[g] = was_full[g] || n + 1 > TOTAL_LIMIT(rev) || NOW(BINDING) == 0
 		:: else
 		fi
 	}
@@ -465,7 +465,7 @@ inline apply(r, b) {
 #endif
 	NOW(LEDGER) = (used[rev] || GRANTED(rev) -> rev : 0);
 	check_promises();
-	note_room()
+	note_if_full()
 }
 
 inline answer_all(r, b) {
@@ -480,7 +480,7 @@ inline answer_all(r, b) {
 		if
 		:: IN(g, r, b) && state[g] == INBATCH && decision[g] == ADMIT -> tell(g, SUCCESS)
 		:: IN(g, r, b) && state[g] == INBATCH && decision[g] == REFUSE ->
-			refusal_is_true = noroom[g];
+			refusal_is_true = was_full[g];
 			HOLDS(7, refusal_is_true);
 			tell(g, FAILURE)
 		:: IN(g, r, b) && state[g] == INBATCH && decision[g] == FAULT ->
@@ -627,7 +627,7 @@ end_crash:
 		crashes--;
 		for (REQUESTS_OF(r)) {
 			if
-			:: state[g] == HOLD || state[g] == QUEUED || state[g] == INBATCH ->
+			:: state[g] == READING || state[g] == QUEUED || state[g] == INBATCH ->
 				state[g] = DONE; answer[g] = UNKNOWN;
 				if
 				:: batch[g] && stage[r * NB + batch[g] - 1] == SENT
@@ -654,14 +654,14 @@ proctype Operator() {
 end_operator:
 	do
 	:: atomic { edits > 0 && limit[rev] > 0 ->
-		edits--; next_revision(); limit[rev]--; NOW(QUOTA) = rev; check_promises(); note_room() }
+		edits--; next_revision(); limit[rev]--; NOW(QUOTA) = rev; check_promises(); note_if_full() }
 #if GRANTS
 	:: atomic { edits > 0 ->
 		edits--; next_revision(); granted[rev] = 1 - granted[rev];
-		NOW(LEDGER) = (used[rev] || granted[rev] -> rev : 0); check_promises(); note_room() }
+		NOW(LEDGER) = (used[rev] || granted[rev] -> rev : 0); check_promises(); note_if_full() }
 #endif
 	:: atomic { edits > 0 && NOW(BINDING) && used[rev] == 0 ->
-		edits--; next_revision(); NOW(BINDING) = 0; check_promises(); note_room() }
+		edits--; next_revision(); NOW(BINDING) = 0; check_promises(); note_if_full() }
 	:: edits == 0 -> break
 	od
 }

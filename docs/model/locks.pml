@@ -1,6 +1,6 @@
 /* Locks: deadlock and starvation inside one replica.
  *
- *   hold, release   storage/locks.py `LockTable`: queues; a released key goes to the first waiter
+ *   lock, release   storage/locks.py `LockTable`: queues; a released key goes to the first waiter
  *   try_lock        locks all keys or none, never waits; fails for keys that have waiters
  *   Shoot           a batch of shoots: admission/quota/scheduler.py
  *   Binding         a change of a binding's quotas: holds the binding, then needs keys of higher order
@@ -49,7 +49,7 @@ byte decided;
 hidden byte next;
 
 /* Two steps: request the key, and get it. */
-inline hold(a, k) {
+inline lock(a, k) {
 	atomic {
 		if
 		:: !taken[k] && !shares[k] -> taken[k] = 1; served[a] = 1
@@ -78,7 +78,7 @@ inline unshare(k) {
 
 #define ALL_FREE (SHAREABLE(BINDING) && SHAREABLE(PROFILE) && FREE(ONE) && SHAREABLE(TWO) && FREE(LEDGER))
 
-/* It uses a quota of secret scope, `ONE`, and one of project scope, `TWO`. */
+/* It uses a quota of secret scope, `ONE`, and one of scope `project`, `TWO`. */
 proctype Shoot(byte a) {
 	bit turned;
 	if
@@ -96,8 +96,8 @@ proctype Shoot(byte a) {
 #endif
 		};
 		if
-		:: !turned -> hold(a, BINDING); hold(a, PROFILE); hold(a, ONE); hold(a, TWO)
-		:: else -> hold(a, TWO); hold(a, ONE); hold(a, PROFILE); hold(a, BINDING)
+		:: !turned -> lock(a, BINDING); lock(a, PROFILE); lock(a, ONE); lock(a, TWO)
+		:: else -> lock(a, TWO); lock(a, ONE); lock(a, PROFILE); lock(a, BINDING)
 		fi;
 		atomic { FREE(LEDGER) -> taken[LEDGER] = 1 };
 		atomic { decided++; release(LEDGER); release(TWO); release(ONE); release(PROFILE); release(BINDING) }
@@ -106,13 +106,13 @@ proctype Shoot(byte a) {
 }
 
 proctype Binding(byte a) {
-	hold(a, BINDING);
+	lock(a, BINDING);
 	if
 	:: atomic { FREE(ONE) && SHAREABLE(TWO) && SHAREABLE(LEDGER) ->
 		taken[ONE] = 1; shares[TWO]++; shares[LEDGER]++ };
 		atomic { decided++; unshare(LEDGER); unshare(TWO); release(ONE); release(BINDING) }
 #ifndef NO_ANTI_STARVATION
-	:: hold(a, ONE); hold(a, TWO);
+	:: lock(a, ONE); lock(a, TWO);
 		atomic { SHAREABLE(LEDGER) -> shares[LEDGER]++ };
 		atomic { decided++; unshare(LEDGER); release(TWO); release(ONE); release(BINDING) }
 #endif
@@ -122,7 +122,7 @@ proctype Binding(byte a) {
 proctype Writer(byte a) {
 end_writer:
 	do
-	:: hold(a, ONE); atomic { release(ONE) }
+	:: lock(a, ONE); atomic { release(ONE) }
 	od
 }
 

@@ -3,7 +3,7 @@
  *   Replica   admission/quota/spending.py, spending_ledgers.py, balances.py
  *
  * A replica reads, takes any time from its clock, and commits at any later moment, or never. Its write makes a namespace
- * (`project`) use one unit more or less. With WAITING, a unit may also be a claim that waits: it is charged, and spends only once
+ * (`namespace`) use one unit more or less. With WAITING, a unit may also be a claim that waits: it is charged, and spends only once
  * it has started. `waiting` is the adjustment `-metric` in a ledger. A namespace that uses nothing has no QuotaUsage, so the guard
  * of that key can hold again, and its spending is in a second record. Months only divide the same sum, and are left out.
  * books.pml has the days.
@@ -21,7 +21,7 @@
 #ifndef WAITING
 #define WAITING 0
 #endif
-#define T 2        /* the index of the total; 0 and 1 are the projects */
+#define T 2        /* the index of the total; 0 and 1 are the namespaces */
 
 /* etcd */
 byte rev;
@@ -36,7 +36,7 @@ byte running[2];       /* the objects that run */
 byte ghost[2];         /* running, integrated over the times of the writes */
 byte ghost_at[2];
 
-typedef Pending { bit sent; bit project; byte used; byte waiting; byte running; byte at; byte spent; byte mod; byte idle_mod;
+typedef Pending { bit sent; bit namespace; byte used; byte waiting; byte running; byte at; byte spent; byte mod; byte idle_mod;
 	byte total_used; byte total_waiting; byte total_at; byte total_spent; byte total_mod };
 Pending w[2];
 
@@ -65,17 +65,17 @@ hidden byte moment;
 #ifdef NO_IDLE_GUARD
 #define IDLE_HOLDS(r) true
 #else
-#define IDLE_HOLDS(r) (idle_mod[w[r].project] == w[r].idle_mod)
+#define IDLE_HOLDS(r) (idle_mod[w[r].namespace] == w[r].idle_mod)
 #endif
 
 inline forget(r) {
-	w[r].sent = 0; w[r].project = 0; w[r].used = 0; w[r].at = 0; w[r].spent = 0; w[r].mod = 0; w[r].idle_mod = 0;
+	w[r].sent = 0; w[r].namespace = 0; w[r].used = 0; w[r].at = 0; w[r].spent = 0; w[r].mod = 0; w[r].idle_mod = 0;
 	w[r].waiting = 0; w[r].running = 0; w[r].total_waiting = 0;
 	w[r].total_used = 0; w[r].total_at = 0; w[r].total_spent = 0; w[r].total_mod = 0
 }
 
 inline prepare(r) {
-	p = w[r].project;
+	p = w[r].namespace;
 	moment = NOT_BEFORE(w[r].at, at[p]);
 	if
 	:: TOTAL ->
@@ -94,7 +94,7 @@ inline prepare(r) {
 }
 
 inline commit(r) {
-	p = w[r].project;
+	p = w[r].namespace;
 	time_never_goes_back = w[r].at >= at[p];
 	HOLDS(2, time_never_goes_back);
 	ghost[p] = ghost[p] + running[p] * (w[r].at - ghost_at[p]); ghost_at[p] = w[r].at;
@@ -115,9 +115,9 @@ active [2] proctype Replica() {
 end_replica:
 	do
 	:: atomic { !w[_pid].sent && rev < WRITES ->
-		if :: w[_pid].project = 0 :: w[_pid].project = 1 fi;
-		w[_pid].used = used[w[_pid].project]; w[_pid].waiting = waiting[w[_pid].project];
-		w[_pid].running = running[w[_pid].project];
+		if :: w[_pid].namespace = 0 :: w[_pid].namespace = 1 fi;
+		w[_pid].used = used[w[_pid].namespace]; w[_pid].waiting = waiting[w[_pid].namespace];
+		w[_pid].running = running[w[_pid].namespace];
 		if
 		:: w[_pid].used++; w[_pid].running++
 		:: w[_pid].running > 0 -> w[_pid].used--; w[_pid].running--
@@ -127,7 +127,7 @@ end_replica:
 		fi;
 		do :: w[_pid].at < TIMES - 1 -> w[_pid].at++ :: break od;
 		d_step { prepare(_pid) } }
-	:: d_step { w[_pid].sent && mod[w[_pid].project] == w[_pid].mod && IDLE_HOLDS(_pid) && mod[T] == w[_pid].total_mod ->
+	:: d_step { w[_pid].sent && mod[w[_pid].namespace] == w[_pid].mod && IDLE_HOLDS(_pid) && mod[T] == w[_pid].total_mod ->
 		commit(_pid); forget(_pid) }
 	/* a guard fails, the request is lost, or the replica is killed */
 	:: d_step { w[_pid].sent -> forget(_pid) }

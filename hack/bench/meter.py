@@ -171,7 +171,8 @@ class MeterComparison:
     def _lives(self, contender: _Contender, table: Table) -> None:
         count = self._scale.lives
         contender.cluster.wait_quiet()
-        first = last = contender.cluster.cpu_seconds()
+        first = contender.cluster.cpu_seconds()
+        last = first
         for stage in contender.lives(count):
             before = last
             last = contender.cluster.cpu_seconds()

@@ -24,8 +24,8 @@ class Table:
 
     def markdown(self) -> str:
         others = self._servers[1:] if self._ratios else []
-        head = [self._title, *self._servers, *(f"ratio to {other}" for other in others)]
-        lines = [head, ["---", *["---:"] * (len(head) - 1)]]
+        header = [self._title, *self._servers, *(f"ratio to {other}" for other in others)]
+        lines = [header, ["---", *["---:"] * (len(header) - 1)]]
         for row, values in self._rows.items():
             columns = [values[server] for server in self._servers]
             cells = [_number(median(column)) if column else "" for column in columns]

@@ -140,7 +140,8 @@ async def in_parts(
 
     A record that is larger than `max_bytes` gets a chunk to itself.
     """
-    start = size = 0
+    start = 0
+    size = 0
     for at, record in enumerate(records):
         size += len(record.body)
         if at > start and (at - start >= max_records or size > max_bytes):

@@ -157,7 +157,7 @@ class LeaderElector:
             ]
             try:
                 with _LEADER.track_inprogress():
-                    await self._hold(lease)
+                    await self._keep_lease(lease)
             finally:
                 self._fencing_token = None
                 for task in running:
@@ -171,7 +171,7 @@ class LeaderElector:
                 _log.exception("a controller failed and will be restarted")
             await self._sleep(RESTART_SECONDS)
 
-    async def _hold(self, lease: str) -> None:
+    async def _keep_lease(self, lease: str) -> None:
         """Keeps renewing the lease, and returns when the lease or the leader key is lost."""
         pause_seconds = TTL_SECONDS / 3
         while True:

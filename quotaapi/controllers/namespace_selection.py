@@ -218,7 +218,8 @@ class _Selections:
                     return
             namespace = namespace or await self._namespaces.namespace(name)
             self._compared[name] = namespace
-            wanted = self._selected[name] = selectors.select(name, namespace, stored)
+            wanted = selectors.select(name, namespace, stored)
+            self._selected[name] = wanted
             if namespace is not None and wanted.excess:
                 self._left_out[name] = [q.key for q in selectors.matching(namespace)[MAX_QUOTAS:]]
             if wanted == stored or (stored is None and not wanted.quotas):
@@ -253,7 +254,8 @@ class _Selections:
         for record in quotas:
             quota = record.object()
             if record.key in faults:
-                ready = enforced = faults[record.key]
+                ready = faults[record.key]
+                enforced = ready
             elif record.key in behind and at(ready_condition(quota), "status") != "True":
                 ready = readiness.PROGRESSING
                 enforced = readiness.NOT_JUDGED

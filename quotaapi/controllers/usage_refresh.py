@@ -54,7 +54,8 @@ async def ledger_and_quota(context: ControllerContext, key: str) -> tuple[Record
     If `key` names a QuotaUsage, the decoded quota is the one that the QuotaUsage refers to. Returns None if
     the record or the quota doesn't exist.
     """
-    ledger = quota = await context.get(key)
+    ledger = await context.get(key)
+    quota = ledger
     if ledger is not None and not key.startswith(_QUOTAS):
         quota = await context.get(object_key(QUOTA.plural, *quota_of(ledger.object())))
     if ledger is None or quota is None:

@@ -24,7 +24,7 @@ from quotaapi.https.unauthenticated import UnauthenticatedConnections
 _log = logging.getLogger(__name__)
 
 
-HEAD_SECONDS: Final = 32.0
+HEADER_SECONDS: Final = 32.0
 """How long a client may take to send the request line and headers. kube-apiserver uses the same limit."""
 
 UNREAD_SECONDS: Final = 60.0
@@ -77,13 +77,13 @@ class ServerConnection(web.RequestHandler):
 
     A client is too slow if it:
 
-    * sends nothing at all, or doesn't finish sending a request's headers within HEAD_SECONDS;
+    * sends nothing at all, or doesn't finish sending a request's headers within HEADER_SECONDS;
     * doesn't read its responses, so that the buffers stay full for UNREAD_SECONDS.
 
     Data that isn't valid HTTP gets a Status object in response, like any other error.
     """
 
-    _head_timer: asyncio.TimerHandle | None = None
+    _header_timer: asyncio.TimerHandle | None = None
     _unread_timer: asyncio.TimerHandle | None = None
 
     def __init__(
@@ -110,11 +110,11 @@ class ServerConnection(web.RequestHandler):
         outgoing.set_write_buffer_limits(high=WRITE_BUFFER_BYTES)
         self._max_msg_queue_size = READ_AHEAD
         self._msg_queue_resume_size = 1
-        self._start_head_timer()
+        self._start_header_timer()
         self._unauthenticated.add(self)
 
     def connection_lost(self, exc: BaseException | None) -> None:
-        self._stop_head_timer()
+        self._stop_header_timer()
         self._stop_unread_timer()
         self._unauthenticated.discard(self)
         super().connection_lost(exc)
@@ -128,13 +128,13 @@ class ServerConnection(web.RequestHandler):
         super().resume_writing()
 
     def data_received(self, data: bytes) -> None:
-        heads = self._request_count
+        requests_before = self._request_count
         super().data_received(data)
-        if self._request_count != heads:
-            self._stop_head_timer()
+        if self._request_count != requests_before:
+            self._stop_header_timer()
         elif self._waiter is not None:
             # The connection was idle, and these bytes start a new request without completing its headers.
-            self._start_head_timer()
+            self._start_header_timer()
         self._unauthenticated.received(self, len(data))
 
     async def shutdown(self, timeout: float | None = 15.0) -> None:  # noqa: ASYNC109 -- aiohttp's
@@ -169,14 +169,16 @@ class ServerConnection(web.RequestHandler):
         _log.error("unexpected error outside of the request filters", exc_info=exc)
         return closing_response(errors.internal_error("unexpected server error"))
 
-    def _start_head_timer(self) -> None:
-        if self._head_timer is None:
-            self._head_timer = asyncio.get_running_loop().call_later(HEAD_SECONDS, self.force_close)
+    def _start_header_timer(self) -> None:
+        if self._header_timer is None:
+            self._header_timer = asyncio.get_running_loop().call_later(
+                HEADER_SECONDS, self.force_close
+            )
 
-    def _stop_head_timer(self) -> None:
-        if self._head_timer is not None:
-            self._head_timer.cancel()
-            self._head_timer = None
+    def _stop_header_timer(self) -> None:
+        if self._header_timer is not None:
+            self._header_timer.cancel()
+            self._header_timer = None
 
     def _stop_unread_timer(self) -> None:
         if self._unread_timer is not None:

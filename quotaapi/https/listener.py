@@ -15,7 +15,7 @@ from aiohttp import HttpVersion10, hdrs, web
 from apis.meta import errors, metrics
 from quotaapi.https.addresses import bound_socket
 from quotaapi.https.connection import (
-    HEAD_SECONDS,
+    HEADER_SECONDS,
     Request,
     ServerConnection,
     closing_response,
@@ -79,7 +79,7 @@ class Listener:
         self._unauthenticated = unauthenticated or UnauthenticatedConnections()
         self._port: socket.socket | None = None
         self._handshakes: set[asyncio.Task[None]] = set()
-        """The TLS handshakes in progress, each of which ends within HEAD_SECONDS. `stop` doesn't cancel them,
+        """The TLS handshakes in progress, each of which ends within HEADER_SECONDS. `stop` doesn't cancel them,
         so that a late client gets a 503 rather than a connection reset.
         """
         self._server = web.Server(
@@ -137,7 +137,7 @@ class Listener:
                     self._new_connection,
                     accepted,
                     ssl=self._context,
-                    ssl_handshake_timeout=HEAD_SECONDS,
+                    ssl_handshake_timeout=HEADER_SECONDS,
                 )
         finally:
             self._unauthenticated.discard(handshake)

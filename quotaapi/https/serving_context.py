@@ -12,7 +12,8 @@ class ServingContext:
     """
 
     def __init__(self, first: ssl.SSLContext) -> None:
-        self.context = self.current = first
+        self.context = first
+        self.current = first
         self.context.sni_callback = self._switch
 
     def _switch(self, connection: ssl.SSLObject, _name: str | None, _old: ssl.SSLContext) -> None:

@@ -29,7 +29,7 @@ MAX_PAGE_BYTES: Final = 2 * 1024 * 1024
 The limit is low because JSON such as `[{},{}]` takes up 25 times as much memory once it is decoded.
 """
 
-_GROWTH: Final = 4
+_PAGE_SIZE_FACTOR: Final = 4
 
 
 async def list_all(
@@ -58,7 +58,7 @@ async def list_all(
         if not query["continue"]:
             return items, text_at(response.body, "metadata", "resourceVersion")
         fitting = limit * MAX_PAGE_BYTES // 2 // max(response.size, 1)
-        limit = max(1, min(fitting, limit * _GROWTH, MAX_PAGE_OBJECTS))
+        limit = max(1, min(fitting, limit * _PAGE_SIZE_FACTOR, MAX_PAGE_OBJECTS))
         del response  # Otherwise, two pages would be in memory at once.
 
 

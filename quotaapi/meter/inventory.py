@@ -70,7 +70,8 @@ class Inventory:
         self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot)
         self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot)
         self.labels = spec.get("labels", [])
-        self.pricer = pricer = Pricer(meter, self.shoot)
+        pricer = Pricer(meter, self.shoot)
+        self.pricer = pricer
         self.nodes = Nodes(context.cluster, pricer.prices.keys, self._nodes_changed)
         self.node_prices = NodePrices(self.nodes, pricer)
         self.charges = Charges(self.name, self.node_prices)

@@ -36,7 +36,8 @@ async def scaled(
     old = (await read(cluster, resource, key_of(scale))).obj
     if old is None:
         return None
-    new = parent = codec.deep_copy(old)
+    new = codec.deep_copy(old)
+    parent = new
     for name in parents:
         parent[name] = parent.get(name) or {}
         parent = parent[name]

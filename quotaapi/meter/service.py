@@ -213,7 +213,8 @@ class MeterService:
             self._running.pop(name)[1].cancel()
         new = meters.keys() - self._inventories.keys()
         for name in new:
-            inventory = self._inventories[name] = Inventory(meters[name], self._context)
+            inventory = Inventory(meters[name], self._context)
+            self._inventories[name] = inventory
             runner = MeterRunner(inventory, partial(self._stored_entry, name))
             self._running[name] = runner, tasks.create_task(runner.run())
             _log.info("metering %s with the action %s", name, inventory.action)

@@ -55,7 +55,8 @@ class HiddenStore:
         """Looks up `value` in `index`, and returns the matching records in key order. Builds the index on first use."""
         keys = self._indexes.get(index)
         if keys is None:
-            keys = self._indexes[index] = {}
+            keys = {}
+            self._indexes[index] = keys
             for record in self.under(index.prefix):
                 _add(keys, index, record)
         return [self._records[key] for key in sorted(keys.get(value, ()))]

@@ -82,7 +82,8 @@ class CachedLists:
             page = self._whole.get(prefix)
             if page is None or page.resource_version != version:
                 records = [entry.record for entry in self._cache.entries(prefix)]
-                page = self._whole[prefix] = Page(records, version)
+                page = Page(records, version)
+                self._whole[prefix] = page
             return _count_cached_list(prefix, page, len(page.records))
         entries = self._cache.entries(prefix, start_after)
         limit = options.limit
@@ -125,7 +126,8 @@ class EtcdLists:
         limit = options.limit
         predicate = options.predicate
         found: list[Record] = []
-        fetched = evaluated = 0
+        fetched = 0
+        evaluated = 0
         page_keys = FIRST_PAGE_KEYS
         while True:
             size = page_keys

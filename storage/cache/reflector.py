@@ -245,7 +245,8 @@ class Reflector:
                     applied += len(raw_events)
                     size += sum(len(raw.record.body) for raw in raw_events if raw.record)
                     if applied >= self._settings.slice_events or size >= self._settings.slice_bytes:
-                        applied = size = 0
+                        applied = 0
+                        size = 0
                         await asyncio.sleep(0)
                     # Resetting the timer for every revision would be costly, and must not undo
                     # `force_relist`.

@@ -59,7 +59,8 @@ class Gateway(AioClient):  # type: ignore[misc]  # etcd3-py is untyped
         self.port = parts.port or 2379
         self.api_prefix = "/v3"  # since etcd 3.4
         self.session = session
-        self.timeout = self.token = None
+        self.timeout = None
+        self.token = None
         self.headers: dict[str, str] = {}
         self.user_agent = "quotaapi"
 

@@ -217,7 +217,8 @@ class EtcdStore:
 
     def _event(self, raw: wire.Message, index: int) -> RawEvent:
         kv = raw["kv"]
-        revision = self._last_delivered = wire.number(kv, "mod_revision")
+        revision = wire.number(kv, "mod_revision")
+        self._last_delivered = revision
         if raw.get("type") == "DELETE":
             return RawEvent(self.relative_key(wire.unb64(kv["key"])), None, revision, index)
         record = self._record(kv, is_cached=True)

@@ -209,12 +209,12 @@ class Group:
         """
         operations: list[bytes] = []
         for member in self.members:
-            for head, rest in member.writes:
+            for start, rest in member.writes:
                 if rest is None:
-                    operations.append(head)
+                    operations.append(start)
                 else:
                     write_id = wire.b64(records.write_id(len(operations), txn_id))
-                    operations.append(b'%b%b%b"}}' % (head, write_id, rest))
+                    operations.append(b'%b%b%b"}}' % (start, write_id, rest))
         if self.bumps_epoch:
             value = wire.b64(records.empty(len(operations), txn_id))
             operations.append(b'{"request_put":{"key":"%b","value":"%b"}}' % (epoch_name, value))

@@ -57,7 +57,8 @@ class EtcdWatch:
     ) -> None:
         self._store = store
         self._stream = stream
-        self._after = self._last = after_revision
+        self._after = after_revision
+        self._last = after_revision
         self._is_complete = after_revision <= 0
         """Whether the watch has checked that compaction didn't remove any of the events that it should deliver."""
         self._silence_seconds = progress_seconds

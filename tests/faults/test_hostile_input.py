@@ -28,7 +28,7 @@ from tests.harness.server import GROUP_PATH, ServerProcess
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 
-HEAD_SECONDS = 32
+HEADER_SECONDS = 32
 """The server's timeout for a request's head."""
 BODY_SECONDS = 30
 RSS_MEGABYTES = 700
@@ -165,7 +165,7 @@ async def slow_heads_are_cut_off(server: ServerProcess) -> None:
         group.create_task(trickle(slow_writer, head, 0.5))
         group.create_task(trickle(second_writer, head, 0.5))
 
-        async with asyncio.timeout(HEAD_SECONDS + 10):
+        async with asyncio.timeout(HEADER_SECONDS + 10):
             assert await slow.read() == b""
             assert await silent.read() == b""
             assert b"400" not in await second.read()

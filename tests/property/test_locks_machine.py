@@ -31,7 +31,7 @@ class LocksMachine(RuleBasedStateMachine):
     @rule(key=st.sampled_from(KEYS))
     def hold_or_wait(self, key: str) -> None:
         free = not self._exclusive(key) and not self._shared(key)
-        assert self.table.hold(key) == free
+        assert self.table.try_acquire(key) == free
         if free:
             self.locks.append((frozenset(key), frozenset()))
         else:

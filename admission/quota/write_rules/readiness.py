@@ -93,7 +93,8 @@ def set_conditions(
             "message": state["message"],
         }
 
-    status = quota["status"] = quota.get("status") or {}
+    status = quota.get("status") or {}
+    quota["status"] = status
     status["conditions"] = [
         *(
             other

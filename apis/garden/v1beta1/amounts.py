@@ -192,7 +192,8 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
     if metric == COST:
         return [shown_amount(COST, nanos) for nanos in (limit.nanos, *amounts)]
     binary = (limit.format if limit.nanos else format_of(metric)) == "BinarySI"
-    base, suffixes = (1024, ("", *_BINARY)) if binary else (1000, ("", *_DECIMAL))
+    base = 1024 if binary else 1000
+    suffixes = ("", *(_BINARY if binary else _DECIMAL))
     values = (limit.nanos, *amounts)
     step = 0
     if binary or is_size(metric) or limit.nanos >= PLAIN_BELOW * NANOS:

@@ -114,7 +114,8 @@ def _provider(name: str) -> Struct:
     """Returns the schema for one provider's section of a CloudProfile. On OpenStack, a machine type also
     defines a volume.
     """
-    own, own_aliases = (_OWN_VOLUME, _OWN_VOLUME_ALIASES) if name == "openstack" else ({}, {})
+    own = _OWN_VOLUME if name == "openstack" else {}
+    own_aliases = _OWN_VOLUME_ALIASES if name == "openstack" else {}
     machine_types = ListOf(
         doc="The machine types that the provider offers.",
         items=Struct(

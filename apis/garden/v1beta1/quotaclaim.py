@@ -118,7 +118,8 @@ def _complete_status(claim: Object) -> None:
     """
     # Validation refuses larger maps, and its error message should not point at `charged`.
     if all(len(dict_at(claim, *path)) <= MAX_CLAIMED_METRICS for path in (_ASKED, _OBSERVED)):
-        status = claim["status"] = {**dict_at(claim, "status"), "charged": charged_of(claim)}
+        status = {**dict_at(claim, "status"), "charged": charged_of(claim)}
+        claim["status"] = status
         if _is_of_a_cluster(claim) and _is_inactive(claim, status["charged"]):
             status.pop("running", None)
             status.pop("node", None)

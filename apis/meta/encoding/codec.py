@@ -63,9 +63,9 @@ orjson then fails to encode the result exactly if the value is nested deeper tha
 _INDENTED_DEPTH = 20
 """Values that are nested deeper than this aren't indented, because that could make them 200 times as large."""
 
-_MAX_GROWTH = 4
+_MAX_SIZE_FACTOR = 4
 _SHORT_BYTES = 64 * 1024
-"""Small output is always indented. Above this size, it is only indented if that makes it at most _MAX_GROWTH
+"""Small output is always indented. Above this size, it is only indented if that makes it at most _MAX_SIZE_FACTOR
 times as large.
 """
 
@@ -210,7 +210,7 @@ def encode_yaml(obj: Any) -> bytes:
 
 
 def _has_grown_too_much(text: bytes, obj: Any) -> bool:
-    return len(text) > _SHORT_BYTES and len(text) > _MAX_GROWTH * len(encode(obj))
+    return len(text) > _SHORT_BYTES and len(text) > _MAX_SIZE_FACTOR * len(encode(obj))
 
 
 def json_type(value: Any) -> str:

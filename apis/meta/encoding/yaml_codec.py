@@ -209,7 +209,8 @@ class _Builder:
         encoded = self._encoded.get(anchor)
         if encoded is None:
             try:
-                encoded = self._encoded[anchor] = shrink_to_fit(orjson.dumps(value))
+                encoded = shrink_to_fit(orjson.dumps(value))
+                self._encoded[anchor] = encoded
             except orjson.JSONEncodeError as e:
                 raise too_deep() from e
         self._aliased += len(encoded)

@@ -185,7 +185,8 @@ def _sorted_top(taken: FieldSet) -> FieldSet:
 
 def _without_fields(entry: Entry, *sets: FieldSet) -> Entry | None:
     """Returns the entry without the fields in `sets`, or None if no fields remain."""
-    fields = before = entry["fieldsV1"]
+    fields = entry["fieldsV1"]
+    before = fields
     for excluded in sets:
         if excluded:
             fields = field_set.difference(fields, excluded)

@@ -136,7 +136,7 @@ class _Application:
         elif key == "-":
             parent.append(value)
         else:
-            parent.insert(_index(parent, key, room=1), value)
+            parent.insert(_index(parent, key, extra=1), value)
 
     def _get(self, path: list[str]) -> Any:
         parent, key = self._parent(path)
@@ -196,15 +196,15 @@ def _take(parent: Any, key: str) -> Any:
     return parent.pop(key)
 
 
-def _index(array: list[Any], text: str, *, room: int = 0) -> int:
+def _index(array: list[Any], text: str, *, extra: int = 0) -> int:
     """Parses an array index from a JSON pointer. A negative index counts from the end.
 
-    With `room=1`, the position after the last item is also valid, as it is when inserting.
+    With `extra=1`, the position after the last item is also valid, as it is when inserting.
     """
     digits = text[1:] if text[:1] in ("+", "-") else text
     if not (digits.isascii() and digits.isdigit()):
         raise _FailedError(f"{_shown(text)} is not an array index")
-    size = len(array) + room
+    size = len(array) + extra
     # Longer numbers are out of range, and Python refuses to convert more than 4300 digits.
     index = int(text) if len(digits) < _SHOWN else size
     if not -size <= index < size:

@@ -156,7 +156,8 @@ def _sorted(merged: Items, order: Items, current: Items, key: str) -> Items:
     named.sort(key=lambda item: places[_identity(item, key)])
     others.sort(key=lambda item: before.get(_identity(item, key), len(before)))
     interleaved: Items = []
-    left = right = 0
+    left = 0
+    right = 0
     while left < len(others) and right < len(named):
         one = _identity(others[left], key)
         other = _identity(named[right], key)

@@ -65,7 +65,8 @@ def default_struct(node: Struct) -> Defaulter:
                 continue
             else:
                 is_mutable = type(default) in (dict, list)
-                current = value[name] = deepcopy(default) if is_mutable else default
+                current = deepcopy(default) if is_mutable else default
+                value[name] = current
             if convert is not None:
                 kept = convert(current)
                 if kept is not current:

@@ -44,13 +44,13 @@ it needs no check.
 class NearMiss:
     """An unknown field that is probably a misspelling of the declared field `meant`.
 
-    `name` and `path` identify the unknown field, and `holder` is the object that contains it.
+    `name` and `path` identify the unknown field, and `parent` is the object that contains it.
     """
 
     path: str
     name: str
     meant: str
-    holder: Object
+    parent: Object
 
     def message(self) -> str:
         return f'unknown field "{self.path}" (it is ignored; did you mean "{self.meant}"?)'
@@ -61,8 +61,8 @@ class NearMiss:
         The key doesn't depend on list indexes, so it stays the same when list items move.
         """
         place = re.sub(r"\[\d+\]", "", self.path)
-        named = self.holder.get("name")
-        return place, named if type(named) is str else None, codec.encode(self.holder[self.name])
+        named = self.parent.get("name")
+        return place, named if type(named) is str else None, codec.encode(self.parent[self.name])
 
 
 Finder = Callable[[Any, str, list[NearMiss]], None]

@@ -127,8 +127,8 @@ class Record:
     def json_parts(self) -> tuple[bytes, memoryview]:
         """Returns the same bytes as `json()` in two parts. The second part is a view of `body`, which avoids a copy."""
         at = self.body.index(_METADATA) + len(_METADATA)
-        head = b'%b"resourceVersion":"%d",' % (self.body[:at], self.resource_version)
-        return head, memoryview(self.body)[at:]
+        start = b'%b"resourceVersion":"%d",' % (self.body[:at], self.resource_version)
+        return start, memoryview(self.body)[at:]
 
 
 _METADATA = b'"metadata":{'
@@ -147,6 +147,7 @@ def encode_body(obj: Object) -> bytes:
     because it has a name.
     """
     ordered = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": None, **obj}
-    metadata = ordered["metadata"] = obj["metadata"].copy()
+    metadata = obj["metadata"].copy()
+    ordered["metadata"] = metadata
     metadata.pop("resourceVersion", None)
     return shrink_to_fit(orjson.dumps(ordered))

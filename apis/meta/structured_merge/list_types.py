@@ -227,7 +227,8 @@ def _interleaved(live: Sequence[str], config: Sequence[str]) -> Iterator[str]:
     configured = set(config)
     shared = deque(key for key in config if key in on_both_sides)
     done: set[str] = set()
-    left = right = 0
+    left = 0
+    right = 0
     while left < len(live) or right < len(config):
         if left < len(live) and right < len(config):
             key = live[left]

@@ -141,7 +141,7 @@ class ObjectType:
             owner = self._owners.get(name, self._others)
             if node is None or owner is None:
                 kept[name] = item
-            elif not is_member(node) or _holds_ignored(owner, item):
+            elif not is_member(node) or _contains_ignored(owner, item):
                 kept[name] = owner.remove_items(item, node)
         return kept
 
@@ -176,7 +176,7 @@ class ObjectType:
         return value
 
 
-def _holds_ignored(owner: MergeType, value: Any) -> bool:
+def _contains_ignored(owner: MergeType, value: Any) -> bool:
     """Returns whether an object contains any of `owner.ignored`, the fields that no client may own or remove.
 
     Such an object can't be removed as a whole.

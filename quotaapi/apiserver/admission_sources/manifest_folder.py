@@ -146,7 +146,8 @@ class ManifestFolder:
         self._path = path
         self._source = source
         self._served = served
-        self._seen = self._tried = FolderContent.read(path)
+        self._seen = FolderContent.read(path)
+        self._tried = self._seen
         try:
             self._load(self._seen, self._seen.parse(served))
         except ManifestError as error:

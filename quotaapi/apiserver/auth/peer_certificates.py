@@ -87,7 +87,8 @@ class PeerVerifier:
             return NO_CERTIFICATE
         now = self._clock()
         if verified is None or verified.generation != self._generation or now >= verified.expires:
-            verified = self._verified[connection] = self._verify(connection, now)
+            verified = self._verify(connection, now)
+            self._verified[connection] = verified
         if verified.peer.client is not None:
             _CERTIFICATE_EXPIRATION.observe((verified.expires - now).total_seconds())
         return verified.peer

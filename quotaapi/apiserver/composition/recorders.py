@@ -39,7 +39,8 @@ def build_recorders(
 
     Raises ConfigFileError or OSError if a file can't be used.
     """
-    audit = spans = None
+    audit = None
+    spans = None
     if config.tracing_config_file is not None:
         spans = _build_spans(config.tracing_config_file)
         at_exit.callback(spans.close, _LAST_SECONDS)

@@ -36,7 +36,8 @@ class RecentMaximum:
     def __init__(self, window_seconds: float, instant: float) -> None:
         self._window_seconds = window_seconds
         self._ends = instant + window_seconds
-        self._current = self._previous = 0.0
+        self._current = 0.0
+        self._previous = 0.0
 
     def record(self, instant: float, value: float) -> None:
         if instant >= self._ends:

@@ -105,7 +105,7 @@ class ConfiguredWebhooks:
         if webhook.conditions is None:
             return True
         try:
-            return await webhook.conditions.hold(Activation(attributes, self._runtime))
+            return await webhook.conditions.all_match(Activation(attributes, self._runtime))
         except ExpressionError as error:
             _log.warning(
                 "cannot evaluate the matchConditions of webhook %s: %s", webhook.name, error

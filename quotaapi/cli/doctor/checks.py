@@ -201,8 +201,8 @@ NEED_THE_API: Final = (check_meters, check_deletion_policy, check_quotas)
 """These checks can't find anything while the API is unavailable."""
 
 
-def _selects(holder: ReadOnlyObject, labels: Mapping[str, str]) -> bool:
-    return LabelSelector.of_object(dict_at(holder, "namespaceSelector")).matches(labels)
+def _selects(owner: ReadOnlyObject, labels: Mapping[str, str]) -> bool:
+    return LabelSelector.of_object(dict_at(owner, "namespaceSelector")).matches(labels)
 
 
 def _metered_namespaces(state: ClusterState, meters: Iterable[Object]) -> list[str]:

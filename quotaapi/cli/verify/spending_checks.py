@@ -65,8 +65,8 @@ def check_spending(
     usages = {USAGES + account for account in accounts if "/" in account}
     for ledger in sorted(totals | usages | corrections.keys()):
         keys = keys_of(ledger.removeprefix(USAGES)) if ledger.startswith(USAGES) else (ledger,)
-        olds = _holders(keys, step.before, quota_uids)
-        news = _holders(keys, step.after, quota_uids)
+        olds = _spending_records(keys, step.before, quota_uids)
+        news = _spending_records(keys, step.after, quota_uids)
         for copy in news[1:]:
             findings.add(ledger, "spending", "in one record", f"also in {copy.key}")
         before = read_spending(olds[0]) if olds else None
@@ -82,7 +82,7 @@ def check_spending(
             findings.add(ledger, "spending", "a correction", "none")
 
 
-def _holders(
+def _spending_records(
     keys: Sequence[str], read: Callable[[str], Record | None], quota_uids: Container[str]
 ) -> list[Record]:
     """Reads the records under `keys`, and returns those that contain budget spending.

@@ -149,7 +149,8 @@ class VerifiedState:
         if old is not None:
             self._charge(resource, namespace, old, -1)
         if record is not None:
-            new = self.charged[key] = read_charged(CHARGED_KINDS[resource], record)
+            new = read_charged(CHARGED_KINDS[resource], record)
+            self.charged[key] = new
             self._charge(resource, namespace, new, 1)
             if old is not None and old.body == new.body:
                 repriced = Counter(new.balance.charge)
@@ -198,7 +199,8 @@ class VerifiedState:
         old = self.selections.pop(namespace, frozenset())
         new = frozenset[QuotaIdentity]()
         if record is not None:
-            new = self.selections[namespace] = read_selection(record)
+            new = read_selection(record)
+            self.selections[namespace] = new
         for quota in old - new:
             self._selected[quota].discard(namespace)
             self._touch_quota_in_namespace(quota[0], namespace)
@@ -237,7 +239,8 @@ class VerifiedState:
         old = self.quotas.pop(key, None)
         new = None
         if record is not None:
-            new = self.quotas[key] = read_quota(record)
+            new = read_quota(record)
+            self.quotas[key] = new
         if old is not None:
             self.quota_uids.discard(old.uid)
         if new is not None:
@@ -254,7 +257,8 @@ class VerifiedState:
             self.usages_of[old.quota, namespace].discard(key)
             self._touch_quota_in_namespace(old.quota, namespace)
         if record is not None:
-            new = self.usages[key] = read_usage(record)
+            new = read_usage(record)
+            self.usages[key] = new
             self.usages_of[new.quota, namespace].add(key)
             self._touch_quota_in_namespace(new.quota, namespace)
 

@@ -69,7 +69,8 @@ async def stream(view: ViewFunction, visit: Visit) -> web.StreamResponse:
 
 
 async def _events(view: ViewFunction, visit: Visit) -> AsyncGenerator[tuple[bytes, str], None]:
-    shown = page = ""
+    shown = ""
+    page = ""
     while True:
         started = time.monotonic()
         try:

@@ -40,7 +40,8 @@ class Login(ABC):
 
     def __init__(self, client: KubeClient, origin: str) -> None:
         self.client = client
-        self.address = self._origin = origin
+        self.address = origin
+        self._origin = origin
 
     def admit(self, request: web.Request) -> Visitor:
         """Identifies the user who sent a request, or raises an HTTP response that rejects or redirects the request."""

@@ -128,7 +128,7 @@ async def test_the_guides_commands_free_space_in_an_embedded_etcd(tmp_path: Path
         [
             "set -e",
             example("docs/tasks/etcd.md", "embedded-environment"),
-            example("docs/tasks/etcd.md", "make-room"),
+            example("docs/tasks/etcd.md", "free-space"),
         ]
     )
     data = tmp_path / "quotaapi.data"

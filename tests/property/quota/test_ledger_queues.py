@@ -43,7 +43,7 @@ def test_lanes_are_connected_by_what_is_waiting_and_by_nothing_else(
         left = [waiter for waiter in waiters if waiter.is_queued]
         waiting = {waiter.required_keys.exclusive for waiter in left}
 
-        for head in by_ledger.heads():
+        for head in by_ledger.first_waiters():
             connected = by_ledger.connected(head)
             assert connected[0] == head.required_keys.exclusive
             assert set(connected) == reached_from(head.required_keys.exclusive, waiting)

@@ -93,7 +93,8 @@ def _regex(frame: Frame, pattern: Regex | str) -> Regex:
     if cost > _MAX_PARSING_COST or (cost := cost + _expansion_cost(pattern)) > _MAX_PARSING_COST:
         raise CostLimitExceeded
     frame.charge(cost + _LARGEST_PATTERN_COST)
-    regex = frame.patterns[pattern] = Regex(pattern, _COMPUTED_PATTERN_BYTES)
+    regex = Regex(pattern, _COMPUTED_PATTERN_BYTES)
+    frame.patterns[pattern] = regex
     frame.left += max(_LARGEST_PATTERN_COST - 6 * regex.size, 0)  # Refund the overestimate.
     return regex
 

@@ -105,7 +105,8 @@ def _of_body(given: Any) -> dict[str, Any]:
         raise errors.bad_request("decoded object cannot be converted to DeleteOptions")
     options: dict[str, Any] = {}
     for key, (wanted, go_type) in _TYPES.items():
-        value = options[key] = given.get(key)
+        value = given.get(key)
+        options[key] = value
         if value is not None:
             _check_type(value, wanted, f"DeleteOptions.{key}", go_type)
     options["dryRun"] = _texts(options["dryRun"] or ())

@@ -100,7 +100,8 @@ async def _read(exchange: Exchange) -> bytes:
     offload = exchange.offload
     content = exchange.request.content
     chunks: list[bytes] = []
-    size = counted = 0
+    size = 0
+    counted = 0
     try:
         while chunk := await content.readany():
             size += len(chunk)

@@ -50,12 +50,12 @@ class LongObject:
                 yield await offload.run(size, lambda part: encode(self.make(part)), records)
 
 
-async def stored_parts(head: bytes, records: Sequence[Record]) -> AsyncIterator[Bytes]:
+async def stored_parts(opening: bytes, records: Sequence[Record]) -> AsyncIterator[Bytes]:
     """Yields a list response in chunks, reusing the JSON that is stored in each record.
 
-    `head` is the start of the response, up to and including `"items":[`.
+    `opening` is the start of the response, up to and including `"items":[`.
     """
-    yield head
+    yield opening
     separator = b""
     async for part in in_parts(records, max_bytes=PIECE_BYTES):
         if len(part[0].body) <= PIECE_BYTES:
@@ -85,8 +85,8 @@ async def pretty_parts(obj: LongObject, offload: ThreadOffload) -> AsyncIterator
     if not obj.records:
         yield codec.encode_pretty(obj.around)
         return
-    head = codec.encode_pretty(obj.rest()).removesuffix(b"}\n").rstrip()
-    separator = b'%b,\n  "%b": [\n' % (head, obj.long.encode())
+    opening = codec.encode_pretty(obj.rest()).removesuffix(b"}\n").rstrip()
+    separator = b'%b,\n  "%b": [\n' % (opening, obj.long.encode())
     async for items in obj.encoded(offload, codec.encode_pretty):
         lines = items.removeprefix(b"[").removesuffix(b"]\n").strip(b"\n")
         # Indent by one more level. Strings contain no raw newlines, so every line can be indented.

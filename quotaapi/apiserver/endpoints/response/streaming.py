@@ -50,12 +50,12 @@ async def write(response: web.StreamResponse, parts: Sequence[Bytes]) -> None:
     piece = bytearray()
     for part in parts:
         rest = memoryview(part)
-        while len(rest) > (room := PIECE_BYTES - len(piece)):
-            piece += rest[:room]
+        while len(rest) > (free := PIECE_BYTES - len(piece)):
+            piece += rest[:free]
             await response.write(piece)
             await asyncio.sleep(0)  # `write` doesn't yield to other tasks if the client keeps up.
             piece = bytearray()
-            rest = rest[room:]
+            rest = rest[free:]
         piece += rest
     await response.write(piece)
 

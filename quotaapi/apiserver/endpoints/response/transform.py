@@ -245,7 +245,7 @@ async def list_response(
     check_shape(representation, is_list=True)
     if _is_stored(exchange, representation):
         return await respond.stream(
-            exchange, stored_parts(_list_head(resource, found), found.records)
+            exchange, stored_parts(_list_start(resource, found), found.records)
         )
     shaped = _shaped(exchange, resource, found, representation)
     offload = exchange.offload
@@ -255,7 +255,7 @@ async def list_response(
     return await respond.stream(exchange, parts(shaped, offload))
 
 
-def _list_head(resource: Resource, found: Page) -> bytes:
+def _list_start(resource: Resource, found: Page) -> bytes:
     metadata = codec.encode({"continue": "", **_list_metadata(found)})
     return b'{"kind":"%b","apiVersion":"%b","metadata":%b,"items":[' % (
         resource.list_kind.encode(),

@@ -65,21 +65,21 @@ class Body:
 class EventWithBodies:
     """An audit event that includes a request or response body.
 
-    Encoding the bodies can be slow, so it is left to the audit log's thread. `head` is the rest of the event,
-    already encoded.
+    Encoding the bodies can be slow, so it is left to the audit log's thread. `encoded` is the rest of the event,
+    as JSON.
     """
 
-    head: bytes
+    encoded: bytes
     bodies: Mapping[str, Body]
     omit_managed_fields: bool = False
 
     def __len__(self) -> int:
         """Returns the approximate size of the encoded event, in bytes."""
-        return len(self.head) + sum(len(body.data) for body in self.bodies.values())
+        return len(self.encoded) + sum(len(body.data) for body in self.bodies.values())
 
     def line(self) -> bytes:
         """Encodes the event, which may take milliseconds."""
-        parts = [self.head.removesuffix(_END)]
+        parts = [self.encoded.removesuffix(_END)]
         for field, body in self.bodies.items():
             data = body.json(omit_managed_fields=self.omit_managed_fields)
             parts.append(b',"%b":%b' % (field.encode(), data))

@@ -62,13 +62,16 @@ class AuditLog:
         monotonic: Callable[[], float] = time.monotonic,
         max_queued_bytes: int = MAX_QUEUED_BYTES,
     ) -> None:
-        self.events = self.dropped = self.failed = 0
+        self.events = 0
+        self.dropped = 0
+        self.failed = 0
         self._output = output
         self._monotonic = monotonic
         self._max_queued_bytes = max_queued_bytes
         self._queue: deque[Event] = deque()
         # Each of these counters is updated by only one thread, so they need no lock.
-        self._added_bytes = self._removed_bytes = 0
+        self._added_bytes = 0
+        self._removed_bytes = 0
         self._closed = Signal()
         self._thread = Thread(target=self._run, name="audit log", daemon=True)
         self._reported = 0

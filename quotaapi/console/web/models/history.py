@@ -137,7 +137,8 @@ class Chart:
         if self.metric == COST:
             last = self.remark and f" (the last {period} is incomplete)"
             return f"Cost per {period}{last} · {self.text(self.total)}{self.currency} in total"
-        unit, hours = (" in GiB", "GiB hours") if self.is_size else ("", "hours")
+        unit = " in GiB" if self.is_size else ""
+        hours = "GiB hours" if self.is_size else "hours"
         total = self.text(round(self.total) if self.total >= 10 else self.total)
         return f"{metric_title(self.metric)}{unit}, average per {period} · {total} {hours} in total"
 

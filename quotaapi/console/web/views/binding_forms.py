@@ -66,6 +66,7 @@ class OwnedAccounts:
 
 
 async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
+    """Reads the cloud accounts whose Secrets are in `namespace`, along with their bindings and total quotas."""
     bindings = await if_allowed(reader.listed_bindings(visit)) or ()
     bindings = [binding for binding in bindings if secret_of(binding)[0] == namespace]
     quotas: list[RawQuota] = []
@@ -230,6 +231,7 @@ async def end_access(visit: Visit) -> Screen:
 
 
 async def unbind(visit: Visit) -> Screen:
+    """Shows the form that removes a quota from a binding, and removes the quota once the user confirms."""
     namespace, kind, name = (
         visit.query.get(parameter, "") for parameter in ("bindToNamespace", "kind", "binding")
     )

@@ -58,6 +58,7 @@ class Comparison:
 
 
 async def detail(visit: Visit) -> Screen:
+    """Shows one Gardener cluster, with its workers, its quotas and the objects that run inside it."""
     namespace = visit.namespace
     name = visit.name
     applied = (await reader.quotas_of_namespace(visit, namespace)).applied
@@ -140,6 +141,7 @@ def _text(metric: str, nanos: int, currency: str) -> str:
 
 
 async def extend(visit: Visit) -> Screen:
+    """Shows the form that postpones a cluster's expiration, and stores the new date when the form is submitted."""
     here = visit.namespace, visit.name
     await visit.require("patch", "shoots", *here)
     shoot = await visit.named("shoots")

@@ -46,6 +46,7 @@ Only the most similar types are tried, and only for the first few worker groups.
 
 
 async def cluster(visit: Visit) -> Screen:
+    """Shows the form that checks whether a Gardener cluster would fit within a namespace's quotas."""
     await visit.require("create", "quotareviews", visit.namespace)
     visit.form = _DEFAULTS | visit.form
     offers = await pickers.offers(visit)
@@ -89,6 +90,7 @@ async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dic
 
 
 async def plain_amounts(visit: Visit) -> Screen:
+    """Shows the form that checks whether given amounts, such as 2 GPUs, would fit within a namespace's quotas."""
     await visit.require("create", "quotareviews", visit.namespace)
     applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", visit.namespace))
     bindings = await if_allowed(reader.listed_bindings(visit, visit.namespace)) or ()

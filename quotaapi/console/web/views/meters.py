@@ -31,11 +31,13 @@ from quotaapi.kube.errors import Invalid
 
 
 async def index(visit: Visit) -> Screen:
+    """Shows the list of Meters."""
     meters = await visit.items("meters")
     return Screen("meters", meters=meters, may_edit=await visit.may("patch", "meters"))
 
 
 async def detail(visit: Visit) -> Screen:
+    """Shows one Meter."""
     return Screen(
         "meter",
         meter=await visit.named("meters"),
@@ -44,6 +46,7 @@ async def detail(visit: Visit) -> Screen:
 
 
 async def prices(visit: Visit) -> Screen:
+    """Shows the form for editing a Meter's prices, with an estimate of the resulting cost, and saves the changes."""
     await visit.require("patch", "meters", name=visit.name)
     meter = cast("RawMeter", await visit.named("meters"))
     effects = None

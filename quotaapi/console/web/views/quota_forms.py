@@ -59,9 +59,8 @@ async def create(visit: Visit) -> Screen:
         parents = {"/".join(key) for quota in quotas if (key := parent_of(quota))}
         parents = parents or set(map("/".join, await reader.divisible_quotas(visit)))
         is_department_admin = len(parents) == 1 and not await visit.may("update", "quotas")
-        parent = visit.form[PARENT] = visit.query.get(
-            "parent", min(parents) if is_department_admin else ""
-        )
+        parent = visit.query.get("parent", min(parents) if is_department_admin else "")
+        visit.form[PARENT] = parent
         siblings = (quota for quota in quotas if "/".join(parent_of(quota) or ()) == parent)
         usual = Counter(map(own_namespace, siblings))
         visit.form["metadata.namespace"] = max(usual, key=usual.__getitem__, default="")
@@ -106,6 +105,7 @@ async def _create(visit: Visit, *, selects: bool) -> Screen:
 
 
 async def edit(visit: Visit) -> Screen:
+    """Shows the form for editing a quota, and previews or saves the changes when the form is submitted."""
     await visit.require("patch", "quotas", visit.namespace, visit.name)
     quota = cast("RawQuota", await visit.named("quotas"))
     effects = None

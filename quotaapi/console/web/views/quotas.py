@@ -31,6 +31,7 @@ offers all of them.
 
 
 async def index(visit: Visit) -> Screen:
+    """Shows the list of quotas that the user manages."""
     quotas = await reader.own_quotas(visit)
     return Screen(
         "quotas",
@@ -71,6 +72,7 @@ async def shown(visit: Visit, tree: Tree) -> tuple[Tree, bool]:
 
 
 async def may_divide(visit: Visit, quota: RawQuota) -> bool:
+    """Returns whether the user may create child quotas under `quota`."""
     is_divisible = quota["spec"]["scope"] == Scope.SHARED
     return is_divisible and await visit.may("divide", "quotas", *namespace_and_name(quota))
 

@@ -34,6 +34,10 @@ _HALF: Final = "Half"
 
 
 async def index(visit: Visit) -> Screen:
+    """Shows the list of quota requests.
+
+    If the user can't list all requests and hasn't chosen a namespace yet, they are asked to choose one first.
+    """
     if not (visit.home or await visit.may("list", "quotarequests")):
         return await start.choose(visit)
     return Screen(
@@ -42,6 +46,7 @@ async def index(visit: Visit) -> Screen:
 
 
 async def ask(visit: Visit) -> Screen:
+    """Shows the form for requesting more quota, and creates the QuotaRequest when the form is submitted."""
     await visit.require("create", "quotarequests", visit.namespace)
     name = visit.query.get("quota", "")
     form = visit.form
@@ -116,6 +121,7 @@ def _topic(asked: Object) -> str:
 
 
 async def decide(visit: Visit) -> Screen:
+    """Shows one quota request. If the user may approve it, the view also has the form for granting or denying it."""
     request = await _readable_request(visit)
     effects = None
     here = visit.namespace, visit.name
@@ -252,6 +258,7 @@ def _decision(form: Form, request: RawQuotaRequest) -> Object:
 
 
 async def withdraw(visit: Visit) -> Screen:
+    """Asks the user to confirm that they want to withdraw a quota request, and then deletes the request."""
     here = visit.namespace, visit.name
     await visit.require("delete", "quotarequests", *here)
     request = await visit.named("quotarequests")

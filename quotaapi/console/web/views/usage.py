@@ -41,6 +41,7 @@ from quotaapi.console.web.visit import Screen, Visit
 
 
 async def quota_detail(visit: Visit) -> Screen:
+    """Shows one quota, with its usage, its namespaces, its child quotas and its quota requests."""
     quota = cast("RawQuota", await visit.named("quotas"))
     now = visit.clock()
     usages = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
@@ -96,6 +97,10 @@ def _namespaces(
 
 
 async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
+    """Shows one namespace, with its remaining quota, its workloads and its quota requests.
+
+    `namespace` defaults to the namespace in the URL.
+    """
     namespace = namespace or visit.namespace
     seen = await reader.quotas_of_namespace(visit, namespace)
     applied = seen.applied

@@ -288,7 +288,7 @@ async def test_a_false_condition_of_a_webhook_outweighs_errors(counted) -> None:
 
     async def hold(*texts: str) -> bool:
         conditions = MatchConditions([{"expression": text} for text in texts], labels)
-        return await conditions.hold(Activation(creating(a_shoot()), a_runtime()))
+        return await conditions.all_match(Activation(creating(a_shoot()), a_runtime()))
 
     assert await hold("request.name == 'shoot'", "authorizer.path('/').check('get').allowed()")
     assert not await hold("(", "false")

@@ -1,14 +1,14 @@
-/* The meter's hold: a claim in the server's etcd covers an object in the etcd of another cluster.
+/* The meter's reservation: a claim in the server's etcd covers an object in the etcd of another cluster.
  *
  *   Request     one create or update of the object, and its call of the webhook: `admit` in quotaapi/meter/rule.py
  *   Controller  the replicas of the meter's controller: `settle`, `end` and `Reservations` in the same module
- *   World       deletions and pods that finish, which pass no webhook; the watch; the end of holds; a rival for the
- *               quota's room; and with RESTORE, one restore of either etcd
+ *   World       deletions and pods that finish, which pass no webhook; the watch; expiring reservations; a rival for the
+ *               remaining quota; and with RESTORE, one restore of either etcd
  *
  * There is one name, so a second create is a retry or a recreated `web-0`. Request n gives the object the
  * resourceVersion n + 1, and if it is a create, also the uid n + 1.
  *
- * There is no clock. The promise assumes that a write lands within its hold, so a hold can pass at any time after
+ * There is no clock. The promise assumes that a request is stored before its reservation expires, so a reservation can expire at any time after
  * its request has ended. LATE_WRITE drops that assumption.
  *
  * A replica may learn at any later time that an object has ended, and act on it without a read. That stands for
@@ -41,7 +41,7 @@ typedef Object { byte uid; byte version; byte cost };
 /* the cluster */
 Object object;
 
-/* the server: the claim, with the set of requests that it records, and what all other claims hold */
+/* the server: the claim, with the set of requests that it records, and what all other claims are charged */
 byte charged;
 byte recorded;
 byte recorded_uid;
@@ -52,11 +52,11 @@ byte base[NW];    /* the version that an update replaces; 0 for a create */
 byte cost[NW];
 byte uid[NW];
 byte begun;       /* their number */
-byte ended;       /* the set of those that have landed, or never will */
+byte ended;       /* the set of those that have been stored, or never will */
 
 /* the meter */
 Object cache;
-byte over;        /* the set of requests whose hold has passed, or whose uid the watch has shown */
+byte over;        /* the set of requests whose reservation has expired, or whose uid the watch has shown */
 byte deleted[NR]; /* the sets of uids that a replica's watch may show as deleted, */
 byte finished[NR]; /* and as finished */
 
@@ -119,7 +119,7 @@ inline claim_was_written() {
 }
 
 /* Whether the webhook admits a write without recording it. */
-#ifdef RECORD_ONLY_GROWTH
+#ifdef RECORD_ONLY_INCREASES
 #define IS_FREE (cost[me] <= old_cost || cost[me] <= charged)
 #else
 #define IS_FREE (cost[me] <= old_cost)
@@ -173,7 +173,7 @@ done:
 #else
 #define IS_ENDED (base[i] -> R.found.version != base[i] : R.found.uid == i + 1)
 #endif
-#ifdef NO_READ_AFTER_HOLD
+#ifdef NO_READ_AFTER_EXPIRY
 #define IS_OVER (over & BIT(i))
 #else
 #define IS_OVER (R.known_over & BIT(i))
@@ -288,7 +288,7 @@ end:
 #else
 #define MAY_PASS (recorded & ended)
 #endif
-#define HOLD_PASSES(n) :: d_step { MAY_PASS & ~over & BIT(n) -> over = over | BIT(n) }
+#define EXPIRES(n) :: d_step { MAY_PASS & ~over & BIT(n) -> over = over | BIT(n) }
 
 /* Either etcd goes back to an object with the uid n + 1, or to none. No request is under way. */
 inline restore(n) {
@@ -327,10 +327,10 @@ end:
     :: d_step { cache.version != object.version -> copy(object, cache) }
 #endif
     :: d_step { !rival && charged < LIMIT -> rival = 1; check() }
-    HOLD_PASSES(0)
-    HOLD_PASSES(1)
-    HOLD_PASSES(2)
-    HOLD_PASSES(3)
+    EXPIRES(0)
+    EXPIRES(1)
+    EXPIRES(2)
+    EXPIRES(3)
     od
 }
 
