@@ -78,7 +78,7 @@ _OBJECT_META = Struct(
         ),
         "uid": String(doc="An identifier that is unique in time and space. Read-only."),
         "resourceVersion": String(
-            doc="An opaque value that changes with every write. Clients use it to detect conflicts and to "
+            doc="An opaque value that changes whenever the object changes. Clients use it to detect conflicts and to "
             "start watches. Read-only."
         ),
         "generation": Integer(

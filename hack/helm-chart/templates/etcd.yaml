@@ -1,6 +1,6 @@
 {{- if not .Values.etcd.servers }}
 {{- $members := int .Values.etcd.members }}
-{{- /* A restore holds the old data, the snapshot and the new data. The rest is for the write-ahead log. */}}
+{{- /* A restore needs space for the old data, the snapshot and the new data. The rest is for the write-ahead log. */}}
 {{- if lt (int .Values.etcd.volumeGiB) (mul 4 .Values.etcd.quotaGiB) }}
 {{- fail "etcd.volumeGiB must be at least four times etcd.quotaGiB, or a restore might not fit (docs/tasks/etcd.md)" }}
 {{- end }}

@@ -102,7 +102,7 @@ def only_bill(bills: Sequence[Bill]) -> Bill:
     if len(bills) > 1:
         names = ", ".join(bill.quota for bill in bills[:5]) + (" and others" if bills[5:] else "")
         raise ConsoleError(
-            f"A file can hold only one bill, but the quotas {names} each have their own. "
+            f"A file can contain only one bill, but the quotas {names} each have their own. "
             "Choose one with --quota NAMESPACE/NAME. If you may read the whole bill, you can also use -A."
         )
     if bills[0].quota:
