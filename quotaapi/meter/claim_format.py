@@ -27,9 +27,9 @@ from apis.meta.values import Object, valueclass
 from quotaapi.kube.keys import Key
 from quotaapi.meter.attribution import Attribution, stored_attribution
 from quotaapi.meter.keys import ApiResource
-from quotaapi.meter.rule import AdmittedWrite, ClaimState, NodeRecord, Version, maximum
+from quotaapi.meter.rule import AdmittedRequest, ClaimState, NodeRecord, Version, maximum
 
-PENDING_WRITES: Final = f"quota.{GROUP}/pending-writes"
+RESERVATIONS: Final = f"quota.{GROUP}/reservations"
 
 _READABLE_LENGTH: Final = 60
 _DIGEST_LENGTH: Final = 32
@@ -87,14 +87,16 @@ def parse_claim(obj: Object) -> Claim:
     status = claim.get("status", {})
     asked = decode(claim["spec"].get("metrics", {}))
     observed = decode(status.get("observed", {}))
-    text = (metadata.get("annotations") or {}).get(PENDING_WRITES, "")
+    text = (metadata.get("annotations") or {}).get(RESERVATIONS, "")
     try:
-        writes = tuple(map(_parse_write, codec.decode_json(text.encode()).value)) if text else ()
+        requests = (
+            tuple(map(_parse_reservation, codec.decode_json(text.encode()).value)) if text else ()
+        )
     except (codec.DecodeError, AttributeError, KeyError, TypeError, ValueError):
         # Someone has edited the annotation. Replace it with a single reservation for the whole charge: by the
         # time that expires, any requests that the annotation recorded have ended.
-        writes = (
-            AdmittedWrite(
+        requests = (
+            AdmittedRequest(
                 hashlib.sha256(text.encode()).hexdigest(), None, maximum(asked, observed)
             ),
         )
@@ -102,7 +104,7 @@ def parse_claim(obj: Object) -> Claim:
     uid = claim["spec"].get("objectRef", {}).get("uid", "")
     return Claim(
         metadata["resourceVersion"],
-        ClaimState(asked, observed, writes, running, _parse_node(status), uid),
+        ClaimState(asked, observed, requests, running, _parse_node(status), uid),
         tuple(metadata.get("finalizers") or ()),
         "deletionTimestamp" in metadata,
         stored_attribution(claim),
@@ -132,17 +134,17 @@ def node_status(node: NodeRecord) -> RawNode:
     return {"podUID": node.pod_uid, "labels": labels}
 
 
-def _parse_write(entry: Object) -> AdmittedWrite:
+def _parse_reservation(entry: Object) -> AdmittedRequest:
     uid = text_at(entry, "uid")
     base = Version(uid, text_at(entry, "resourceVersion")) if uid else None
-    return AdmittedWrite(str(entry["id"]), base, decode(entry["metrics"]))
+    return AdmittedRequest(str(entry["id"]), base, decode(entry["metrics"]))
 
 
-def writes_annotation(writes: tuple[AdmittedWrite, ...]) -> str | None:
-    """Returns the value of the `PENDING_WRITES` annotation, or None if `writes` is empty."""
+def reservations_annotation(requests: tuple[AdmittedRequest, ...]) -> str | None:
+    """Returns the value of the `RESERVATIONS` annotation, or None if `requests` is empty."""
     entries = []
-    for write in writes:
-        base = write.base or Version("", "")
-        entry = {"id": write.id, "uid": base.uid, "resourceVersion": base.resource_version}
-        entries.append({k: v for k, v in entry.items() if v} | {"metrics": encode(write.amounts)})
+    for request in requests:
+        base = request.base or Version("", "")
+        entry = {"id": request.id, "uid": base.uid, "resourceVersion": base.resource_version}
+        entries.append({k: v for k, v in entry.items() if v} | {"metrics": encode(request.amounts)})
     return codec.encode(entries).decode() if entries else None

@@ -27,13 +27,13 @@ from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.attribution import Attribution
 from quotaapi.meter.batches import Batcher
 from quotaapi.meter.claim_format import (
-    PENDING_WRITES,
+    RESERVATIONS,
     Claim,
     ShownEviction,
     claim_name,
     node_status,
     parse_claim,
-    writes_annotation,
+    reservations_annotation,
 )
 from quotaapi.meter.keys import CLAIMS, RELEASE_FINALIZER, ApiResource
 from quotaapi.meter.rule import NOTHING, ClaimState
@@ -112,7 +112,11 @@ class ClaimStore:
         charge)`.
         """
         before = claim.state if claim else NOTHING
-        if claim and claim.is_released and any(new not in before.writes for new in state.writes):
+        if (
+            claim
+            and claim.is_released
+            and any(new not in before.requests for new in state.requests)
+        ):
             await self._refuse_unprotected(key, claim)
         version = claim.resource_version if claim else ""
         warnings = tuple[str, ...]()
@@ -186,7 +190,7 @@ class ClaimStore:
         if set(claim.finalizers) - {
             METER_FINALIZER
         }:  # The claim will remain, so stop its spending and reservations.
-            metadata = {"resourceVersion": version, "annotations": {PENDING_WRITES: None}}
+            metadata = {"resourceVersion": version, "annotations": {RESERVATIONS: None}}
             response = await self._patch(key, {"metadata": metadata})
             version = text_at(response.body, "metadata", "resourceVersion")
             stopped = replace(claim.state, running={})
@@ -218,21 +222,21 @@ class ClaimStore:
         spec["objectRef"] |= attribution.patch_from(claim.attribution if claim else Attribution())
         if state.uid != (claim.state.uid if claim else ""):
             spec["objectRef"]["uid"] = state.uid or None
-        annotation = writes_annotation(state.writes)
+        annotation = reservations_annotation(state.requests)
         if claim is not None:
             metadata: Object = {
                 "resourceVersion": claim.resource_version,
-                "annotations": {PENDING_WRITES: annotation},
+                "annotations": {RESERVATIONS: annotation},
             }
-            if state.writes and (write := state.writes[-1]).increased:
-                metadata["annotations"][INCREASE] = increase_annotation(write.id, write.increased)
+            if state.requests and (newest := state.requests[-1]).increased:
+                metadata["annotations"][INCREASE] = increase_annotation(newest.id, newest.increased)
             spec["metrics"] = _replacing(claim.state.asked, state.asked)
             if not claim.is_protected:  # Somebody has removed the finalizer.
                 metadata["finalizers"] = [*claim.finalizers, METER_FINALIZER]
             return await self._patch(key, {"metadata": metadata, "spec": spec}, query=query)
         metadata = {"name": self._name(key), "finalizers": [METER_FINALIZER]}
         if annotation:
-            metadata["annotations"] = {PENDING_WRITES: annotation}
+            metadata["annotations"] = {RESERVATIONS: annotation}
         body = {
             "apiVersion": str(GARDEN_V1BETA1),
             "kind": QUOTA_CLAIM.kind,
@@ -321,7 +325,7 @@ def _meaning(error: Refused) -> Outdated | ClaimRefused:
 
 def _in_spec(state: ClaimState) -> object:
     """Returns the fields that are stored in a claim's spec and metadata. One request writes all of them."""
-    return state.asked, state.writes, state.uid
+    return state.asked, state.requests, state.uid
 
 
 def _replacing(before: Usage, after: Usage) -> dict[str, str | None]:

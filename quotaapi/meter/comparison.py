@@ -45,8 +45,12 @@ class Comparison:
         found = self._objects.values.get(key)
         present = (found.version.uid,) if found else ()
         deleted = self._inventory.changes.deleted_uids
-        writes = claim.state.writes if claim else ()
-        return {write.id for write in writes if write.created(present) or write.created(deleted)}
+        requests = claim.state.requests if claim else ()
+        return {
+            request.id
+            for request in requests
+            if request.created(present) or request.created(deleted)
+        }
 
     def is_waiting(self, key: Key) -> bool:
         """Reports whether the claim has reservations for API requests that may still succeed."""

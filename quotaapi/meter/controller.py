@@ -159,8 +159,8 @@ class ClaimController:
         reservations = self._reservations.setdefault(
             key, rule.Reservations(self._context.settings.reservation_seconds)
         )
-        writes = claim.state.writes if claim else ()
-        reservations.follow((write.id for write in writes), time.monotonic())
+        requests = claim.state.requests if claim else ()
+        reservations.follow((request.id for request in requests), time.monotonic())
         return reservations
 
     async def _sync(self, key: Key) -> str:

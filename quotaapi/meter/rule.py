@@ -1,54 +1,54 @@
 """The rule that determines how much a claim is charged, and why it never charges too little.
 
 For each metric, a claim is charged the maximum of two things: the object as it was last seen, and every
-admitted API request that may still succeed. In this module, a *write* is such a request, that is, a create or
-an update of the object.
+admitted API request that may still succeed. In this module, a *request* is always an API request that
+creates or updates the object.
 
 The object is stored in a different etcd than its claim, so the two can't be written in one transaction. A
-webhook is called before a write, perhaps several times, and is never told whether the write succeeded. So the
-meter never adds or subtracts differences, and never releases quota during admission.
+webhook is called before the object is stored, perhaps several times, and is never told whether the request
+succeeded. So the meter never adds or subtracts differences, and never releases quota during admission.
 
-**The webhook only raises claims** (`admit`). It records the write in the claim, even if no amount changes,
-and admits the write only after the server has stored that record. The exception is an update that doesn't
+**The webhook only raises claims** (`admit`). It records the request in the claim, even if no amount changes,
+and admits the request only after the server has stored that record. The exception is an update that doesn't
 make the object cost more. Such an update can only succeed against the version that it replaces. The claim
 already covers that version, so the update needs no record.
 
 **Only the controller lowers claims** (`settle`). It reads the claim, *then* reads the object from the
-cluster, and writes the claim with compare-and-swap. If a write was admitted before the controller read the
+cluster, and writes the claim with compare-and-swap. If a request was admitted before the controller read the
 claim, the claim records it. If it is admitted later, the compare-and-swap fails. So a replica whose watch is
 lagging can't lower a claim by mistake, and replicas need no leader.
 
 **The end of an object needs no live read** (`end`). A deleted object stays deleted, and a finished pod stays
 finished, no matter how late the watch reports it. However, claims are keyed by object name, so by now the
 claim may belong to the next pod named `web-0`. For that reason, a claim records the uid of every object that
-it may cover. When the controller removes the record of a write, it also stores the uid of the object that it
+it may cover. When the controller removes the record of a request, it also stores the uid of the object that it
 found. If the only uid in the claim belongs to the object that has ended, the claim covers nothing else, and
 any later admission makes the compare-and-swap fail.
 
-**A write stops being pending** when it has either succeeded or can no longer succeed:
+**A request stops being pending** when it has either succeeded or can no longer succeed:
 
-    an update   when the object is at any version other than the one that the update replaces
-    a create    when an object with its uid has been seen
-    any write   when its reservation has expired (`Reservations`)
+    an update     when the object is at any version other than the one that the update replaces
+    a create      when an object with its uid has been seen
+    any request   when its reservation has expired (`Reservations`)
 
 Versions are only compared for equality and never ordered, because they go backwards when etcd is restored.
 
-**A claim only spends budget for what was seen running.** Admitting a write never changes `running`. The
+**A claim only spends budget for what was seen running.** Admitting a request never changes `running`. The
 controller sets it from the same read of the object, with the same compare-and-swap. Only an object's first
 start needs no live read (`start`), and takes a single update of the claim's status. Every update that stops
 the spending also stores the uid, so a lagging watch can't restart it. Claims for the `backlog` are created
 from the cache, and spend according to the cache.
 
 **Admission reviews can't delay an increase.** Every review changes the claim, even if kube-apiserver refuses
-the write afterwards. Suppose that a tenant keeps trying to create a pod that already exists. Each attempt
+the request afterwards. Suppose that a tenant keeps trying to create a pod that already exists. Each attempt
 changes the claim, so the controller's compare-and-swap could fail every time, and the pod would never start
 spending. So after a conflict, the controller still stores any amounts that have to rise (`increases`). This
 step only checks the field that it changes, which is `running` or `observed`. That field must still have the
 value that it had before the controller read the object. This never lowers a charge. If the object has ended
 in the meantime, the watch event for this update makes the controller correct the claim.
 
-**Records of finished writes may stay in the claim.** Removing the record of a successful create request would
-double the work for every object without changing any amount. The write is recognized as finished whenever
+**Records of finished requests may stay in the claim.** Removing the record of a successful create request would
+double the work for every object without changing any amount. The request is recognized as finished whenever
 that matters.
 """
 
@@ -59,13 +59,13 @@ from typing import Final
 from admission.quota.usage import Usage
 from apis.meta.values import valueclass
 
-MAX_WRITES: Final = 8
-"""The maximum number of writes that a claim records. Any further writes are merged into the last record."""
+MAX_REQUESTS: Final = 8
+"""The maximum number of requests that a claim records. Any further requests are merged into the last record."""
 
-_ENDED_WRITES_KEPT: Final = MAX_WRITES // 2
-"""The maximum number of finished writes that stay recorded in a claim.
+_ENDED_REQUESTS_KEPT: Final = MAX_REQUESTS // 2
+"""The maximum number of finished requests that stay recorded in a claim.
 
-The remaining slots are kept free for new writes, so that these don't have to be merged. A merged write keeps
+The remaining slots are kept free for new requests, so that these don't have to be merged. A merged request keeps
 its quota until its reservation expires, even if it has finished.
 """
 
@@ -85,17 +85,17 @@ class Version:
 
 
 @valueclass
-class AdmittedWrite:
+class AdmittedRequest:
     """A create or update request that the webhook has admitted.
 
     It includes the amounts that the object will cost if the request succeeds.
 
     `id` is unique to each admission. For an update, `base` is the version that it replaces. For a create
-    request, `base` contains only the new uid. `base` is None if several writes were merged into this record
-    (see `MAX_WRITES`).
+    request, `base` contains only the new uid. `base` is None if several requests were merged into this record
+    (see `MAX_REQUESTS`).
 
-    `increased` contains the metrics whose usage this write increases. It only matters during admission, and
-    is empty in a write that was read from a claim.
+    `increased` contains the metrics whose usage this request increases. It only matters during admission, and
+    is empty in a request that was read from a claim.
     """
 
     id: str
@@ -104,11 +104,11 @@ class AdmittedWrite:
     increased: frozenset[str] = field(default=frozenset(), compare=False)
 
     def created(self, uids: Container[str]) -> bool:
-        """Reports whether this write creates an object with one of the `uids`."""
+        """Reports whether this request creates an object with one of the `uids`."""
         return self.base is not None and not self.base.resource_version and self.base.uid in uids
 
     def is_ended_by(self, found: Version | None) -> bool:
-        """Reports whether the object's current version shows that this write is no longer pending.
+        """Reports whether the object's current version shows that this request is no longer pending.
 
         `found` is None if the object doesn't exist.
         """
@@ -130,7 +130,7 @@ class ClaimState:
     """The content of a claim.
 
     `asked` is the claim's `spec.metrics`, and `observed` is its `status.observed`. Quotas can refuse an
-    increase of `asked`, but not of `observed`. `writes` are the admitted API requests that the claim records.
+    increase of `asked`, but not of `observed`. `requests` are the admitted API requests that the claim records.
     `running` is its `status.running`. `node` is its `status.node`, which the functions in this module don't
     interpret.
 
@@ -141,7 +141,7 @@ class ClaimState:
 
     asked: Usage
     observed: Usage
-    writes: tuple[AdmittedWrite, ...]
+    requests: tuple[AdmittedRequest, ...]
     running: Usage = field(default_factory=dict)
     node: NodeRecord | None = None
     uid: str = ""
@@ -150,10 +150,10 @@ class ClaimState:
     def uids(self) -> set[str]:
         """The uids of all objects that the claim may be charging for.
 
-        The set includes an empty string if the claim has merged writes, because their uids are unknown.
+        The set includes an empty string if the claim has merged requests, because their uids are unknown.
         """
-        written = {write.base.uid if write.base else "" for write in self.writes}
-        return written | {self.uid} if self.uid else written
+        admitted = {request.base.uid if request.base else "" for request in self.requests}
+        return admitted | {self.uid} if self.uid else admitted
 
     @property
     def charged(self) -> Usage:
@@ -180,40 +180,44 @@ def excess(amounts: Usage, over: Usage) -> Usage:
     return {m: more for m, n in amounts.items() if (more := n - over.get(m, 0)) > 0}
 
 
-def admit(state: ClaimState, write: AdmittedWrite, *, within_limits: bool = True) -> ClaimState:
-    """Returns the claim's state after recording a newly admitted write.
+def admit(state: ClaimState, request: AdmittedRequest, *, within_limits: bool = True) -> ClaimState:
+    """Returns the claim's state after recording a newly admitted request.
 
     If `within_limits` is false, the amounts go into `observed`, where no quota can refuse them.
     """
     if not within_limits:
-        write = replace(write, increased=frozenset())
-    is_known = any(recorded.id == write.id for recorded in state.writes)
-    writes = state.writes if is_known else (*state.writes, write)
-    if len(writes) > MAX_WRITES:
-        # Older writes keep their own reservations, so that retries can't keep an old amount reserved forever.
-        merged = maximum(*(recorded.amounts for recorded in writes[MAX_WRITES - 1 :]))
-        writes = (*writes[: MAX_WRITES - 1], replace(write, base=None, amounts=merged))
+        request = replace(request, increased=frozenset())
+    is_known = any(recorded.id == request.id for recorded in state.requests)
+    requests = state.requests if is_known else (*state.requests, request)
+    if len(requests) > MAX_REQUESTS:
+        # Older requests keep their own reservations, so that retries can't keep an old amount reserved forever.
+        merged = maximum(*(recorded.amounts for recorded in requests[MAX_REQUESTS - 1 :]))
+        requests = (*requests[: MAX_REQUESTS - 1], replace(request, base=None, amounts=merged))
     if within_limits:
-        return replace(state, asked=maximum(state.asked, write.amounts), writes=writes)
-    return replace(state, observed=maximum(state.observed, write.amounts), writes=writes)
+        return replace(state, asked=maximum(state.asked, request.amounts), requests=requests)
+    return replace(state, observed=maximum(state.observed, request.amounts), requests=requests)
 
 
 def pending(
     state: ClaimState, found: Version | None, over: Collection[str]
-) -> tuple[AdmittedWrite, ...]:
-    """Returns the claim's recorded writes that may still succeed.
+) -> tuple[AdmittedRequest, ...]:
+    """Returns the claim's recorded requests that may still succeed.
 
     `found` is the object's version, or None if the object doesn't exist. The caller must have read the claim
-    first, and the object second. `over` contains the ids of the writes that were already known to have ended
+    first, and the object second. `over` contains the ids of the requests that were already known to have ended
     before the object was read.
     """
-    return tuple(w for w in state.writes if w.id not in over and not w.is_ended_by(found))
+    return tuple(
+        request
+        for request in state.requests
+        if request.id not in over and not request.is_ended_by(found)
+    )
 
 
 def settle(
     state: ClaimState, found: Version | None, price: Usage, running: Usage, over: Collection[str]
 ) -> ClaimState:
-    """Returns the state that a claim should have, given its object and the writes that are still pending.
+    """Returns the state that a claim should have, given its object and the requests that are still pending.
 
     `price` is the amount that the object counts against limits, and `running` is the amount that it counts
     against budgets. See `pending` for `found` and `over`.
@@ -221,12 +225,12 @@ def settle(
     Returns `state` itself if the claim doesn't need to be updated. `asked` never increases, so no quota can
     refuse the result.
     """
-    writes = pending(state, found, over)
-    target = maximum(price, *(write.amounts for write in writes))
-    # If only this replica knows that a write has ended, remove its record. Otherwise, other replicas would
+    requests = pending(state, found, over)
+    target = maximum(price, *(request.amounts for request in requests))
+    # If only this replica knows that a request has ended, remove its record. Otherwise, other replicas would
     # wait until its reservation expires.
-    is_evident = len(writes) == len(pending(state, found, ()))
-    is_short = len(state.writes) - len(writes) <= _ENDED_WRITES_KEPT
+    is_evident = len(requests) == len(pending(state, found, ()))
+    is_short = len(state.requests) - len(requests) <= _ENDED_REQUESTS_KEPT
     uid = found.uid if found else ""
     if target == state.charged and is_evident and is_short and (not uid or uid in state.uids):
         if running == state.running:
@@ -234,10 +238,10 @@ def settle(
         return replace(state, running=running, uid=uid if state.running else state.uid)
     asked = {m: min(n, target[m]) for m, n in state.asked.items() if m in target}
     is_right = maximum(asked, state.observed) == target
-    # The metrics of pending writes stay in `asked` only, because together with the price's metrics they might
+    # The metrics of pending requests stay in `asked` only, because together with the price's metrics they might
     # be too many for one field.
     observed = {m: n for m, n in target.items() if m in price or n > asked.get(m, 0)}
-    return ClaimState(asked, state.observed if is_right else observed, writes, running, uid=uid)
+    return ClaimState(asked, state.observed if is_right else observed, requests, running, uid=uid)
 
 
 def increases(before: ClaimState, after: ClaimState) -> ClaimState:
@@ -262,7 +266,7 @@ def end(state: ClaimState, uid: str, price: Usage) -> ClaimState | None:
     """
     if state.uids != {uid}:
         return None
-    return settle(state, Version(uid, ""), price, {}, {write.id for write in state.writes})
+    return settle(state, Version(uid, ""), price, {}, {request.id for request in state.requests})
 
 
 def start(state: ClaimState, uid: str, price: Usage, running: Usage) -> ClaimState | None:
@@ -286,7 +290,7 @@ class _Reservation:
 class Reservations:
     """Tracks the reservations in one claim, and decides when their API requests can no longer succeed.
 
-    A reservation starts when this replica first sees the write. It is measured on the replica's monotonic
+    A reservation starts when this replica first sees the request. It is measured on the replica's monotonic
     clock, so clocks don't need to agree.
 
     Time alone never ends a reservation, because an etcd that was stalled can still commit a request that it
@@ -300,13 +304,14 @@ class Reservations:
         self._reservations: dict[str, _Reservation] = {}
 
     def follow(self, ids: Iterable[str], instant: float) -> None:
-        """Starts a reservation for each new write in `ids`.
+        """Starts a reservation for each new request in `ids`.
 
-        If a write is no longer in `ids`, its reservation is forgotten.
+        If a request is no longer in `ids`, its reservation is forgotten.
         """
         due = instant + self._seconds * _DEADLINE_SHARE
         self._reservations = {
-            write_id: self._reservations.get(write_id) or _Reservation(due) for write_id in ids
+            request_id: self._reservations.get(request_id) or _Reservation(due)
+            for request_id in ids
         }
 
     def answered(self, sent: float, received: float) -> None:
@@ -327,9 +332,11 @@ class Reservations:
 
     @property
     def passed(self) -> set[str]:
-        """The ids of the writes whose reservations have expired."""
+        """The ids of the requests whose reservations have expired."""
         return {
-            write_id for write_id, reservation in self._reservations.items() if reservation.passed
+            request_id
+            for request_id, reservation in self._reservations.items()
+            if reservation.passed
         }
 
     @property

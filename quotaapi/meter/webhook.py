@@ -145,11 +145,11 @@ class Webhook:
                 raise refusals.forbidden(inventory, key, "it has just been deleted")
             new, old = both
 
-        write = await self._write(inventory, new, old, shrinks=shrinks)
-        if write is None:
+        admitted = await self._admitted_request(inventory, new, old, shrinks=shrinks)
+        if admitted is None:
             return ()
         if inventory.fails_closed:
-            await self._wait_for_backlogs(inventory, key, write.amounts)
+            await self._wait_for_backlogs(inventory, key, admitted.amounts)
         is_new = old is None and key not in inventory.claims.values
         if is_new and Comparison(inventory).has_pending_creates(
             key.namespace, settings.max_pending
@@ -157,9 +157,9 @@ class Webhook:
             raise refusals.too_many_pending(inventory, key)
         dry_run = bool(request.get("dryRun"))
         if old or dry_run or not (workload := workload_of(new)):
-            return await self._reserve(inventory, key, write, new, dry_run=dry_run)
+            return await self._reserve(inventory, key, admitted, new, dry_run=dry_run)
         async with self._slow_start(inventory, key, workload):
-            return await self._reserve(inventory, key, write, new, dry_run=False)
+            return await self._reserve(inventory, key, admitted, new, dry_run=False)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
         """Waits until there is no backlog (uncharged objects) under the quotas that apply to this request.
@@ -222,9 +222,9 @@ class Webhook:
             raise
         slow_start.admitted(workload, key.name, time.monotonic())
 
-    async def _write(
+    async def _admitted_request(
         self, inventory: Inventory, new: Object, old: Object | None, *, shrinks: bool
-    ) -> rule.AdmittedWrite | None:
+    ) -> rule.AdmittedRequest | None:
         """Prices a request, and returns the record to add to the object's claim.
 
         Returns None if no quota needs to be reserved, for example because an update doesn't increase the
@@ -249,13 +249,13 @@ class Webhook:
         if isinstance(before, dict) and not increase:
             return None
         base = version_of(old) if old else rule.Version(version_of(new).uid, "")
-        return rule.AdmittedWrite(secrets.token_hex(6), base, amounts, frozenset(increase))
+        return rule.AdmittedRequest(secrets.token_hex(6), base, amounts, frozenset(increase))
 
     async def _reserve(
         self,
         inventory: Inventory,
         key: Key,
-        write: rule.AdmittedWrite,
+        admitted: rule.AdmittedRequest,
         new: Object,
         *,
         dry_run: bool,
@@ -264,20 +264,20 @@ class Webhook:
         # Without the lock, n concurrent requests for the same object would cause n² conflicts.
         async with self._locks.setdefault((inventory.name, key), asyncio.Lock()):
             try:
-                return await _record(inventory, key, write, attribution, dry_run=dry_run)
+                return await _record(inventory, key, admitted, attribution, dry_run=dry_run)
             except ClaimRefused as error:
                 refusal = refusals.explained(inventory, key, error, self._inventories.values())
             if inventory.action == WARN and not dry_run:
                 # If this is refused as well, the controller tries again and reports it.
                 with contextlib.suppress(ClaimRefused):
-                    await _record(inventory, key, write, attribution, within_limits=False)
+                    await _record(inventory, key, admitted, attribution, within_limits=False)
             raise refusal
 
 
 async def _record(
     inventory: Inventory,
     key: Key,
-    write: rule.AdmittedWrite,
+    admitted: rule.AdmittedRequest,
     attribution: Attribution,
     *,
     dry_run: bool = False,
@@ -300,7 +300,7 @@ async def _record(
             if is_outdated:
                 claim = await inventory.review_store.get(key)
             before = claim.state if claim else rule.NOTHING
-            after = rule.admit(before, write, within_limits=within_limits)
+            after = rule.admit(before, admitted, within_limits=within_limits)
             return await inventory.review_store.save(
                 key, claim, after, attribution, dry_run=dry_run
             )

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 
 from quotaapi.cli.demo import writes
-from quotaapi.cli.demo.writes import StoryRequest
+from quotaapi.cli.demo.story_requests import StoryRequest
 from tests.builders import a_claim, a_core, a_quota
 from tests.e2e.cluster import Object
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from quotaapi.cli.demo import writes
 from quotaapi.cli.demo.server import play
-from quotaapi.cli.demo.writes import StoryRequest
+from quotaapi.cli.demo.story_requests import StoryRequest
 from quotaapi.kube.api_client import KubeClient
 from tests.builders import a_claim, a_core, a_meter, a_profile, a_quota, an_object
 from tests.e2e import gardener_objects

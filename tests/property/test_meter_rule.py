@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from admission.quota.usage import Usage
 from quotaapi.meter import rule
-from quotaapi.meter.rule import NOTHING, AdmittedWrite, ClaimState, Reservations, Version
+from quotaapi.meter.rule import NOTHING, AdmittedRequest, ClaimState, Reservations, Version
 
 RESERVATION_SECONDS = 45.0
 DEADLINE = 34.0
@@ -21,12 +21,12 @@ FINISHED = {"a": 1}
 amounts = st.dictionaries(st.sampled_from("ab"), st.integers(1, 4))
 versions = st.builds(Version, st.sampled_from("uv"), st.sampled_from(["1", "2"]))
 bases = st.none() | st.builds(Version, st.sampled_from("uv"), st.sampled_from(["", "1", "2"]))
-writes = st.builds(AdmittedWrite, st.sampled_from("0123456789"), bases, amounts)
+writes = st.builds(AdmittedRequest, st.sampled_from("0123456789"), bases, amounts)
 states = st.builds(
     ClaimState,
     amounts,
     amounts,
-    st.lists(writes, max_size=rule.MAX_WRITES).map(tuple),
+    st.lists(writes, max_size=rule.MAX_REQUESTS).map(tuple),
     amounts,
     uid=st.sampled_from(["", "u", "v"]),
 )
@@ -43,7 +43,7 @@ class Flight:
 
 def in_spec(after: ClaimState, before: ClaimState) -> ClaimState:
     """Returns the claim between the two requests that store `after`."""
-    return replace(before, asked=after.asked, writes=after.writes, uid=after.uid)
+    return replace(before, asked=after.asked, requests=after.requests, uid=after.uid)
 
 
 class World:
@@ -83,7 +83,7 @@ class World:
         if base in self.finished:
             return
         if rule.excess(price, before):
-            write = AdmittedWrite(next(self.numbers), base, price)
+            write = AdmittedRequest(next(self.numbers), base, price)
             self.store(rule.admit(self.claim, write, within_limits=self.random.random() < 0.8))
         self.flights.append(Flight(base, price, self.now + DEADLINE))
 
@@ -152,9 +152,9 @@ class World:
             claim_version = self.claim_version
             yield
             seen = {version.uid for version, _ in self.past[: self.random.randint(0, 99)]}
-            stored = {write.id for write in claim.writes if write.created(seen)}
+            stored = {write.id for write in claim.requests if write.created(seen)}
             sent = self.now + offset
-            reservations.follow((write.id for write in claim.writes), sent)
+            reservations.follow((write.id for write in claim.requests), sent)
             version = self.version
             price = self.price
             running = self.running
@@ -193,7 +193,7 @@ def test_a_claim_always_covers_what_exists_and_equals_it_once_things_are_quiet(s
     for step in world.random.choices(steps, weights, k=400):
         step()
         assert not rule.excess(world.price, world.claim.charged)
-        assert len(world.claim.writes) <= rule.MAX_WRITES
+        assert len(world.claim.requests) <= rule.MAX_REQUESTS
 
     for _ in range(20):
         world.now += RESERVATION_SECONDS
@@ -206,7 +206,7 @@ def test_admitting_lowers_nothing_and_starts_a_reservation(state, write, within_
     after = rule.admit(state, write, within_limits=within_limits)
 
     assert after.charged == rule.maximum(state.charged, write.amounts)
-    assert write.id in (write.id for write in after.writes)
+    assert write.id in (write.id for write in after.requests)
     assert after.running == state.running
     assert within_limits or after.asked == state.asked
 
@@ -231,7 +231,7 @@ def test_the_increases_cover_the_object_and_lower_no_charge(state, found, price,
 
 
 def test_pending_requests_take_no_space_among_the_observed_metrics() -> None:
-    claim = rule.admit(NOTHING, AdmittedWrite("1", Version("v", ""), {"invented": 1}))
+    claim = rule.admit(NOTHING, AdmittedRequest("1", Version("v", ""), {"invented": 1}))
 
     after = rule.settle(claim, Version("u", "7"), {"a": 2}, {}, ())
 
@@ -240,14 +240,14 @@ def test_pending_requests_take_no_space_among_the_observed_metrics() -> None:
 
 @given(amounts)
 def test_a_create_that_succeeds_needs_no_second_write(price) -> None:
-    claim = rule.admit(NOTHING, AdmittedWrite("1", Version("u", ""), price))
+    claim = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), price))
 
     assert rule.settle(claim, Version("u", "7"), price, {}, {"1"}) is claim
 
 
 @given(amounts)
 def test_a_start_changes_only_the_status(price) -> None:
-    claim = rule.admit(NOTHING, AdmittedWrite("1", Version("u", ""), price))
+    claim = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), price))
 
     after = rule.settle(claim, Version("u", "8"), price, price, {"1"})
 
@@ -256,10 +256,10 @@ def test_a_start_changes_only_the_status(price) -> None:
 
 @pytest.mark.parametrize("price", [FINISHED, {}])
 def test_an_end_needs_no_read_unless_the_name_was_used_again(price: Usage) -> None:
-    first = rule.admit(NOTHING, AdmittedWrite("1", Version("u", ""), {"a": 2}))
-    both = rule.admit(first, AdmittedWrite("2", Version("v", ""), {"a": 1}))
+    first = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), {"a": 2}))
+    both = rule.admit(first, AdmittedRequest("2", Version("v", ""), {"a": 1}))
     second = rule.settle(both, Version("v", "9"), {"a": 1}, {}, {"1"})
-    stale_update = rule.admit(second, AdmittedWrite("3", Version("u", "7"), {"a": 3}))
+    stale_update = rule.admit(second, AdmittedRequest("3", Version("u", "7"), {"a": 3}))
 
     assert rule.end(first, "u", price) == ClaimState(price, {}, (), uid="u")
     assert [rule.end(claim, "u", price) for claim in (both, second, stale_update)] == [None] * 3
@@ -267,7 +267,7 @@ def test_an_end_needs_no_read_unless_the_name_was_used_again(price: Usage) -> No
 
 def test_a_lagging_watch_does_not_restart_what_was_seen_to_stop() -> None:
     price = {"a": 2}
-    created = rule.admit(NOTHING, AdmittedWrite("1", Version("u", ""), price))
+    created = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), price))
 
     started = rule.start(created, "u", price, price)
     assert started == replace(created, running=price)
@@ -280,9 +280,11 @@ def test_endless_retries_of_a_small_request_do_not_keep_an_earlier_large_one() -
     claim = NOTHING
     reservations = Reservations(RESERVATION_SECONDS)
     for second in range(200):
-        size = 100 if second == rule.MAX_WRITES else 1
-        claim = rule.admit(claim, AdmittedWrite(str(second), Version(str(second), ""), {"a": size}))
-        reservations.follow((write.id for write in claim.writes), second)
+        size = 100 if second == rule.MAX_REQUESTS else 1
+        claim = rule.admit(
+            claim, AdmittedRequest(str(second), Version(str(second), ""), {"a": size})
+        )
+        reservations.follow((write.id for write in claim.requests), second)
         reservations.answered(second, second)
         claim = rule.settle(claim, None, {}, {}, reservations.passed)
 

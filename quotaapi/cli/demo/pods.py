@@ -13,7 +13,7 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.cli.demo import writes
 from quotaapi.cli.demo.company import Workload
-from quotaapi.cli.demo.writes import StoryRequest
+from quotaapi.cli.demo.story_requests import StoryRequest
 from quotaapi.kube.keys import Key
 from quotaapi.meter.keys import ApiResource
 

@@ -19,7 +19,7 @@ from apis.garden.v1beta1.meter_status import ready_condition
 from apis.meta.clock import utc_now
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.story import namespaces, story
-from quotaapi.cli.demo.writes import StoryRequest
+from quotaapi.cli.demo.story_requests import StoryRequest
 from quotaapi.cli.temporary import configure
 from quotaapi.console.calls import path_of
 from quotaapi.controllers.manager import run_controllers

@@ -23,7 +23,7 @@ from apis.meta.values import Object
 from quotaapi.cli.demo import company, writes
 from quotaapi.cli.demo.company import ADMINISTRATOR, DEPARTMENTS, Team
 from quotaapi.cli.demo.pods import Pods
-from quotaapi.cli.demo.writes import StoryRequest
+from quotaapi.cli.demo.story_requests import StoryRequest
 from quotaapi.kube.keys import Key
 from quotaapi.meter.keys import ApiResource
 

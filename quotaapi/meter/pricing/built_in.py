@@ -92,7 +92,7 @@ def pod_usage(
 
 
 def _is_large(pod: Object) -> bool:
-    # kube-apiserver drops managedFields from an object that doesn't fit, so they can't block a write.
+    # kube-apiserver drops managedFields from an object that doesn't fit, so they can't block a request.
     metadata = pod["metadata"] | {"managedFields": None}
     return len(codec.encode(pod | {"metadata": metadata})) > LARGE_POD_BYTES
 

@@ -69,7 +69,7 @@ async def test_a_write_is_sent_again_and_recorded_once(metered, client, faults: 
 
     assert response["allowed"], response
     [claim] = await metered.api.items("QuotaClaim", team)
-    assert len(parse_claim(claim).state.writes) == 1
+    assert len(parse_claim(claim).state.requests) == 1
     assert await metered.used(team) == {"pods": "1"}
 
 

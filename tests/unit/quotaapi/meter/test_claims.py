@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from apis.meta.types import names
 from quotaapi.kube.keys import Key
-from quotaapi.meter.claim_format import PENDING_WRITES, claim_name, parse_claim
+from quotaapi.meter.claim_format import RESERVATIONS, claim_name, parse_claim
 from quotaapi.meter.keys import ApiResource
 
 PODS = ApiResource("", "v1", "pods")
@@ -34,8 +34,8 @@ def test_a_name_depends_on_all_of_the_objects_identity_but_not_on_the_api_versio
     "text", ["{", "7", "[7]", '[{"id": "a"}]', '[{"id": "a", "metrics": {"pods": "x"}}]']
 )
 def test_an_annotation_that_cannot_be_read_keeps_the_whole_charge(text: str) -> None:
-    metadata = {"resourceVersion": "1", "annotations": {PENDING_WRITES: text}}
+    metadata = {"resourceVersion": "1", "annotations": {RESERVATIONS: text}}
 
     state = parse_claim({"metadata": metadata, "spec": {"metrics": {"pods": "1"}}}).state
 
-    assert [(write.base, write.amounts) for write in state.writes] == [(None, state.charged)]
+    assert [(write.base, write.amounts) for write in state.requests] == [(None, state.charged)]
