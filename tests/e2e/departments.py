@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from decimal import Decimal
 
-from quotaapi.cli.demo import writes
+from quotaapi.cli.demo import story_requests
 from quotaapi.cli.demo.story_requests import StoryRequest
 from tests.builders import a_claim, a_core, a_quota
 from tests.e2e.cluster import Object
@@ -44,16 +44,16 @@ class Departments:
     def history(self) -> Iterator[StoryRequest]:
         start = self.now - AGE
         for team in TEAMS:
-            yield writes.create(start, "admin", self._quota(team))
+            yield story_requests.create(start, "admin", self._quota(team))
             for number in range(self.pods_per_team):
                 pod = _pod(team, f"worker-{number}", "Deployment/worker", "100m")
-                yield writes.create(start, "admin", pod)
+                yield story_requests.create(start, "admin", pod)
                 if number:
-                    yield writes.set_running(start, pod, pod["spec"]["metrics"])
+                    yield story_requests.set_running(start, pod, pod["spec"]["metrics"])
         for days, name in ((1, "backfill"), (3, "migrate")):
             moment = self.now - timedelta(days=days)
             pod = _pod(WARNED_TEAM, name, f"Job/{name}", "64")
-            yield from writes.lifetime(moment, moment, "admin", pod)
+            yield from story_requests.lifetime(moment, moment, "admin", pod)
 
     def _quota(self, team: str) -> Object:
         quota = a_quota(

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from quotaapi.cli.demo import writes
+from quotaapi.cli.demo import story_requests
 from quotaapi.cli.demo.server import play
 from quotaapi.cli.demo.story_requests import StoryRequest
 from quotaapi.kube.api_client import KubeClient
@@ -123,7 +123,7 @@ def _history(now: datetime) -> Iterator[StoryRequest]:
         return now - timedelta(days=days)
 
     def create(days_ago: float, obj: Object) -> StoryRequest:
-        return writes.create(ago(days_ago), "admin", obj)
+        return story_requests.create(ago(days_ago), "admin", obj)
 
     profile = a_profile(machines=MACHINES, volumes={"disk": "standard"})
     profile["spec"]["aws"]["constraints"]["volumeTypes"][0]["pricePerGiHour"] = "0"
@@ -143,19 +143,19 @@ def _history(now: datetime) -> Iterator[StoryRequest]:
     yield create(70, gardener_objects.shoot("robotics", "grasping", "gpu", 4))
     day = ago(3).replace(hour=0, minute=0, second=0)
     experiment = gardener_objects.shoot("robotics", "experiment", "gpu", 4)
-    yield from writes.lifetime(day, day.replace(hour=12), "admin", experiment)
+    yield from story_requests.lifetime(day, day.replace(hour=12), "admin", experiment)
 
     yield create(12, gardener_objects.shoot("visitors", "workshop", "small", 1))
     yield create(1, gardener_objects.shoot("visitors", "hackathon", "small", 1))
     yield create(10, gardener_objects.shoot("students", "thesis", "small", 3))
-    longer = writes.request(
+    longer = story_requests.request(
         "students", "longer", "research/course", "A thesis.", additionalLifetimeDays=7
     )
     yield create(2, longer)
-    yield writes.decide(ago(1), "admin", longer, "Grant", "Good luck.")
+    yield story_requests.decide(ago(1), "admin", longer, "Grant", "Good luck.")
     yield create(
         1,
-        writes.request(
+        story_requests.request(
             "climate", "more-gpus", "research/lab", "A finer grid.", metrics={"gpu": "4"}
         ),
     )

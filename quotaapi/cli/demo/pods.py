@@ -11,7 +11,7 @@ from admission.quota.usage import Usage, decode, encode
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from quotaapi.cli.demo import writes
+from quotaapi.cli.demo import story_requests
 from quotaapi.cli.demo.company import Workload
 from quotaapi.cli.demo.story_requests import StoryRequest
 from quotaapi.kube.keys import Key
@@ -36,9 +36,11 @@ class Pods:
         """Yields the requests for a workload's running and pending pods."""
         start, end = self._lifetime(workload)
         for index in range(workload.replicas):
-            yield from writes.run(start, end, self._claim(workload, index), _node_labels(workload))
+            yield from story_requests.run(
+                start, end, self._claim(workload, index), _node_labels(workload)
+            )
         for index in range(workload.replicas, workload.replicas + workload.pending):
-            yield from writes.admit(self._now - _HOUR, None, self._claim(workload, index))
+            yield from story_requests.admit(self._now - _HOUR, None, self._claim(workload, index))
 
     def of_batch_job(self, job: Workload) -> Iterator[StoryRequest]:
         """Yields the API requests for a job that ran on every working day until now. The job's size varies
@@ -49,7 +51,7 @@ class Pods:
         """
         start, _ = self._lifetime(job)
         claim = self._claim(job, 0)
-        yield from writes.admit(start, self._now, claim)
+        yield from story_requests.admit(start, self._now, claim)
         midnight = self._now.replace(hour=0, minute=0, second=0)
         previous = 0
         for days in reversed(range(int(job.age))):
@@ -57,7 +59,7 @@ class Pods:
             quarters = _load(job, day)
             if quarters != previous and day < self._now:
                 size = job._replace(cpus=job.cpus * quarters // 4, gpus=job.gpus * quarters // 4)
-                yield writes.set_running(
+                yield story_requests.set_running(
                     day, claim, encode(self._usage(size)) if quarters else None, _node_labels(job)
                 )
             previous = quarters
@@ -69,7 +71,7 @@ class Pods:
         last, _ = self._lifetime(workload)
         pause = min(_HOUR, last - last.replace(hour=0, minute=0, second=0)) / workload.replicas
         for index in range(workload.replicas):
-            yield writes.refuse(last - index * pause, self._claim(workload, index))
+            yield story_requests.refuse(last - index * pause, self._claim(workload, index))
 
     def cost_between(
         self, workloads: Iterable[Workload], since: datetime, until: datetime
@@ -87,7 +89,7 @@ class Pods:
         kind, name = workload.name.split("/")
         random = f"{crc32(f'{workload}{index}'.encode()):08x}"[:5]
         key = Key(workload.namespace, f"{name}-{index if kind == 'StatefulSet' else random}")
-        claim = writes.metered(_PODS, key, encode(self._usage(workload)))
+        claim = story_requests.metered(_PODS, key, encode(self._usage(workload)))
         attribution = {"workload": workload.name, "labels": {"owner": workload.owner}}
         claim["spec"]["objectRef"] |= attribution
         return claim

@@ -45,10 +45,10 @@ async def serve_demo(
     `when_ready` runs once the history has been replayed, and is cancelled on shutdown. `clock` returns the
     current time.
     """
-    writes = story(clock().replace(microsecond=0))
-    tokens = {write.user: secrets.token_urlsafe() for write in writes}
+    requests = story(clock().replace(microsecond=0))
+    tokens = {request.user: secrets.token_urlsafe() for request in requests}
     config = _configure(directory, port, tokens)
-    past: datetime | None = writes[0].at
+    past: datetime | None = requests[0].at
 
     def set_time(moment: datetime | None) -> None:
         nonlocal past
@@ -61,11 +61,11 @@ async def serve_demo(
         async with asyncio.TaskGroup() as tasks:
             try:
                 users = {user: client.with_token(token) for user, token in tokens.items()}
-                await play(writes, users, set_time)
+                await play(requests, users, set_time)
                 set_time(None)
                 tasks.create_task(run_controllers(server))
-                await _until_quotas_are_ready(users[writes[0].user])
-                await _until_refusals_are_stored(users[writes[0].user], writes)
+                await _until_quotas_are_ready(users[requests[0].user])
+                await _until_refusals_are_stored(users[requests[0].user], requests)
             finally:
                 await client.close()
             await when_ready(admin)
@@ -74,7 +74,7 @@ async def serve_demo(
 
 
 async def play(
-    writes: Iterable[StoryRequest],
+    requests: Iterable[StoryRequest],
     users: Mapping[str, KubeClient],
     set_time: Callable[[datetime], None],
 ) -> None:
@@ -83,14 +83,14 @@ async def play(
     For each request, it sets the server's clock to the request's time, and then sends it as the request's
     user.
     """
-    for write in writes:
-        set_time(write.at)
-        with suppress(Forbidden) if write.is_refused else nullcontext():
-            await users[write.user].request(
-                write.method,
-                write.path,
-                write.body,
-                content_type=MERGE_PATCH if write.method == "PATCH" else "application/json",
+    for request in requests:
+        set_time(request.at)
+        with suppress(Forbidden) if request.is_refused else nullcontext():
+            await users[request.user].request(
+                request.method,
+                request.path,
+                request.body,
+                content_type=MERGE_PATCH if request.method == "PATCH" else "application/json",
                 timeout_seconds=_TIMEOUT_SECONDS,
             )
 
@@ -113,9 +113,9 @@ async def _until_quotas_are_ready(client: KubeClient) -> None:
             await asyncio.sleep(_POLL_SECONDS)
 
 
-async def _until_refusals_are_stored(client: KubeClient, writes: Iterable[StoryRequest]) -> None:
+async def _until_refusals_are_stored(client: KubeClient, requests: Iterable[StoryRequest]) -> None:
     """Waits until the server has stored the demo's refusals, which it does in the background."""
-    expected = sum(write.is_refused for write in writes)
+    expected = sum(request.is_refused for request in requests)
     async with asyncio.timeout(_TIMEOUT_SECONDS):
         while True:
             rows = (await client.request("GET", path_of("refusals"))).body["items"]

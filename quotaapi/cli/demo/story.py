@@ -20,7 +20,7 @@ from apis.garden.v1beta1.metric_names import COST
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from quotaapi.cli.demo import company, writes
+from quotaapi.cli.demo import company, story_requests
 from quotaapi.cli.demo.company import ADMINISTRATOR, DEPARTMENTS, Team
 from quotaapi.cli.demo.pods import Pods
 from quotaapi.cli.demo.story_requests import StoryRequest
@@ -40,9 +40,9 @@ def story(now: datetime) -> list[StoryRequest]:
     start = _ago(now, DAYS)
     pods = Pods(now, next(MeterPrices(obj["spec"]) for obj in catalog if "prices" in obj["spec"]))
     parts = chain(
-        (writes.create(start, ADMINISTRATOR, obj) for obj in catalog),
+        (story_requests.create(start, ADMINISTRATOR, obj) for obj in catalog),
         (
-            writes.create(start, _admin_of(team), _quota(team))
+            story_requests.create(start, _admin_of(team), _quota(team))
             for team in company.TEAMS
             if team.cpus
         ),
@@ -115,7 +115,7 @@ def _tight_budget(now: datetime, pods: Pods) -> StoryRequest:
     end = (first + timedelta(days=31)).replace(day=1)
     cost = pods.cost_between(workloads, first, now + (end - now) / 2)
     budget = {"metrics": {COST: str(100 * math.ceil(cost / 100))}}
-    return writes.patch(now, _admin_of(team), _quota(team), {"spec": {"budget": budget}})
+    return story_requests.patch(now, _admin_of(team), _quota(team), {"spec": {"budget": budget}})
 
 
 def _databases(now: datetime) -> Iterator[StoryRequest]:
@@ -124,31 +124,43 @@ def _databases(now: datetime) -> Iterator[StoryRequest]:
             "postgresql.cnpg.io/instances": str(database.instances),
             "postgresql.cnpg.io/storage": f"{database.instances * database.gibibytes}Gi",
         }
-        claim = writes.metered(_DATABASES, Key(database.namespace, database.name), metrics)
-        yield from writes.run(_ago(now, database.age), None, claim)
+        claim = story_requests.metered(_DATABASES, Key(database.namespace, database.name), metrics)
+        yield from story_requests.run(_ago(now, database.age), None, claim)
 
 
 def _requests(now: datetime) -> Iterator[StoryRequest]:
     reason = "A distillation run for the paper that is due this month."
     terms = {"metrics": {GPU: "12"}, "until": format_rfc3339(_ago(now, -3))}
-    grant = writes.request("language-training", "paper", "research/language", reason, **terms)
-    yield writes.create(_ago(now, 5), "chiara", grant)
-    yield writes.decide(_ago(now, 4.8), "rahul", grant, "Grant", "Good luck with the paper.")
+    grant = story_requests.request(
+        "language-training", "paper", "research/language", reason, **terms
+    )
+    yield story_requests.create(_ago(now, 5), "chiara", grant)
+    yield story_requests.decide(
+        _ago(now, 4.8), "rahul", grant, "Grant", "Good luck with the paper."
+    )
 
     reason = "We would like to keep a second copy of the index warm."
     terms = {"metrics": {"requests.cpu": "48"}}
-    denied = writes.request("search", "second-index", "platform/team-search", reason, **terms)
-    yield writes.create(_ago(now, 8), "sam", denied)
-    yield writes.decide(_ago(now, 7.5), "petra", denied, "Deny", "Not before the next quarter.")
+    denied = story_requests.request(
+        "search", "second-index", "platform/team-search", reason, **terms
+    )
+    yield story_requests.create(_ago(now, 8), "sam", denied)
+    yield story_requests.decide(
+        _ago(now, 7.5), "petra", denied, "Deny", "Not before the next quarter."
+    )
 
     reason = "Training the new dialect model takes a week on four more GPUs."
-    gpus = writes.request("speech", "more-gpus", "research/speech", reason, metrics={GPU: "4"})
-    yield writes.create(_ago(now, 1.2), "yuki", gpus)
+    gpus = story_requests.request(
+        "speech", "more-gpus", "research/speech", reason, metrics={GPU: "4"}
+    )
+    yield story_requests.create(_ago(now, 1.2), "yuki", gpus)
 
     reason = "Our credit ran out in the middle of the course."
     budget = {"metrics": {COST: "500"}}
-    credit = writes.request("summer-school", "credit", "research/students", reason, budget=budget)
-    yield writes.create(_ago(now, 0.8), "kofi", credit)
+    credit = story_requests.request(
+        "summer-school", "credit", "research/students", reason, budget=budget
+    )
+    yield story_requests.create(_ago(now, 0.8), "kofi", credit)
 
 
 def _correction(now: datetime) -> StoryRequest:
@@ -158,8 +170,8 @@ def _correction(now: datetime) -> StoryRequest:
     """
     reason = "A failed GPU node kept the assistant's pods idle for six hours."
     day = _ago(now, 1).date()
-    credit = writes.correction("gpu-outage", "language-serving", day, {COST: "-60"}, reason)
-    return writes.create(now, ADMINISTRATOR, credit)
+    credit = story_requests.correction("gpu-outage", "language-serving", day, {COST: "-60"}, reason)
+    return story_requests.create(now, ADMINISTRATOR, credit)
 
 
 def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
@@ -175,5 +187,5 @@ def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
     )
     counts = Counter(claim["spec"]["objectRef"]["resource"] for claim in claims)
     since = now - timedelta(hours=1)
-    yield writes.report(now, since, "pods", counts["pods"])
-    yield writes.report(now, since, "clusters.postgresql.cnpg.io", counts["clusters"])
+    yield story_requests.report(now, since, "pods", counts["pods"])
+    yield story_requests.report(now, since, "clusters.postgresql.cnpg.io", counts["clusters"])
