@@ -125,7 +125,7 @@ def kubectl(arguments: list[str]) -> None:
     subprocess.run(command, capture_output=True, timeout=60, check=False)
 
 
-def page(arguments: list[str]) -> None:
+def web_ui(arguments: list[str]) -> None:
     with running_ui(*arguments) as address:
         fetch("GET", address.partition("?")[0], cookies=fetch("GET", address).cookies)
 
@@ -191,7 +191,7 @@ async def test_flags_suffice_without_a_kubeconfig_and_may_surround_the_command(
     assert found == ["impersonate-group: x", "impersonate-group: y", "impersonate-user: eve"]
 
 
-@pytest.mark.parametrize("run", [kubectl_quota.main, registration, page])
+@pytest.mark.parametrize("run", [kubectl_quota.main, registration, web_ui])
 async def test_every_command_impersonates_and_uses_the_proxy(api, monkeypatch, run) -> None:
     monkeypatch.setenv("HTTPS_PROXY", api.proxy)
     config = api.kubeconfig({"tokenFile": "token", "as": "nobody"}, {"server": f"https://{NAME}"})

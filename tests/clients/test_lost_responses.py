@@ -1,4 +1,4 @@
-"""What the plugin and the web page say about a write whose response was lost."""
+"""What the plugin and the web UI say about an API request whose response was lost."""
 
 import asyncio
 import time

@@ -1,4 +1,4 @@
-"""A cluster of its own with half a year of history, for tests of the web page.
+"""A cluster of its own with half a year of history, for tests of the web UI.
 
 The start page shows all namespaces, so these tests cannot share a cluster with others. Times are relative to the present.
 """

@@ -47,7 +47,7 @@ def places(team: Team, count: int = WRITES) -> list[tuple[str, str]]:
 
 
 async def patiently(write: Write) -> Answer:
-    """Repeats a write that gets no verdict. On a busy machine, calls of the webhook time out."""
+    """Repeats a request that gets no verdict. On a busy machine, calls of the webhook time out."""
     answer = await write()
     for _ in range(10):
         if answer.status < 500:
@@ -57,7 +57,7 @@ async def patiently(write: Write) -> Answer:
 
 
 async def race(writes: Sequence[Write]) -> list[int]:
-    """Sends all writes at once, and returns the indexes of the five that must succeed."""
+    """Sends all requests at once, and returns the indexes of the five that must succeed."""
     answers = await asyncio.gather(*map(patiently, writes))
     refusals = [answer for answer in answers if answer.status >= 300]
     assert [refusal for refusal in refusals if "exceeded quota" not in refusal.message] == []

@@ -117,7 +117,7 @@ class Load:
 async def under_load(
     authorities: Authorities, replicas: Sequence[BehindCluster]
 ) -> AsyncIterator[Load]:
-    """Clients write and watch while the block runs. Then no write has failed, and no event was lost."""
+    """Clients write and watch while the block runs. Then no request has failed, and no event was lost."""
     proxy = authorities.proxies.client("front-proxy-client")
     with forwarding(authorities, replicas, proxy) as url:
         trusted = ssl.create_default_context(cafile=authorities.serving.path)

@@ -1,4 +1,4 @@
-"""An ordinary user cannot fill the store, block the writes of others, or hide a deletion from the provisioner."""
+"""An ordinary user cannot fill the store, block the requests of others, or hide a deletion from the provisioner."""
 
 import asyncio
 from collections.abc import Iterator

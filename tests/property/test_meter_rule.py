@@ -34,7 +34,7 @@ states = st.builds(
 
 @dataclass
 class Flight:
-    """An admitted write on its way to etcd."""
+    """An admitted request on its way to etcd."""
 
     base: Version
     price: Usage

@@ -41,7 +41,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
     with installed(tmp_path_factory.mktemp("ui")) as site:
         for name, labels in LABELS.items():
             site.cluster.add_namespace(name, labels=labels)
-        child = team("part", {"gpus": "yes"}, "leads")
+        child = team("child", {"gpus": "yes"}, "leads")
         child["spec"]["parentRef"] = {"namespace": "platform", "name": "research"}
         request = a_request(name="more", namespace="vision", metrics={GPU: "2"})
         request["spec"]["quotaRef"] = {"namespace": "platform", "name": "research"}

@@ -134,7 +134,7 @@ def test_a_child_quota_is_created_from_the_view_of_its_parent_and_shown_in_the_t
 
     page.press("Divide")
     assert page.hint(LICENSES) == "The parent has 5."
-    page.fill({"Name": "part", "Namespace": department, LABELS: "*", LICENSES: "7"})
+    page.fill({"Name": "child", "Namespace": department, LABELS: "*", LICENSES: "7"})
     page.press("Continue")
     assert f"add up to {LICENSES}=7, but the parent has only 5" in page.text()
     page.press("Create this quota")
@@ -149,7 +149,7 @@ def test_the_server_warns_before_a_grant_overcommits_a_parent_and_before_it_is_d
 ) -> None:
     site.cluster.add_namespace(home := f"{team}-dept")
     child = a_quota(
-        name="part",
+        name="child",
         namespace=home,
         scope="project",
         metrics={LICENSES: "4"},
@@ -157,7 +157,7 @@ def test_the_server_warns_before_a_grant_overcommits_a_parent_and_before_it_is_d
         parent=f"{team}/budget",
     )
     request = a_request(name="more", namespace=team, metrics={LICENSES: "3"})
-    request["spec"]["quotaRef"] = {"namespace": home, "name": "part"}
+    request["spec"]["quotaRef"] = {"namespace": home, "name": "child"}
     site.have(quota_of(team), child)
     site.have(request)
 
@@ -172,7 +172,7 @@ def test_the_server_warns_before_a_grant_overcommits_a_parent_and_before_it_is_d
 
     quota = f"/quotas/{team}/budget"
     wait_until(lambda: "4 + 2 granted" in Reader(site.url, ADMIN, quota).text())
-    assert f"{home}/part" in Reader(site.url, ADMIN, f"{quota}/delete").text()
+    assert f"{home}/child" in Reader(site.url, ADMIN, f"{quota}/delete").text()
     stored = site.api("GET", f"namespaces/{team}/quotas/budget").json()
     assert "deletionTimestamp" not in stored["metadata"]
 

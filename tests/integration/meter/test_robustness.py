@@ -211,7 +211,7 @@ async def test_a_namespace_that_joins_stops_increases_on_its_quotas_until_it_is_
     # The selector of this child matches the stranger, too. That of its parent does not.
     await metered.api.have(
         a_quota(
-            name="part", namespace=sibling, scope="shared", selects={}, parent=f"{joining}/quota"
+            name="child", namespace=sibling, scope="shared", selects={}, parent=f"{joining}/quota"
         )
     )
     path = f"/api/v1/namespaces/{joining}"

@@ -1,4 +1,4 @@
-"""Random writes of shoots, for comparing what a QuotaReview says with what the write does.
+"""Random changes to shoots, for comparing a QuotaReview with the result of the real request.
 
 Some quotas, limits and ShootLimitRanges change from time to time, some shoots are being deleted.
 """
@@ -125,7 +125,7 @@ def with_machines(shoot: Object, group: int, machines: int) -> Object:
 
 
 def check_verdict(status: Object, answer: Answer) -> None:
-    """`answer`: that of the write, or of its dry run."""
+    """`answer` is the response to the real request, or to its dry run."""
     assert status["allowed"] == (answer.status in (200, 201)), (status, answer)
     if not status["allowed"]:
         assert status["reason"] == answer.message

@@ -136,7 +136,7 @@ async def test_no_request_exceeds_a_child_or_its_parent_even_if_the_leader_is_ki
                 for client in running:
                     client.cancel()
             await until(department.sums_follow_the_labels)
-    # A write gets a 504 if the other replica keeps winning the race for the parent's ledger.
+    # A request gets a 504 if the other replica keeps winning the race for the parent's ledger.
     assert {200, 201, 403} <= department.statuses.keys() <= {200, 201, 403, 404, 409, 504}
     assert_exact(own_etcd_url)
 

@@ -23,7 +23,7 @@ MERGE = {"Content-Type": "application/merge-patch+json"}
 
 
 def expected_warnings(before: int, used: int) -> list[str]:
-    """What a write says that changes the cpus used in this namespace from `before` to `used`."""
+    """Returns the warnings for a request that changes the CPUs used in this namespace from `before` to `used`."""
     if used <= before or used * 100 < 80 * LIMIT:
         return []
     return [f"quota garden-trial/share: used cpu {used} of {LIMIT} ({used * 100 // LIMIT}%)"]

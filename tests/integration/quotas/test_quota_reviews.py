@@ -1,4 +1,4 @@
-"""A QuotaReview says what the write would get, and writes nothing."""
+"""A QuotaReview predicts the response to a create or update, and stores nothing."""
 
 import asyncio
 from collections import Counter
@@ -42,7 +42,7 @@ async def world(api: Api) -> AsyncIterator[Api]:
 
 
 async def compare(api: Api, shoot: Object, status: Object, outcomes: Counter[str]) -> None:
-    """The dry run and the write agree with the review, whose `status` this is."""
+    """Checks that the dry run and the real request agree with the `status` of the review."""
     check_verdict(status, await write(api, shoot, dry_run=True))
     for trial in await try_largest(api, shoot, status):
         trial.check()

@@ -1,4 +1,4 @@
-"""The cost of a write is not the product of two sizes that clients choose."""
+"""The cost of a request is not the product of two sizes that clients choose."""
 
 from typing import Any
 

@@ -19,7 +19,7 @@ from apis.meta.values import Object
 from tests.builders import a_quota, a_request
 
 
-def a_part(name: str, gpus: int, *, hours: int = 0, period: str = "Month") -> Object:
+def a_department_quota(name: str, gpus: int, *, hours: int = 0, period: str = "Month") -> Object:
     """Returns the parent platform/research, or a child of it."""
     home, parent = ("platform", None) if name == "research" else ("research", "platform/research")
     quota = a_quota(
@@ -86,60 +86,70 @@ class Department:
 
 
 async def test_children_that_exceed_their_parent_warn_whoever_divides_or_writes_it() -> None:
-    department = Department(a_part("research", 64), a_part("vision", 40), a_part("speech", 20))
+    department = Department(
+        a_department_quota("research", 64),
+        a_department_quota("vision", 40),
+        a_department_quota("speech", 20),
+    )
 
-    assert await department.write(a_part("speech", 24)) == []
-    assert await department.write(a_part("robots", 5)) == [
+    assert await department.write(a_department_quota("speech", 24)) == []
+    assert await department.write(a_department_quota("robots", 5)) == [
         "the limits of the child quotas of platform/research add up to gpu=65, but the parent has only "
         "64, so they cannot all use their full share"
     ]
     assert (
         "gpu=60, but the parent has only 59"
-        in (await department.write(a_part("research", 59), "admin"))[0]
+        in (await department.write(a_department_quota("research", 59), "admin"))[0]
     )
-    assert await department.write(a_part("speech", 1000), "team-lead") == []
+    assert await department.write(a_department_quota("speech", 1000), "team-lead") == []
 
 
 async def test_a_missing_parent_is_named_only_to_whoever_may_divide_it() -> None:
-    (warning,) = await Department().write(a_part("vision", 1))
+    (warning,) = await Department().write(a_department_quota("vision", 1))
 
     assert "there is no quota platform/research of scope shared" in warning
-    assert await Department().write(a_part("vision", 1), "team-lead") == []
+    assert await Department().write(a_department_quota("vision", 1), "team-lead") == []
 
 
 async def test_budgets_are_added_if_they_have_the_period_of_the_parent() -> None:
-    department = Department(a_part("research", 64, hours=100), a_part("vision", 1, hours=80))
+    department = Department(
+        a_department_quota("research", 64, hours=100), a_department_quota("vision", 1, hours=80)
+    )
 
-    (warning,) = await department.write(a_part("speech", 1, hours=30))
+    (warning,) = await department.write(a_department_quota("speech", 1, hours=30))
 
     assert warning.startswith(
         "the budgets of the child quotas of platform/research add up to gpu=110"
     )
-    assert await department.write(a_part("speech", 1, hours=30, period="Once")) == []
+    assert await department.write(a_department_quota("speech", 1, hours=30, period="Once")) == []
 
 
 async def test_a_full_parent_takes_no_further_child_and_its_children_can_be_changed() -> None:
-    department = Department(*(a_part(f"team-{number}", 1) for number in range(MAX_CHILDREN)))
+    department = Department(
+        *(a_department_quota(f"team-{number}", 1) for number in range(MAX_CHILDREN))
+    )
 
     with pytest.raises(StatusError, match="platform/research already has 100 child quotas"):
-        await department.write(a_part("more", 1))
-    assert await department.write(a_part("team-0", 2)) == []
+        await department.write(a_department_quota("more", 1))
+    assert await department.write(a_department_quota("team-0", 2)) == []
 
 
 async def test_a_child_of_scope_project_counts_for_each_namespace_before_it_is_ready() -> None:
-    students = a_part("students", 10)
+    students = a_department_quota("students", 10)
     students["spec"]["scope"] = "project"
-    parent = a_part("research", 29)
+    parent = a_department_quota("research", 29)
 
     (as_written,) = await Department(parent).write(students)
-    (as_sibling,) = await Department(parent, students).write(a_part("vision", 1))
+    (as_sibling,) = await Department(parent, students).write(a_department_quota("vision", 1))
 
     assert "gpu=30," in as_written
     assert "gpu=31," in as_sibling
 
 
 async def test_a_grant_warns_only_of_what_it_raises_and_only_those_who_may_see_the_parent() -> None:
-    department = Department(a_part("research", 64, hours=10), a_part("vision", 60, hours=20))
+    department = Department(
+        a_department_quota("research", 64, hours=10), a_department_quota("vision", 60, hours=20)
+    )
     too_many = {"metrics": {"gpu": "5"}}
 
     for user in ("department-admin", "auditor"):

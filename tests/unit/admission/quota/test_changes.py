@@ -1,4 +1,4 @@
-"""What each kind of write does to the balances, on a simulator without concurrency."""
+"""How creates, updates and deletes change the balances, on a simulator without concurrency."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A write is judged at one revision, on all keys that it needs there."""
+"""A request is judged at one revision, on all keys that it needs there."""
 
 from collections.abc import Mapping
 

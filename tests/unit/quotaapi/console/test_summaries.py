@@ -1,4 +1,4 @@
-"""What the pages compute without the API."""
+"""What the web UI computes without the API."""
 
 from datetime import UTC, datetime
 from typing import cast

@@ -1,4 +1,4 @@
-"""QuotaReviews say what the write would get."""
+"""QuotaReviews predict the response to a create or update."""
 
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
