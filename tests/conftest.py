@@ -12,6 +12,7 @@ import pytest_asyncio
 
 from tests import background
 from tests.harness.metrics import Counted
+from tests.harness.python_process import python
 from tests.waiting import idle
 
 # Hypothesis deadlines are disabled because they fail on slow machines. pytest-timeout limits each test
@@ -26,6 +27,16 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Runs the files with slow tests first, so that the run doesn't end with one worker still busy with a slow test."""
     slow = {item.path for item in items if item.get_closest_marker("slow")}
     items.sort(key=lambda item: item.path not in slow)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Lets the test fork its servers, unless it is about how they behave in production."""
+    python.forks = not item.nodeid.startswith(("tests/e2e/", "tests/faults/"))
+
+
+def pytest_sessionfinish() -> None:
+    python.close()
 
 
 def _abort_tls_shutdowns() -> bool:

@@ -68,6 +68,7 @@ def test_the_first_session_prints_what_the_readme_shows(demo: Demo, clone: Path)
     assert spec.items() <= decode_json(stored.encode()).value["spec"].items()
 
 
+@pytest.mark.slow
 def test_the_first_quota_of_the_guide_refuses_until_a_request_is_granted(
     demo: Demo, clone: Path
 ) -> None:
@@ -80,6 +81,7 @@ def test_the_first_quota_of_the_guide_refuses_until_a_request_is_granted(
         assert printed.endswith("succeeded\n") != shown.startswith("It does not fit"), printed
 
 
+@pytest.mark.slow
 def test_why_adds_up_a_workload_and_prices_it_without_a_cluster(demo: Demo, clone: Path) -> None:
     def why(namespace: str, replicas: int, cpu: object = "1") -> str:
         pod = {"spec": {"containers": [{"name": "web", "resources": {"requests": {"cpu": cpu}}}]}}
@@ -120,6 +122,7 @@ def test_suggest_knows_only_billing_labels_without_a_cluster(demo: Demo, clone: 
     assert suggest("--by label:floor").startswith("Error: --by label:floor ")
 
 
+@pytest.mark.slow
 def test_the_plugin_prints_what_its_guide_shows(demo: Demo, clone: Path) -> None:
     for name in ("plugin-left", "plugin-list", "plugin-show", "plugin-top"):
         for step in example("docs/tasks/kubectl-quota.md", name).split("$ ")[1:]:
@@ -129,6 +132,7 @@ def test_the_plugin_prints_what_its_guide_shows(demo: Demo, clone: Path) -> None
             assert re.fullmatch(pattern, printed.strip()), printed
 
 
+@pytest.mark.slow
 def test_the_demo_says_that_it_is_made_up_warns_of_nothing_and_leaves_nothing(
     tmp_path: Path,
 ) -> None:

@@ -35,6 +35,7 @@ async def put(etcd_url: str, key: str, value: str) -> None:
     await call(etcd_url, "kv/put", {"key": b64(key), "value": b64(value)})
 
 
+@pytest.mark.slow
 async def test_a_record_in_a_newer_format_is_neither_misread_nor_overwritten(
     tmp_path: Path,
 ) -> None:

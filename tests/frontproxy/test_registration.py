@@ -3,7 +3,6 @@
 import asyncio
 import ssl
 import subprocess
-import sys
 import threading
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
@@ -23,7 +22,7 @@ from tests.frontproxy.cluster import Cluster
 from tests.frontproxy.pki import Pair
 from tests.frontproxy.scene import Authorities, kubeconfig
 from tests.harness.ports import reserved_port
-from tests.harness.server import ROOT
+from tests.harness.python_process import python
 
 pytestmark = pytest.mark.integration
 
@@ -63,11 +62,8 @@ def listening(pair: Pair) -> Iterator[int]:
         loop.close()
 
 
-def run(config: Path, *arguments: str) -> "subprocess.CompletedProcess[str]":
-    command = [sys.executable, "-m", "quotaapi", *arguments, "--kubeconfig", str(config)]
-    return subprocess.run(
-        command, cwd=ROOT, capture_output=True, timeout=60, check=False, text=True
-    )
+def run(config: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+    return python.run("-m", "quotaapi", *arguments, "--kubeconfig", str(config))
 
 
 def test_all_objects_are_applied_and_the_api_service_trusts_the_new_ca(cluster, config) -> None:
@@ -168,7 +164,7 @@ def test_an_invalid_kubeconfig_is_reported(tmp_path, content) -> None:
 
 
 class TestRenewal:
-    def renew(self, config: Path) -> "subprocess.CompletedProcess[str]":
+    def renew(self, config: Path) -> subprocess.CompletedProcess[str]:
         return run(config, "register", "--renew")
 
     def make_old(self, cluster: Cluster) -> None:

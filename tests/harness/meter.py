@@ -4,7 +4,6 @@ import resource
 import signal
 import ssl
 import subprocess
-import sys
 import time
 from collections.abc import Sequence
 from contextlib import closing
@@ -12,16 +11,15 @@ from http.client import HTTPSConnection
 from pathlib import Path
 
 from tests.harness.ports import reserved_port
-from tests.harness.server import READY_SECONDS, ROOT, STOP_SECONDS
+from tests.harness.python_process import Process, python
+from tests.harness.server import READY_SECONDS, STOP_SECONDS
 
-COMMAND = (sys.executable, "-m", "quotaapi", "meter")
+COMMAND = ("-m", "quotaapi", "meter")
 
 
-def run_meter(*arguments: str) -> "subprocess.CompletedProcess[str]":
+def run_meter(*arguments: str) -> subprocess.CompletedProcess[str]:
     """Runs a `quotaapi meter` command that exits by itself, and returns the result."""
-    return subprocess.run(
-        [*COMMAND, *arguments], cwd=ROOT, capture_output=True, text=True, timeout=120, check=False
-    )
+    return python.run(*COMMAND, *arguments)
 
 
 class MeterProcess:
@@ -31,7 +29,7 @@ class MeterProcess:
         self.port = reserved_port(self)
         self.arguments = [*arguments]
         self._log_path = log_path
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: Process | None = None
 
     @property
     def pid(self) -> int:
@@ -54,9 +52,7 @@ class MeterProcess:
         assert self._process is None, "it runs already"
         command = [*COMMAND, f"--listen=127.0.0.1:{self.port}", *self.arguments]
         with self._log_path.open("ab") as log:
-            self._process = subprocess.Popen(
-                command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+            self._process = python.start(command, log.fileno(), log.fileno())
 
     def wait_ready(self) -> None:
         deadline = time.monotonic() + 3 * READY_SECONDS  # Several replicas may start at once.

@@ -4,7 +4,6 @@ import os
 import signal
 import ssl
 import subprocess
-import sys
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -15,6 +14,7 @@ import aiohttp
 import requests
 
 from tests.harness.ports import reserved_port
+from tests.harness.python_process import Process, python
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 GROUP_PATH = "/apis/garden.sapcloud.io/v1beta1"
@@ -67,7 +67,7 @@ class ServerProcess:
         if "--kubeconfig" not in self._arguments:
             # If the tests run in a pod, the server must not connect to that cluster.
             self._arguments.append("--stand-alone")
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: Process | None = None
 
     def __enter__(self) -> "ServerProcess":
         self.start()
@@ -108,19 +108,12 @@ class ServerProcess:
     def launch(self) -> None:
         """Starts the process without waiting for it to become ready."""
         command = [
-            *(sys.executable, *self._program, "serve"),
+            *(*self._program, "serve"),
             *("--bind-address", "127.0.0.1", "--secure-port", str(self.port)),
             *("--data-dir", str(self.data_dir), *self._arguments),
         ]
         with self.log_path.open("ab") as log:
-            self._process = subprocess.Popen(
-                command,
-                cwd=ROOT,
-                env=self._environment,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-            )
+            self._process = python.start(command, log.fileno(), log.fileno(), self._environment)
 
     def wait_ready(self, seconds: float = READY_SECONDS) -> None:
         deadline = time.monotonic() + seconds

@@ -1,7 +1,7 @@
 """Runs the web UI, a fake kube-apiserver with the shipped roles, and a real quota server behind it."""
 
-import subprocess
-import sys
+import os
+import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -21,7 +21,8 @@ from tests.frontproxy.scene import Authorities, BehindCluster, kubeconfig
 from tests.harness.api import have
 from tests.harness.etcd import running_etcd
 from tests.harness.ports import bound
-from tests.harness.server import GROUP_PATH, ROOT, STOP_SECONDS
+from tests.harness.python_process import python
+from tests.harness.server import GROUP_PATH, STOP_SECONDS
 
 ADMIN = "sam@example.com"
 OPERATOR = "olga@example.com"
@@ -43,16 +44,18 @@ def fetch(method: str, url: str, token: str = "", **options: Any) -> requests.Re
 @contextmanager
 def running_ui(*arguments: str) -> Iterator[str]:
     """Runs `quotaapi ui`, and yields the address that it prints."""
-    command = [sys.executable, "-m", "quotaapi", "ui", *arguments]
-    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
+    reading, writing = os.pipe()
+    with open(reading) as lines:
+        process = python.start(["-m", "quotaapi", "ui", *arguments], stdout=writing, stderr=2)
+        os.close(writing)
         try:
-            assert process.stdout is not None
-            assert process.stdout.readline().startswith("The web UI for")
-            yield process.stdout.readline().strip()
-            process.terminate()
+            assert lines.readline().startswith("The web UI for")
+            yield lines.readline().strip()
+            process.send_signal(signal.SIGTERM)
             assert process.wait(STOP_SECONDS) == 0
         finally:
             process.kill()
+            process.wait(STOP_SECONDS)
 
 
 def _allowed(spec: Object) -> bool:

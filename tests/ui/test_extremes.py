@@ -30,6 +30,7 @@ def have_team(
     site.have(claim, quota)
 
 
+@pytest.mark.slow
 def test_extreme_values_break_no_page(tmp_path) -> None:
     clock = SetClock(tmp_path / "now", datetime(2090, 11, 29, tzinfo=UTC))
     with installed(tmp_path, program=clock.program()) as site:

@@ -200,7 +200,7 @@ def _before(day: date, rows: dict[Row, Amounts]) -> dict[Row, Amounts]:
 @pytest.mark.parametrize(
     ("count", "kills"),
     [
-        (16, 1),
+        pytest.param(16, 1, marks=pytest.mark.slow),
         pytest.param(150, 10, marks=[pytest.mark.slow, pytest.mark.e2e, pytest.mark.timeout(3600)]),
     ],
 )

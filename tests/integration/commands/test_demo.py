@@ -50,11 +50,12 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "now",
     [
         datetime(2026, 6, 1, tzinfo=UTC),
-        pytest.param(datetime(2025, 8, 31, 23, 59, tzinfo=UTC), marks=pytest.mark.slow),
+        datetime(2025, 8, 31, 23, 59, tzinfo=UTC),
     ],
     ids=["midnight on a Monday that begins a month", "a Sunday that ends the longest two months"],
 )

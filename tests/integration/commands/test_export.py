@@ -176,6 +176,7 @@ async def test_an_interrupted_import_is_unreadable_until_it_is_run_again(
     assert (tmp_path / "again.jsonl").read_bytes() == file.read_bytes()
 
 
+@pytest.mark.slow
 def test_the_guides_commands_and_pipes_preserve_the_data(tmp_path: Path) -> None:
     script = f"""
         quotaapi() {{ {sys.executable} -m quotaapi "$@"; }}

@@ -282,6 +282,7 @@ async def test_a_quota_for_pods_without_a_selector_gets_a_warning(api: Api) -> N
     assert "create it again with a selector" in str(after.warnings)
 
 
+@pytest.mark.slow
 async def test_an_edit_of_a_meter_does_not_disturb_the_condition_enforced(
     api: Api, metered: MeteredCluster
 ) -> None:

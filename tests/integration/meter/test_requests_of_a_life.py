@@ -68,6 +68,7 @@ async def live(metered: MeteredCluster, team: str) -> None:
     await metered.until_no_claims(team)
 
 
+@pytest.mark.slow
 async def test_a_life_costs_four_writes_and_no_read(
     metered: MeteredCluster, server: ServerProcess, fake: CountingCluster
 ) -> None:

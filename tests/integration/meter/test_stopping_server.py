@@ -73,6 +73,7 @@ async def test_a_write_is_sent_again_and_recorded_once(metered, client, faults: 
     assert await metered.used(team) == {"pods": "1"}
 
 
+@pytest.mark.slow
 async def test_an_outage_stays_a_503(metered, client) -> None:
     team = await metered.namespace({"pods": "1"})
     client.faults = ["away"] * 100

@@ -21,6 +21,7 @@ from tests.harness.server import ServerProcess
 from tests.waiting import until
 
 GPU = "requests.nvidia.com/gpu"
+CLIENTS = 100
 TEAMS = ("vision", "speech")
 NAMESPACES = [f"ns-{number}" for number in range(8)]
 LIMITS = {("platform", "research"): 64, ("research", "vision"): 40, ("research", "speech"): 40}
@@ -104,11 +105,9 @@ class Department:
         return [await api.used(*key) for key in LIMITS] == [{GPU: str(4 * n)} for n in counts]
 
 
-@pytest.mark.parametrize(
-    ("clients", "steps"), [(12, 1), pytest.param(100, 5, marks=pytest.mark.slow)]
-)
+@pytest.mark.slow
 async def test_no_request_exceeds_a_child_or_its_parent_even_if_the_leader_is_killed(
-    tmp_path: Path, own_etcd_url: str, clients: int, steps: int
+    tmp_path: Path, own_etcd_url: str
 ) -> None:
     department = Department(AdmissionFolder(tmp_path / "manifests"))
     replica = partial(
@@ -123,16 +122,16 @@ async def test_no_request_exceeds_a_child_or_its_parent_even_if_the_leader_is_ki
             for team in TEAMS:
                 await until(partial(is_ready, api, team))
 
-            assert [await department.fill(team, clients) for team in TEAMS] == [40, 24]
+            assert [await department.fill(team, CLIENTS) for team in TEAMS] == [40, 24]
 
             async with asyncio.TaskGroup() as tasks:
                 running = [
-                    tasks.create_task(department.claim_and_release()) for _ in range(clients)
+                    tasks.create_task(department.claim_and_release()) for _ in range(CLIENTS)
                 ]
-                await department.churn(api, steps)
+                await department.churn(api, steps=5)
                 leader.kill9()
                 department.apis.pop(0)
-                await department.churn(api, steps)
+                await department.churn(api, steps=5)
                 for client in running:
                     client.cancel()
             await until(department.sums_follow_the_labels)

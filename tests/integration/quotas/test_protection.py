@@ -135,6 +135,7 @@ async def test_an_annotated_binding_may_precede_its_quota(api: Api) -> None:
     await api.have(QUOTA, SHOOT)
 
 
+@pytest.mark.slow
 async def test_two_replicas_that_apply_and_delete_in_any_order_stay_exact(
     own_etcd_url: str, tmp_path: Path
 ) -> None:

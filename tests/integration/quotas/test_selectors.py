@@ -8,6 +8,8 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+import pytest
+
 from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot
 from tests.harness.admission_folder import AdmissionFolder
 from tests.harness.api import Api, Object
@@ -152,6 +154,7 @@ class Chaos:
         await until(lambda: self.statuses[201] >= enough)
 
 
+@pytest.mark.slow
 async def test_every_revision_is_exact_while_labels_and_selectors_change_and_the_leader_is_killed(
     tmp_path: Path, own_etcd_url: str
 ) -> None:

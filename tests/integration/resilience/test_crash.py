@@ -81,6 +81,7 @@ async def test_an_etcd_that_is_killed_in_a_burst_loses_nothing_that_was_answered
     assert assert_exact(own_etcd.endpoint)["shoots"] == LIMIT
 
 
+@pytest.mark.slow
 async def test_an_embedded_etcd_survives_its_servers_kill(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "server") as server:
         async with server.client() as session:

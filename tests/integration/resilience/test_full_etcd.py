@@ -120,6 +120,7 @@ async def test_clients_and_operators_are_told_and_reads_go_on(
     assert await asyncio.to_thread(assert_exact, full_etcd.endpoint)
 
 
+@pytest.mark.slow
 async def test_the_guides_commands_free_space_in_an_embedded_etcd(tmp_path: Path) -> None:
     binaries = Path(sys.executable).parent
     if not (binaries / "etcdctl").exists():

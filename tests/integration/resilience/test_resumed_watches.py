@@ -163,17 +163,9 @@ async def two_replicas(
             there.stop()
 
 
-@pytest.mark.parametrize(
-    "writes", [WRITES, pytest.param(MANY_WRITES, marks=pytest.mark.slow)], ids=["some", "many"]
-)
-@pytest.mark.parametrize(
-    "how",
-    [
-        pytest.param("restarted", marks=pytest.mark.slow),
-        "restarted and cut off",
-        pytest.param("cut off", marks=pytest.mark.slow),
-    ],
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("writes", [WRITES, MANY_WRITES], ids=["some", "many"])
+@pytest.mark.parametrize("how", ["restarted", "restarted and cut off", "cut off"])
 async def test_nobody_lists_again_after_a_replica_was_away(
     tmp_path: Path, own_etcd: EtcdProcess, how: str, writes: int
 ) -> None:

@@ -1,0 +1,165 @@
+"""Starts Python programs for tests, without paying for their imports every time.
+
+The tests start hundreds of servers, meters and commands, and each of them would spend a second of CPU time on
+imports. So they are forked from a process that has already imported the code: see `fork_server.py`. A forked
+program is still a process of its own. It handles signals, writes to its own files and exits as usual.
+
+Forking does hide two things: missing imports, and how much memory a program needs. So `tests/conftest.py` leaves it
+off for the tests in `e2e` and `faults`, and it is off outside pytest.
+"""
+
+import os
+import select
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import orjson
+
+_ROOT = Path(__file__).resolve().parents[2]
+_START_SECONDS = 60.0
+
+# Each command has its own fork server, because importing a module also registers its Prometheus metrics.
+_IMPORTS = {
+    "serve": (
+        "quotaapi.cli.serve.command",
+        "quotaapi.kube.api_client",
+        "admission.meter_pricing.program",
+    ),
+    "meter": ("quotaapi.cli.meter.command",),
+    "ui": ("quotaapi.cli.ui_server",),
+    "register": ("quotaapi.cli.register.command",),
+}
+
+
+class ForkedProcess:
+    """A program that a fork server has started. Its methods behave like those of `subprocess.Popen`."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        self._connection = connection
+        self._code: int | None = None
+        connection.settimeout(_START_SECONDS)
+        self.pid = self._read_number()
+
+    def poll(self) -> int | None:
+        try:
+            return self.wait(0)
+        except subprocess.TimeoutExpired:
+            return None
+
+    def wait(self, timeout: float) -> int:
+        if self._code is None:
+            waiting = select.poll()
+            waiting.register(self._connection, select.POLLIN)
+            if not waiting.poll(timeout * 1000):
+                raise subprocess.TimeoutExpired(f"process {self.pid}", timeout)
+            with self._connection:
+                self._code = self._read_number()
+        return self._code
+
+    def send_signal(self, signum: int) -> None:
+        if self.poll() is None:
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, signum)
+
+    def kill(self) -> None:
+        self.send_signal(signal.SIGKILL)
+
+    def _read_number(self) -> int:
+        # Without a buffer, this doesn't consume the next line, for which `wait` polls.
+        with self._connection.makefile("rb", buffering=0) as lines:
+            return int(lines.readline())
+
+
+Process = ForkedProcess | subprocess.Popen[bytes]
+
+
+class _ForkServer:
+    def __init__(self, modules: Sequence[str]) -> None:
+        self._requests, theirs = socket.socketpair()
+        with theirs:
+            command = [sys.executable, "-m", "tests.harness.fork_server", *modules]
+            self._process = subprocess.Popen(
+                command, cwd=_ROOT, stdin=theirs.fileno(), stdout=subprocess.DEVNULL
+            )
+
+    def start(
+        self,
+        arguments: Sequence[str],
+        environment: Mapping[str, str],
+        stdout: int,
+        stderr: int,
+    ) -> ForkedProcess:
+        ours, theirs = socket.socketpair()
+        with theirs:
+            descriptors = [theirs.fileno(), stdout, stderr]
+            socket.send_fds(self._requests, [b"."], descriptors)
+        request = {"arguments": list(map(str, arguments)), "environment": dict(environment)}
+        ours.sendall(orjson.dumps(request) + b"\n")
+        return ForkedProcess(ours)
+
+    def stop(self) -> None:
+        self._requests.close()
+        self._process.wait(_START_SECONDS)
+
+
+class Launcher:
+    """Starts Python programs in the repository's root directory. It forks them while `forks` is true."""
+
+    def __init__(self) -> None:
+        self.forks = False
+        self._servers: dict[str, _ForkServer] = {}
+        self._lock = threading.Lock()
+
+    def start(
+        self,
+        arguments: Sequence[str],
+        stdout: int,
+        stderr: int,
+        environment: Mapping[str, str] = os.environ,
+    ) -> Process:
+        """Starts `python ARGUMENTS`, with its output on two file descriptors. The caller must end it and wait."""
+        command = next((word for word in arguments if word in _IMPORTS), None)
+        # A program that is passed with `-c` may have to change a module before others import it.
+        if not self.forks or command is None or arguments[0] != "-m":
+            return subprocess.Popen(
+                [sys.executable, *arguments],
+                cwd=_ROOT,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=stdout,
+                stderr=stderr,
+            )
+        with self._lock:
+            if command not in self._servers:
+                self._servers[command] = _ForkServer(_IMPORTS[command])
+        return self._servers[command].start(arguments[1:], environment, stdout, stderr)
+
+    def run(self, *arguments: str, seconds: float = 120) -> subprocess.CompletedProcess[str]:
+        """Runs `python ARGUMENTS` until it exits. Kills it and raises `TimeoutExpired` after `seconds`."""
+        with tempfile.TemporaryFile() as stdout, tempfile.TemporaryFile() as stderr:
+            process = self.start(arguments, stdout.fileno(), stderr.fileno())
+            try:
+                code = process.wait(seconds)
+            finally:
+                process.kill()
+                process.wait(seconds)
+            stdout.seek(0)
+            stderr.seek(0)
+            return subprocess.CompletedProcess(
+                arguments, code, stdout.read().decode(), stderr.read().decode()
+            )
+
+    def close(self) -> None:
+        """Stops the fork servers."""
+        while self._servers:
+            self._servers.popitem()[1].stop()
+
+
+python = Launcher()
