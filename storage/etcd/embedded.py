@@ -8,12 +8,18 @@ Two files in that directory are locked with flock(2). The server locks `lock`, w
 out. etcd itself locks `etcd.pid`, so the process ID in that file is valid for exactly as long as the file is
 locked.
 
-On Linux, the kernel kills etcd when the server dies. On other systems, etcd keeps running if the server is
-killed. The next server to use the directory then stops it.
+On Linux, the kernel kills etcd when the server dies. etcd's standard input is a pipe, the *lifeline*, which
+only the server has open for writing. Nothing is ever written to it, so it only becomes readable when the
+server closes it or exits. With O_ASYNC, the kernel sends the reader a signal at that moment, and F_SETSIG
+makes that signal SIGKILL (see fcntl(2)).
+
+Other systems lack F_SETSIG, so etcd keeps running if the server is killed. The next server to use the
+directory then stops it.
 """
 
 import asyncio
 import fcntl
+import io
 import logging
 import os
 import sys
@@ -38,8 +44,8 @@ _PID_FILE = "etcd.pid"
 # Prepares the child process and then executes etcd. This is a separate program, because running code between
 # fork and exec is unsafe in a process with threads.
 _LAUNCHER = """
-import fcntl, os, sys
-parent, pid_file, *command = sys.argv[1:]
+import fcntl, os, select, signal, sys
+pid_file, *command = sys.argv[1:]
 os.umask(0o077)
 held = os.open(pid_file, os.O_CREAT | os.O_WRONLY)
 os.set_inheritable(held, True)
@@ -47,10 +53,12 @@ os.ftruncate(held, 0)
 fcntl.flock(held, fcntl.LOCK_EX)
 os.write(held, b"%d" % os.getpid())
 if sys.platform == "linux":
-    import ctypes
-    PR_SET_PDEATHSIG, SIGKILL = 1, 9
-    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, SIGKILL)
-if os.getppid() == int(parent):
+    fcntl.fcntl(0, fcntl.F_SETOWN, os.getpid())
+    fcntl.fcntl(0, fcntl.F_SETSIG, signal.SIGKILL)
+    fcntl.fcntl(0, fcntl.F_SETFL, os.O_ASYNC)
+# No signal is sent if the server has already exited.
+is_closed, _, _ = select.select([0], [], [], 0)
+if not is_closed:
     os.execv(command[0], command)
 """
 # etcd 3.4 and 3.5 expect `name:port` in every URL, even in the URL of a socket.
@@ -91,6 +99,7 @@ class EmbeddedEtcd:
         self._stop_seconds = stop_seconds
         self._lock: IO[str] | None = None
         self._process: asyncio.subprocess.Process | None = None
+        self._lifeline: int | None = None
         self._stopping = False
         self._binary = Path()
 
@@ -157,9 +166,15 @@ class EmbeddedEtcd:
                 with suppress(ProcessLookupError):
                     process.send_signal(SIGKILL)
                 await process.wait()
+        self._close_lifeline()
         if self._lock is not None:
             self._lock.close()
             self._lock = None
+
+    def _close_lifeline(self) -> None:
+        if self._lifeline is not None:
+            os.close(self._lifeline)
+            self._lifeline = None
 
     def _is_stopping(self) -> bool:
         return self._stopping
@@ -216,11 +231,13 @@ class EmbeddedEtcd:
         environment = {k: v for k, v in self._environment.items() if not k.startswith("ETCD_")}
         for name in (_CLIENT_SOCKET, _PEER_SOCKET):  # etcd 3.4 can't start if stale sockets exist
             (self._directory / name).unlink(missing_ok=True)
-        with self.log_path.open("ab") as log:
+        self._close_lifeline()
+        read_end, self._lifeline = os.pipe()
+        with io.FileIO(read_end) as lifeline, self.log_path.open("ab") as log:
             self._process = await asyncio.create_subprocess_exec(
                 *(sys.executable, "-I", "-S", "-c", _LAUNCHER),
-                *(str(os.getpid()), _PID_FILE, str(self._binary), *self._arguments()),
-                stdin=asyncio.subprocess.DEVNULL,
+                *(_PID_FILE, str(self._binary), *self._arguments()),
+                stdin=lifeline,
                 stdout=log,
                 stderr=log,
                 env=environment,
