@@ -170,6 +170,24 @@ async def test_a_404_does_not_remove_known_policies(cluster, source) -> None:
     assert seen == ["a"]
 
 
+async def test_deleted_params_are_not_used(cluster, source, monkeypatch) -> None:
+    monkeypatch.setattr(cluster_params, "TTL_SECONDS", 0.0)
+    deleted, kept = (an_object(LIMIT.api_version, "Limit", name, "dev") for name in "ab")
+    cluster.put(deleted, kept)
+    assert len((await source.params(LIMIT, "dev")).objects) == 2
+
+    async def one_is_left() -> bool:
+        return len((await source.params(LIMIT, "dev")).objects) == 1
+
+    cluster.remove(deleted)
+    await until(one_is_left)
+
+    # The kind is deleted too, but the watch doesn't report that its last object is gone.
+    cluster.status = 404
+    with pytest.raises(StatusError, match="failed to find resource"):
+        await source.params(LIMIT, "dev")
+
+
 async def test_params_outlast_a_long_absence_of_the_cluster(cluster, source, monkeypatch) -> None:
     monkeypatch.setattr(cluster_params, "TTL_SECONDS", 0.0)
     cluster.put(an_object(LIMIT.api_version, "Limit", "limit", "dev"))

@@ -98,6 +98,7 @@ class ClusterParams:
         """Looks up a kind in API discovery, and falls back to the last known result if that fails.
 
         Without the fallback, a discovery error would disable any policy that has `failurePolicy: Ignore`.
+        A 404 is not a failure. It means that the kind is gone, so its cached params are no longer used.
         """
         try:
             self._resources[kind] = await self._discover(kind)
