@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
+from admission.quota.selection import MAX_QUOTAS
 from tests.builders import a_core, a_pod, a_quota
 from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.api import Object
@@ -136,6 +137,36 @@ async def test_invented_resources_displace_no_metric_that_is_charged(
     assert await metered.used(team) == limits
     assert limits.items() <= (await running(metered, team))["crowded"].items()
     assert (await create(metered, a_pod("next", team, {"nvidia.com/gpu": "1"}))).status == 403
+
+
+@pytest.mark.slow
+async def test_no_pod_or_quota_makes_the_server_refuse_a_claim_for_a_pod_that_exists(
+    metered: MeteredCluster,
+) -> None:
+    """A single refused claim would make the Meter unready for everyone."""
+    team = await metered.namespace({"pods": "0", "quotaclaims": "0"})
+    invented = {f"a.example.com/n{number}": "1e999" for number in range(70)}
+    hostile = a_pod("x" * 253, team, invented | {"memory": "1m", "nvidia.com/gpu": "1m"})
+    owner = {"kind": "ü/" * 200, "name": "\0 " * 200, "uid": "1", "controller": True}
+    hostile["metadata"]["ownerReferences"] = [owner]
+    assert (await create(metered, hostile)).status == 201
+    await start(metered, team, "x" * 253)
+    # So many quotas block all new usage in the namespace.
+    crowd = a_quota(
+        namespace=team,
+        scope="shared",
+        metrics={f"requests.{name}": "0" for name in list(invented)[:40]},
+        selects={"kubernetes.io/metadata.name": team},
+    )
+    for number in range(MAX_QUOTAS + 1):
+        crowd["metadata"]["name"] = f"crowd-{number}"
+        assert (await metered.api.create(crowd)).status == 201
+
+    await metered.start_meter("--reservation-timeout=1s")
+    await metered.enforce()
+
+    await metered.until_reason("Charged")
+    assert (await metered.used(team))["pods"] == "1"
 
 
 async def test_slices_count_as_gpus_and_other_resources_are_reported(
