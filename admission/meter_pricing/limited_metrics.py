@@ -10,11 +10,16 @@ So the number of names is limited. All names in a top-level quota count if that 
 only administrators can create such a quota. Its descendants can add a limited number of names between them.
 All other quotas select no namespace, so their names are ignored.
 
+The children of a top-level quota may be departments with different admins. So if there are too many names,
+each child gets an equal share for its own descendants. A department can use the part that the others don't
+need, but it can't displace a name that is within another department's share.
+
 The server applies the same rule, so that a quota whose limit is ignored doesn't claim to be enforced.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from operator import itemgetter
 from typing import Final, TypeVar, cast
 
 from apis.garden.v1beta1.budget import WhenSpent, limited_metrics, when_spent_of
@@ -76,8 +81,8 @@ def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:
     Each of these metrics has a limit or a budget in some quota.
     """
     limited: set[str] = set()
-    for root, descendants in _trees(quotas):
-        limited |= root.metrics | _added(root, descendants)
+    for root, branches in _trees(quotas):
+        limited |= root.metrics | _added(root, branches)
     return frozenset(limited)
 
 
@@ -88,49 +93,69 @@ def ignored_in(quotas: Mapping[Key, Quota]) -> frozenset[str]:
     """
     named = {
         metric
-        for _, descendants in _trees(quotas)
-        for quota in descendants
+        for _, branches in _trees(quotas)
+        for branch in branches
+        for quota in branch
         for metric in quota.metrics
     }
     return frozenset(named - limited_by(quotas))
 
 
-def _trees(quotas: Mapping[Key, Quota]) -> Iterator[tuple[Quota, list[Quota]]]:
-    """Yields (top-level quota, descendants) pairs. It skips top-level quotas that have no selector."""
+def _trees(quotas: Mapping[Key, Quota]) -> Iterator[tuple[Quota, list[list[Quota]]]]:
+    """Yields each top-level quota that has a selector, together with its branches.
+
+    A branch is one of the quota's children, followed by that child's descendants. Older quotas come first.
+    """
     children: defaultdict[tuple[str, str], list[Key]] = defaultdict(list)
     for key in sorted(quotas, key=lambda key: (quotas[key].created, key)):
         if parent := quotas[key].parent:
             children[parent].append(key)
     for key, root in quotas.items():
         if root.selects and root.parent is None:
-            yield root, [quotas[child] for child in _descendants(key, children)]
+            branches = (_branch(child, children) for child in children.get(key, ()))
+            yield root, [[quotas[member] for member in branch] for branch in branches]
 
 
-def _descendants(root: Key, children: Mapping[tuple[str, str], list[Key]]) -> Iterator[Key]:
-    """Yields a quota's descendants level by level: first its children, then their children, and so on.
-
-    Metric names are accepted in this order until the maximum is reached, so a parent's names take priority.
-    """
-    level = [root]
+def _branch(top: Key, children: Mapping[tuple[str, str], list[Key]]) -> Iterator[Key]:
+    """Yields a child of a top-level quota, and then its descendants, level by level."""
+    level = [top]
     for _ in range(MAX_DEPTH - 1):
-        level = [child for parent in level for child in children.get(parent, ())]
         yield from level
+        level = [child for parent in level for child in children.get(parent, ())]
 
 
-def _added(root: Quota, descendants: Iterable[Quota]) -> set[str]:
-    """Returns the metric names that appear in `descendants` but not in `root`, their top-level quota.
+def _added(root: Quota, branches: Iterable[Sequence[Quota]]) -> set[str]:
+    """Returns the metric names that appear in the `branches` but not in `root`, their top-level quota.
 
-    Names are accepted in order until the maximum is reached, and the rest are left out. Built-in names are
-    always included.
+    Names are accepted in the order of their rank until the maximum is reached, and the rest are left out.
+    Built-in names are always included.
     """
     built_in: set[str] = set()
     added: set[str] = set()
     characters = 0
-    for quota in descendants:
-        for metric in sorted(quota.metrics - root.metrics - added):
-            if is_fixed_name(metric):
-                built_in.add(metric)
-            elif len(added) < MAX_ADDED_NAMES and characters + len(metric) <= MAX_ADDED_CHARACTERS:
-                added.add(metric)
-                characters += len(metric)
+    ranked = [entry for branch in branches for entry in _ranked(branch, root.metrics)]
+    for _, metric in sorted(ranked, key=itemgetter(0)):
+        fits = len(added) < MAX_ADDED_NAMES and characters + len(metric) <= MAX_ADDED_CHARACTERS
+        if is_fixed_name(metric):
+            built_in.add(metric)
+        elif metric not in added and fits:
+            added.add(metric)
+            characters += len(metric)
     return built_in | added
+
+
+def _ranked(branch: Sequence[Quota], known: Iterable[str]) -> Iterator[tuple[int, str]]:
+    """Yields a (rank, name) pair for each metric that a branch adds to the `known` ones.
+
+    The names in the branch's first quota have the rank 0, which is the best. The rank of any other name is
+    the share of the maximum, in characters, that the branch has used up to and including that name.
+    """
+    seen = set(known)
+    rank = 0
+    for quota in branch:
+        for metric in sorted(quota.metrics - seen):
+            if quota is not branch[0] and not is_fixed_name(metric):
+                # A short name still takes up one of the MAX_ADDED_NAMES.
+                rank += max(len(metric), MAX_ADDED_CHARACTERS // MAX_ADDED_NAMES)
+            yield rank, metric
+        seen |= quota.metrics

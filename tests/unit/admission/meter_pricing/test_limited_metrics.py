@@ -54,3 +54,20 @@ def test_invented_names_are_bounded_and_displace_none_of_an_ancestor_or_another_
 
     assert len(found & invented) == count
     assert found - invented == {*of_root, "z.io/fpga", "z.io/other", "pods", "requests.cpu"}
+
+
+@pytest.mark.parametrize("length", [16, 254])
+def test_a_department_cannot_displace_the_names_of_another_departments_teams(length: int) -> None:
+    invented = {f"a.io/{number}".ljust(length, "x") for number in range(100, 200)}
+    half_of_the_maximum = {f"z.io/{number}".ljust(32, "x") for number in range(100, 132)}
+
+    found = limited(
+        quota("company", ["pods"]),
+        quota("greedy", ["pods"], "company"),
+        quota("a-greedy-team", invented, "greedy"),
+        quota("modest", ["pods"], "company"),
+        quota("modest-team", half_of_the_maximum, "modest"),
+    )
+
+    assert half_of_the_maximum < found
+    assert len(found & invented) == min(32, 1024 // length)
