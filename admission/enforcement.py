@@ -43,7 +43,7 @@ from apis.garden.v1beta1.meter_status import (
     ready_condition,
     shoot_of_cluster,
 )
-from apis.garden.v1beta1.metric_names import COST, canonical_metric, is_fixed_name
+from apis.garden.v1beta1.metric_names import COST, DEVICES_OF_CLASS, canonical_metric, is_fixed_name
 from apis.garden.v1beta1.quota import selector_of
 from apis.meta.encoding import codec
 from apis.meta.types.selectors import LabelSelector
@@ -56,6 +56,12 @@ UNREADY_GRACE_PERIOD: Final = timedelta(minutes=2)
 _NEVER_METERED: Final = "kube-system"
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _DEVICE_VENDORS: Final = ("nvidia.com/", "amd.com/", "gpu.intel.com/")
+_DEVICE_CLASS_RESOURCE: Final = "deviceclass.resource.kubernetes.io/"
+"""The prefix of the resource name with which a container requests a device of a DeviceClass.
+
+The pod can only get the device through a ResourceClaim that the scheduler creates. The meter counts the
+device in that ResourceClaim, and not in the pod, so that it isn't charged twice.
+"""
 _OBJECT_COUNTS: Final = ("configmaps", "replicationcontrollers", "resourcequotas", "secrets")
 _MAX_NAMED: Final = 10
 """The maximum number of problems that a message lists. It also limits the namespaces in a suggested command."""
@@ -180,6 +186,24 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     return Verdict("True", reason, "; ".join(said))
 
 
+def why_unenforced(
+    quota: Object, metric: str, namespaces: Mapping[str, Object] | None, metering: Metering
+) -> str:
+    """Explains why the Meters may admit usage above a quota's limit or budget for one canonical metric.
+
+    Returns an empty string if they refuse such usage. The quota's own action isn't considered. `namespaces`
+    has the same meaning as in `judge`.
+    """
+    if (selector := selector_of(quota)) is None:
+        # Such a quota applies through bindings, so only the meters inside Shoots charge it.
+        meters = (meter for meter in metering.charging(metric) if meter.has_shoots)
+        names = [meter.name for meter in meters if meter.spec["action"] != DENY]
+        return f"the action of the Meter {names[0]} is not {DENY}" if names else ""
+    spec = {"namespaceSelector": selector, "metrics": {metric: "0"}}
+    verdict = judge({"metadata": quota["metadata"], "spec": spec}, namespaces, metering)
+    return "" if verdict.status == "True" else verdict.message
+
+
 def correction_of(metric: str, metering: Metering) -> str:
     """Suggests how to fix a limit on a metric that no Meter charges.
 
@@ -187,6 +211,9 @@ def correction_of(metric: str, metering: Metering) -> str:
     or Shoots can use the metric, because the limit may then be intentional.
     """
     resource = metric.removeprefix("limits.")
+    prefix, _, device_class = metric.partition(_DEVICE_CLASS_RESOURCE)
+    if device_class and prefix in ("", "requests.", "limits."):
+        return f"to limit these devices, use {device_class}{DEVICES_OF_CLASS}"
     if metric in _OBJECT_COUNTS:
         return f"to limit their number, use count/{metric} and create the Meter {metric}"
     if resource.startswith(_DEVICE_VENDORS) or (resource != metric and "/" in resource):

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from apis.garden.v1beta1.meter_status import derive_ready
 from apis.meta.values import Object
 
 API_VERSION = "garden.sapcloud.io/v1beta1"
@@ -205,6 +206,17 @@ def a_correction(name: str, namespace: str, date: str, metrics: Mapping[str, str
 def a_meter(name: str = "pods", **spec: object) -> Object:
     """Returns a Meter that selects all namespaces."""
     return an_object("Meter", name=name, spec={"version": "v1", "namespaceSelector": {}, **spec})
+
+
+def a_reporting_meter(action: str = "Deny", reason: str = "Charged", **cluster: object) -> Object:
+    """Returns the stored Meter `pods`, with a price for CPUs. One cluster reports `reason` in its Ready condition."""
+    prices = [{"metric": "requests.cpu", "perHour": "1"}]
+    meter = a_meter(action=action, failurePolicy="Fail", prices=prices)
+    meter["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    ready = {"type": "Ready", "status": str(reason == "Charged"), "reason": reason}
+    meter["status"] = {"clusters": [{"name": "east", "conditions": [ready], **cluster}]}
+    derive_ready(meter)
+    return meter
 
 
 def a_core(kind: str, name: str, namespace: str = "", **fields: object) -> Object:

@@ -33,6 +33,9 @@ def meter_for(metric: str) -> str:
 
 
 def _is_pod_resource(metric: str) -> bool:
+    # Kubernetes reserves this domain, and `pod_resources` doesn't count the resources in it.
+    if "kubernetes.io/" in metric:
+        return False
     return metric in _POD_LIMITS or (
         metric.startswith("requests.") and metric != "requests.storage"
     )

@@ -5,18 +5,20 @@ Only a change that makes the quota stricter gets a warning: a new or lower amoun
 a selector that reaches more namespaces, a switch from `Warn` to `Deny`, or a switch to `whenSpent: Evict`.
 There is no warning for applying the same quota again, or for raising a limit.
 
+A warning only says that new usage will be refused if the limit is enforced (`admission.enforcement`).
+
 A quota's total is no secret from its author, who can read it in the status. But for a quota with `scope:
 project`, the namespaces are only named if the user may read its usage.
 """
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import islice
 from typing import Final, NamedTuple
 
 from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
-from admission.plugins.lookups import CurrentUsage, LimitedUsage
+from admission.enforcement import why_unenforced
+from admission.plugins.lookups import CurrentUsage, LimitedUsage, MeteredClusters
 from admission.quota.budget_status import budget_uses
 from admission.quota.grants import granted_budget, granted_limits
 from admission.quota.usage import QuotaLimit
@@ -25,7 +27,7 @@ from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.amounts import shown_amount
 from apis.garden.v1beta1.budget import WhenSpent
 from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.quota import QUOTA, selector_of
 from apis.garden.v1beta1.usagereport import SUBRESOURCE
 from apis.meta.resource import Resource
 from apis.meta.unstructured import at
@@ -47,11 +49,12 @@ class _Overrun(NamedTuple):
 
 
 class _Finding(NamedTuple):
-    """The pieces of one warning, which is formatted as the `problem`, then the amounts, then the `consequence`."""
+    """A limit or budget that gets a warning. `evicts` is true for a budget with `whenSpent: Evict`."""
 
+    metric: str
     problem: str
     overruns: Sequence[_Overrun]
-    consequence: str
+    evicts: bool = False
 
 
 class ExceededLimitWarnings:
@@ -62,8 +65,11 @@ class ExceededLimitWarnings:
     who may not set a selector could otherwise learn the usage of other namespaces.
     """
 
-    def __init__(self, usage: CurrentUsage, rights: Rights, currency: str = "") -> None:
+    def __init__(
+        self, usage: CurrentUsage, clusters: MeteredClusters, rights: Rights, currency: str = ""
+    ) -> None:
         self._usage = usage
+        self._clusters = clusters
         self._rights = rights
         self._currency = currency
 
@@ -84,8 +90,13 @@ class ExceededLimitWarnings:
         if not findings:
             return
         may_name = not quota.scope.has_total and await self._may_read_usage(attributes)
-        warnings = (_warning(finding, may_name=may_name) for finding in findings)
-        attributes.warnings.extend(islice(warnings, _MAX_WARNINGS))
+        metering = await self._clusters.metering()
+        namespaces = {} if selector_of(obj) is None else await self._clusters.selected_by(obj)
+        for finding in findings[:_MAX_WARNINGS]:
+            obstacle = why_unenforced(obj, finding.metric, namespaces, metering)
+            amounts = _amounts(finding, may_name=may_name)
+            consequence = _consequence(finding, quota.action, obstacle)
+            attributes.warnings.append(f"{finding.problem} {amounts}. {consequence}")
 
     def _spent_budgets(
         self, quota: QuotaView, old: QuotaView | None, usages: Sequence[LimitedUsage]
@@ -94,11 +105,9 @@ class ExceededLimitWarnings:
             return
         before = old.budget if old is not None else None
         earlier = before.limits if before is not None and before.period is budget.period else ()
-        consequence = f"New usage will {_effect(quota)}"
-        if budget.when_spent is WhenSpent.EVICT:
-            consequence += ", and running pods may be evicted"
-            if before is not None and before.when_spent is not WhenSpent.EVICT:
-                earlier = ()
+        evicts = budget.when_spent is WhenSpent.EVICT
+        if evicts and before is not None and before.when_spent is not WhenSpent.EVICT:
+            earlier = ()
         for limit in budget.limits:
             if not _is_tightened(limit, earlier):
                 continue
@@ -115,7 +124,7 @@ class ExceededLimitWarnings:
             ]
             if overruns:
                 problem = f"spec.budget.metrics: the budget for {limit.shown} is already spent"
-                yield _Finding(problem, overruns, consequence)
+                yield _Finding(limit.metric, problem, overruns, evicts)
 
     async def _may_read_usage(self, attributes: Attributes) -> bool:
         usage = f"{QUOTA.plural}/{SUBRESOURCE}"
@@ -142,19 +151,25 @@ def _exceeded_limits(
                 overruns.append(_Overrun(used, usage.namespace, " of ".join(amounts)))
         if overruns:
             problem = f"spec.metrics: the limit for {limit.shown} is already exceeded"
-            consequence = f"Nothing is stopped, but new usage will {_effect(quota)}"
-            yield _Finding(problem, overruns, consequence)
+            yield _Finding(limit.metric, problem, overruns)
 
 
 def _is_tightened(limit: QuotaLimit, earlier: Sequence[QuotaLimit]) -> bool:
     return not any(old.metric == limit.metric and old.nanos <= limit.nanos for old in earlier)
 
 
-def _effect(quota: QuotaView) -> str:
-    return "get a warning" if quota.action is Action.WARN else "be refused"
+def _consequence(finding: _Finding, action: Action, obstacle: str) -> str:
+    """Says what happens next. `obstacle` is the reason why the Meters may not enforce the limit, if any."""
+    if action is Action.WARN:
+        return "The quota only warns, so nothing is stopped or refused"
+    # Even with an obstacle, pods may be evicted in the clusters and namespaces that it doesn't affect.
+    running = "Running pods may be evicted" if finding.evicts else "Nothing is stopped"
+    if obstacle:
+        return f"{running}. New usage may still be admitted, because {obstacle}"
+    return f"{running}, {'and' if finding.evicts else 'but'} new usage will be refused"
 
 
-def _warning(finding: _Finding, *, may_name: bool) -> str:
+def _amounts(finding: _Finding, *, may_name: bool) -> str:
     overruns = sorted(finding.overruns, key=lambda overrun: (-overrun.nanos, overrun.namespace))
     highest = overruns[0]
     if not highest.namespace:
@@ -168,4 +183,4 @@ def _warning(finding: _Finding, *, may_name: bool) -> str:
         where = f"in one namespace ({highest.text})"
     else:
         where = f"in {len(overruns)} namespaces (up to {highest.text})"
-    return f"{finding.problem} {where}. {finding.consequence}"
+    return where

@@ -183,7 +183,7 @@ def _clients_only(
         EvictionRights(newest, access.references),
         ChildQuotas(newest, metered, access.references),
         QuotaRemovalWarnings(newest),
-        ExceededLimitWarnings(usage, access.references, config.currency),
+        ExceededLimitWarnings(usage, metered, access.references, config.currency),
     )
 
 

@@ -6,15 +6,11 @@ import pytest
 
 from admission.enforcement import Metering, MeterState, judge
 from apis.garden.v1beta1.meter_status import derive_ready
-from tests.builders import a_core, a_meter, a_quota
+from tests.builders import a_core, a_meter, a_quota, a_reporting_meter
 
 
 def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -> None:
-    meter = a_meter(action="Deny", failurePolicy="Fail")
-    meter["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
-    ready = {"type": "Ready", "status": "True"}
-    meter["status"] = {"clusters": [{"name": "east", "conditions": [ready]}]}
-    derive_ready(meter)
+    meter = a_reporting_meter()
     metering = Metering({"pods": MeterState(meter)}, has_profiles=False, now=datetime.now(UTC))
     quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
 
@@ -41,6 +37,18 @@ def test_a_quota_that_limits_nothing_is_not_enforced(metrics, status, reason) ->
     metering = Metering({}, has_profiles=False, now=datetime.now(UTC))
 
     assert judge(quota, {}, metering)[:2] == (status, reason)
+
+
+@pytest.mark.parametrize("prefix", ["", "requests.", "limits."])
+def test_a_limit_on_the_resource_name_of_a_device_class_is_not_enforced(prefix: str) -> None:
+    meters = {"pods": MeterState(a_reporting_meter())}
+    metering = Metering(meters, has_profiles=False, now=datetime.now(UTC))
+    metric = f"{prefix}deviceclass.resource.kubernetes.io/fpga"
+
+    verdict = judge(a_quota(scope="shared", metrics={metric: "1"}, selects={}), {}, metering)
+
+    assert verdict[:2] == ("False", "NothingCharges")
+    assert "fpga.deviceclass.resource.k8s.io/devices" in verdict.message
 
 
 @pytest.mark.parametrize(

@@ -8,13 +8,14 @@ import pytest
 import pytest_asyncio
 
 from admission.attributes import Attributes, CreateAttributes, UpdateAttributes
+from admission.enforcement import Metering, MeterState
 from admission.plugins.exceeded_limit_warnings import ExceededLimitWarnings
 from admission.quota.view_cache import ViewCache
 from apis.garden.v1beta1.register import QUOTA, SHOOT
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.quotaserver.current_usage import CurrentUsageReader
-from tests.builders import a_binding, a_claim, a_quota
+from tests.builders import a_binding, a_claim, a_quota, a_reporting_meter
 from tests.fakes.registry_rig import USER
 from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
 
@@ -46,7 +47,12 @@ async def stored(world: World, quota: Object) -> Object:
 
 
 async def warnings(
-    world: World, quota: Object, change: Mapping[str, object] | None = None, *, may_see: bool = True
+    world: World,
+    quota: Object,
+    change: Mapping[str, object] | None = None,
+    *,
+    may_see: bool = True,
+    meter: Object | None = None,
 ) -> list[str]:
     """Returns the warnings for creating a quota, or for a `change` of a stored quota's spec."""
     registry = world.registry
@@ -66,7 +72,12 @@ async def warnings(
         changed["spec"] |= change
         attributes = UpdateAttributes(*names, changed, quota)
     rights = AsyncMock(may=AsyncMock(return_value=may_see))
-    await ExceededLimitWarnings(usage, rights).validate(attributes)
+    meters = {"pods": MeterState(meter or a_reporting_meter())}
+    clusters = AsyncMock(
+        metering=AsyncMock(return_value=Metering(meters, has_profiles=False, now=world.now)),
+        selected_by=registry.biller.metered.selected_by,
+    )
+    await ExceededLimitWarnings(usage, clusters, rights).validate(attributes)
     return attributes.warnings
 
 
@@ -78,7 +89,43 @@ async def test_a_new_quota_is_compared_with_the_namespaces_that_it_will_select(
         "Nothing is stopped, but new usage will be refused"
     ]
     assert await warnings(world, limiting(40)) == []
-    assert "refused" not in (await warnings(world, limiting(16, action="Warn")))[0]
+
+
+@pytest.mark.parametrize(
+    ("meter", "action", "cause"),
+    [
+        (a_reporting_meter("Warn"), "Deny", "the Meter pods only warns"),
+        (a_reporting_meter("Observe"), "Deny", "the Meter pods only observes"),
+        (a_reporting_meter(reason="EmergencySwitch"), "Deny", "the emergency switch is on"),
+        (a_reporting_meter("Observe"), "Warn", "The quota only warns"),
+    ],
+)
+async def test_no_refusal_is_promised_unless_the_quota_is_enforced(
+    world: World, meter: Object, action: str, cause: str
+) -> None:
+    quota = await stored(world, limiting(100, action=action))
+    world.wait(hours=10)
+    budget = {"metrics": {"cost": "200"}, "whenSpent": "Evict"}
+
+    found = await warnings(world, quota, {"metrics": {"cost": "16"}, "budget": budget}, meter=meter)
+
+    assert [cause in warning for warning in found] == [True, True]
+    assert not any("will be refused" in warning for warning in found)
+    assert ("evicted" in found[1]) == (action == "Deny")
+
+
+@pytest.mark.parametrize(("in_shoot", "is_refused"), [(True, False), (False, True)])
+async def test_only_the_meters_of_shoots_matter_for_a_quota_with_bindings(
+    world: World, *, in_shoot: bool, is_refused: bool
+) -> None:
+    quota = await stored(world, a_quota(metrics={"cost": "20"}))
+    await world.have(a_binding(quotas=["quota"]), a_claim(metrics={"cost": "8"}))
+    shoot = {"namespace": "garden-dev", "name": "dev", "uid": "1"}
+    meter = a_reporting_meter("Warn", shoot=shoot) if in_shoot else a_reporting_meter("Warn")
+
+    (warning,) = await warnings(world, quota, {"metrics": {"cost": "4"}}, meter=meter)
+
+    assert ("will be refused" in warning) == is_refused
 
 
 async def test_namespaces_are_named_only_to_those_who_may_read_the_usage(world: World) -> None:
