@@ -51,13 +51,15 @@ def running_pod_resources(spec: Object, status: Object, weights: GpuWeights) -> 
 
     A resize only counts once the pod's status shows it. Raises ValueError for an invalid quantity.
     """
-    is_resizing = any(c.get("type") == "PodResizePending" for c in status.get("conditions") or ())
+    is_resizing = any(
+        condition.get("type") == "PodResizePending" for condition in status.get("conditions") or ()
+    )
 
     def running(container: Object, actual: Object, side: str) -> _Resources:
         stated = _stated(container, side)
         if actual.get("resources") is None and not is_resizing:
             return stated
-        fixed = {name: n for name, n in stated.items() if name not in _RESIZABLE}
+        fixed = {name: nanos for name, nanos in stated.items() if name not in _RESIZABLE}
         return fixed | _stated(actual, side)
 
     return weights.with_slices(_usage(_as_applied(spec, status), status, running))
@@ -126,7 +128,9 @@ def with_default_requests(spec: Object) -> Object:
     if own := spec.get("resources"):
         # A pod-level limit only becomes the default request for resources that no container requests.
         asked = _of_containers(spec, lambda container, _: _stated(container, "requests"))
-        limits = {name: n for name, n in (own.get("limits") or {}).items() if name not in asked}
+        limits = {
+            name: nanos for name, nanos in (own.get("limits") or {}).items() if name not in asked
+        }
         spec["resources"] = {**own, "requests": limits | (own.get("requests") or {})}
     return spec
 
@@ -224,5 +228,7 @@ def _add(total: _Resources, more: _Resources) -> None:
 
 def _largest(*lists: _Resources) -> _Resources:
     return {
-        name: max(resources.get(name, 0) for resources in lists) for one in lists for name in one
+        name: max(resources.get(name, 0) for resources in lists)
+        for resource_list in lists
+        for name in resource_list
     }

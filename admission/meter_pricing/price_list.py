@@ -45,7 +45,7 @@ class MeterPrices:
         self._weights = GpuWeights(spec)
         self._priced_slices = [metric for metric in self._entries if self._weights.weight(metric)]
         self.keys = sorted(
-            {k for group in self._entries.values() for entry in group for k in entry.labels}
+            {label for group in self._entries.values() for entry in group for label in entry.labels}
         )
         # The search is quadratic in the entries, and most pods have one of a few selectors.
         self._highest = lru_cache(maxsize=256)(self._find_highest)
@@ -56,7 +56,9 @@ class MeterPrices:
 
     def highest(self, node_selector: Mapping[str, str]) -> Rates:
         """Returns the highest price of each metric on any node that matches `node_selector`."""
-        return self._highest(tuple((k, node_selector[k]) for k in self.keys if k in node_selector))
+        return self._highest(
+            tuple((key, node_selector[key]) for key in self.keys if key in node_selector)
+        )
 
     def billable(self, usage: Usage) -> Usage:
         """Returns the amounts in `usage` that the prices apply to.

@@ -153,7 +153,7 @@ def _hint(error: CompilationError, scope: Declarations) -> str:
 
 
 def _entries(spec: ReadOnlyObject, key: str) -> Iterator[tuple[str, Object]]:
-    return ((f"spec.{key}[{i}]", entry) for i, entry in enumerate(spec.get(key) or ()))
+    return ((f"spec.{key}[{index}]", entry) for index, entry in enumerate(spec.get(key) or ()))
 
 
 def _nodes(tree: Expr) -> Iterator[Expr]:

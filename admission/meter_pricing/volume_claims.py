@@ -35,7 +35,9 @@ def _usage(claim: Object, size: int, in_shoot: bool) -> Usage:
     usage = {"persistentvolumeclaims": NANOS, "requests.storage": size}
     annotations = claim["metadata"].get("annotations") or {}
     if name := annotations.get(_BETA_CLASS, (claim.get("spec") or {}).get("storageClassName")):
-        usage |= {f"{name}.storageclass.storage.k8s.io/{key}": n for key, n in usage.items()}
+        usage |= {
+            f"{name}.storageclass.storage.k8s.io/{key}": nanos for key, nanos in usage.items()
+        }
         if in_shoot:
             usage[f"pvc.{name}"] = size
     return usage

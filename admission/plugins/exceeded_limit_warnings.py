@@ -146,7 +146,8 @@ def _exceeded_limits(
             (granted,) = granted_limits((limit,), usage.grants)
             if used > granted.nanos:
                 amounts = (
-                    shown_amount(limit.metric, n, limit.format) for n in (used, granted.nanos)
+                    shown_amount(limit.metric, nanos, limit.format)
+                    for nanos in (used, granted.nanos)
                 )
                 overruns.append(_Overrun(used, usage.namespace, " of ".join(amounts)))
         if overruns:

@@ -68,8 +68,8 @@ class UnknownTypeWarnings:
         old = attributes.old
         if old is not None and old.get("spec") == attributes.obj.get("spec"):
             return
-        known = set() if old is None else {(n.what, n.name) for n in names_of(old)}
-        new = [n for n in names_of(attributes.obj) if (n.what, n.name) not in known]
+        known = set() if old is None else {(name.what, name.name) for name in names_of(old)}
+        new = [name for name in names_of(attributes.obj) if (name.what, name.name) not in known]
         if not new or not _unknown(new, await self._profiles.profiles(newest=False)):
             return
         # The cache may lag behind a profile that has just been written.
@@ -90,12 +90,16 @@ def _unknown(names: Iterable[NamedType], profiles: Sequence[Record]) -> list[str
             priced |= any(price.per_hour is not None for price in listed.machines.values())
     # If there is no profile at all, `cost` must be meant for Meters or claims.
     priced |= not profiles
-    unknown = (n for n in names if not (priced if n.what == _PRICE else n.name in known[n.what]))
+    unknown = (
+        name
+        for name in names
+        if not (priced if name.what == _PRICE else name.name in known[name.what])
+    )
     return [
-        _warning(n, sorted(known.get(n.what, ())))
-        if profiles or n.what != _CLASS
-        else f"{n.path}: {_NOT_FOR_PODS}"
-        for n in islice(unknown, MAX_WARNINGS)
+        _warning(name, sorted(known.get(name.what, ())))
+        if profiles or name.what != _CLASS
+        else f"{name.path}: {_NOT_FOR_PODS}"
+        for name in islice(unknown, MAX_WARNINGS)
     ]
 
 

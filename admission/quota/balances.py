@@ -94,7 +94,9 @@ class QuotaAccount:
         Only the rate changes. The amount spent so far stays the same.
         """
         used = self.used
-        return self.spending.with_used(used | {m: used.get(m, 0) + n for m, n in added.items()})
+        return self.spending.with_used(
+            used | {metric: used.get(metric, 0) + nanos for metric, nanos in added.items()}
+        )
 
     def refuse(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
         """Returns the limits and budgets that don't allow the usage to increase by `asked`.

@@ -165,7 +165,9 @@ class BatchProcessor:
     def _remember_conflict(self, lost: TransactionConflict) -> None:
         instant = asyncio.get_running_loop().time()
         if len(self._back_off_until) > 1000:
-            self._back_off_until = {k: t for k, t in self._back_off_until.items() if t > instant}
+            self._back_off_until = {
+                key: until for key, until in self._back_off_until.items() if until > instant
+            }
         self._back_off_until.update(dict.fromkeys(lost.current, instant + BACK_OFF_SECONDS))
 
     async def _back_off(self, batch: Batch) -> None:

@@ -61,7 +61,11 @@ def targets_of(binding: BindingView, quotas: Sequence[QuotaView]) -> ChargeTarge
     _, namespace, _ = split_object_key(binding.key)
     targets = tuple(charge_target(quota, namespace) for quota in quotas if not quota.selects)
     ledger = binding_ledger_of(binding.key)
-    written = {ledger, *(t.usage for t in targets), *(t.quota for t in targets if t.has_total)}
+    written = {
+        ledger,
+        *(target.usage for target in targets),
+        *(target.quota for target in targets if target.has_total),
+    }
     guarded = {binding.key, *binding.quota_keys} - written
     fault = _fault(binding, quotas)
     return ChargeTargets(ledger, targets, frozenset(written), frozenset(guarded), fault)

@@ -63,7 +63,10 @@ def granted_budget(budget: QuotaBudget | None, grants: Grants | None) -> QuotaBu
     """Returns a quota's budget with the granted amounts added, or None if it has no budget."""
     if budget is None or not grants:
         return budget
-    limits = (replace(x, nanos=x.nanos + _sum(grants, x.metric, "budget")) for x in budget.limits)
+    limits = (
+        replace(limit, nanos=limit.nanos + _sum(grants, limit.metric, "budget"))
+        for limit in budget.limits
+    )
     return replace(budget, limits=tuple(limits))
 
 

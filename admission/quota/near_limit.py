@@ -39,7 +39,9 @@ class NearMetric:
         """Returns text such as `cpu 25 of 30 (83%)`."""
         metric = self.limit.metric
         most = self.limit.nanos
-        used, limited = (shown_amount(metric, n, self.limit.format) for n in (self.used, most))
+        used, limited = (
+            shown_amount(metric, nanos, self.limit.format) for nanos in (self.used, most)
+        )
         if metric == COST:
             used = money_text(self.used, "")
             limited = money_text(most, self.currency, per_hour=True)

@@ -260,7 +260,9 @@ class Recount:
         quota = object_key("quotas", *quota_of(usage.object()))
         ledger = self._namespace_ledgers.get(split_object_key(usage.key)[1])
         listed = Selection.of_record(ledger).quotas if ledger is not None else ()
-        return is_left_behind(usage, self._view(quota)) and any(q.key == quota for q in listed)
+        return is_left_behind(usage, self._view(quota)) and any(
+            listed_quota.key == quota for listed_quota in listed
+        )
 
     def _quota(self, record: Record, expected: Usage) -> LedgerDiscrepancy | None:
         view = self._views.quota(record)
@@ -290,4 +292,8 @@ def _shows(listed: Mapping[str, str], used: Usage, view: QuotaView | None) -> bo
     if view is None:
         return True
     right = shown(view.limits, used)
-    return all(nanos_of(right[m]) == nanos_of(q) for m, q in listed.items() if m in right)
+    return all(
+        nanos_of(right[metric]) == nanos_of(quantity)
+        for metric, quantity in listed.items()
+        if metric in right
+    )

@@ -149,8 +149,8 @@ class Selection:
     def exclusive(self) -> frozenset[str]:
         """The storage keys that are written when an object in the namespace is charged."""
         targets = self.targets.values()
-        usages = (t.usage for t in targets)
-        totals = (t.quota for t in targets if t.has_total)
+        usages = (target.usage for target in targets)
+        totals = (target.quota for target in targets if target.has_total)
         return frozenset((namespace_ledger_key(self.namespace), *usages, *totals))
 
     @cached_property

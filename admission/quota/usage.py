@@ -51,14 +51,24 @@ def decode(charge: Charge | None) -> Usage:
 
 def encode(usage: Usage) -> dict[str, str]:
     """Converts usage to canonical quantity strings, omitting metrics that are zero."""
-    return {m: text_of(usage[m], format_of(m)) for m in sorted(usage) if usage[m]}
+    return {
+        metric: text_of(usage[metric], format_of(metric))
+        for metric in sorted(usage)
+        if usage[metric]
+    }
 
 
 def difference(new: Usage, old: Usage) -> Usage:
     """Returns `new - old`, without metrics that stay the same."""
-    changed = {m: n - old.get(m, 0) for m, n in new.items() if n != old.get(m, 0)}
+    changed = {
+        metric: nanos - old.get(metric, 0)
+        for metric, nanos in new.items()
+        if nanos != old.get(metric, 0)
+    }
     if old:
-        changed.update((m, -n) for m, n in old.items() if m not in new and n)
+        changed.update(
+            (metric, -nanos) for metric, nanos in old.items() if metric not in new and nanos
+        )
     return changed
 
 
@@ -122,11 +132,11 @@ def pending_of(stored: Usage) -> Usage:
 
 def left_of(limits: Iterable[QuotaLimit], used: Usage) -> Usage:
     """Returns the remaining quota for each limit, which is never negative."""
-    return {x.metric: max(x.nanos - used.get(x.metric, 0), 0) for x in limits}
+    return {limit.metric: max(limit.nanos - used.get(limit.metric, 0), 0) for limit in limits}
 
 
 def shown(limits: Iterable[QuotaLimit], used: Usage) -> dict[str, str]:
     """Formats usage for `status.used`. It includes only the metrics in `limits`, under the names that the
     quota uses.
     """
-    return {x.shown: text_of(used.get(x.metric, 0), x.format) for x in limits}
+    return {limit.shown: text_of(used.get(limit.metric, 0), limit.format) for limit in limits}

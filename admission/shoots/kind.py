@@ -96,7 +96,9 @@ class ShootKind:
             unknown_cost = priced.unknown_cost
             if old is not None and has_new_prices(priced.prices, prices):
                 admitted = charge(shoot, profile, prices, as_admitted=True)
-                if any(nanos > admitted.nanos.get(m, 0) for m, nanos in priced.nanos.items()):
+                if any(
+                    nanos > admitted.nanos.get(metric, 0) for metric, nanos in priced.nanos.items()
+                ):
                     must_fit = difference(priced.nanos, charge(old, profile, prices).nanos)
                     priced = admitted
         except TypesNotOffered as unknown:
@@ -156,7 +158,9 @@ def _check_lifetimes(attributes: Attributes, accounts: Sequence[QuotaAccount]) -
     quotas.
     """
     relied_on = attributes.relied_on.get(LIFETIMES)
-    if relied_on is not None and relied_on != tuple(filter(None, (a.lifetime for a in accounts))):
+    if relied_on is not None and relied_on != tuple(
+        filter(None, (account.lifetime for account in accounts))
+    ):
         raise errors.timeout(
             "the secret binding, or the lifetime that its quotas allow, changed while the request "
             "was being processed; nothing was stored",

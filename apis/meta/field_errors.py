@@ -173,7 +173,7 @@ def go_quote(text: str) -> str:
     """Quotes and escapes text like Go's `%q`."""
     if text.isprintable() and '"' not in text and "\\" not in text:
         return f'"{text}"'
-    return f'"{"".join(_ESCAPES.get(c) or _escape(c) for c in text)}"'
+    return f'"{"".join(_ESCAPES.get(character) or _escape(character) for character in text)}"'
 
 
 def _escape(char: str) -> str:

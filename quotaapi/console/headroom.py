@@ -124,18 +124,19 @@ def headroom_by_binding(
         one = headroom_of(applied, name, bindings)
         groups[one.closed, *map(quota_of, one.quotas)].append(one)
     found = [
-        replace(group[0], bindings=[one.bindings[0] for one in group]) for group in groups.values()
+        replace(group[0], bindings=[headroom.bindings[0] for headroom in group])
+        for group in groups.values()
     ]
     if not applied or (len(found) == 1 and not found[0].closed):
         return found if applied else []
     with_bindings = filter(bindings_of, applied)
     bound = {limit.metric for limit in applied_limits(with_bindings)}
     found = [
-        replace(one, limits=[limit for limit in one.limits if limit.metric in bound])
-        for one in found
+        replace(headroom, limits=[limit for limit in headroom.limits if limit.metric in bound])
+        for headroom in found
     ]
     rest = headroom_of(applied)
-    if any(not one.closed for one in found):
+    if any(not headroom.closed for headroom in found):
         rest = replace(rest, limits=[limit for limit in rest.limits if limit.metric not in bound])
     return [*found, rest] if rest.limits or not found else found
 

@@ -103,7 +103,11 @@ async def update_deadlines(
 
 async def _reconcile(context: ControllerContext, grace: timedelta, _key: str) -> Again:
     by_index = context.reader.by_index
-    spent = [x for k in (QUOTA, QUOTA_USAGE) for x in by_index(k.plural, BUDGET_INDEX, EXHAUSTED)]
+    spent = [
+        key
+        for kind in (QUOTA, QUOTA_USAGE)
+        for key in by_index(kind.plural, BUDGET_INDEX, EXHAUSTED)
+    ]
     shoots = {shoot.key: shoot for shoot in by_index(SHOOT.plural, SPENT_BUDGETS, SPENT_BUDGETS)}
     wanted: dict[str, set[tuple[str, str]]] = {key: set() for key in shoots}
     async for quota, shoot in _shoots_to_expire(context, spent):

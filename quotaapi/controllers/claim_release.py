@@ -51,7 +51,9 @@ def claim_release(context: ControllerContext) -> Controller:
 
     async def owners() -> Iterable[str]:
         return {
-            x for plural in dependents for x in context.reader.index_values(plural, OWNER_INDEX)
+            owner
+            for plural in dependents
+            for owner in context.reader.index_values(plural, OWNER_INDEX)
         }
 
     watches = [

@@ -133,7 +133,11 @@ class _Shortening:
         not_before = self._context.clock() + self._grace
         found: list[Record] = []
         async for some in in_parts(await self._select("shoots", "binding", paths, work)):
-            found += (r for r in some if earlier_expiration(r.object(), lifetime, not_before))
+            found += (
+                record
+                for record in some
+                if earlier_expiration(record.object(), lifetime, not_before)
+            )
         return found
 
     async def _select(
@@ -188,7 +192,9 @@ class _Shortening:
             )
         except Expired:
             return False
-        before = next((r.object() for r in page.records if r.key == record.key), None)
+        before = next(
+            (current.object() for current in page.records if current.key == record.key), None
+        )
         return was_extended(record.object(), before)
 
 

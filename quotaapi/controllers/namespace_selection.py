@@ -221,12 +221,16 @@ class _Selections:
             wanted = selectors.select(name, namespace, stored)
             self._selected[name] = wanted
             if namespace is not None and wanted.excess:
-                self._left_out[name] = [q.key for q in selectors.matching(namespace)[MAX_QUOTAS:]]
+                self._left_out[name] = [
+                    quota.key for quota in selectors.matching(namespace)[MAX_QUOTAS:]
+                ]
             if wanted == stored or (stored is None and not wanted.quotas):
                 self._right[name] = seen
                 waiting = set()
                 return
-            waiting = {q.key for q in {*wanted.quotas} ^ {*(stored.quotas if stored else ())}}
+            waiting = {
+                quota.key for quota in {*wanted.quotas} ^ {*(stored.quotas if stored else ())}
+            }
             change = NamespaceChange(await self._resolver.resolve(name))
             await self._write(change)
             if change.applied:

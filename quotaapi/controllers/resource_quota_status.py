@@ -29,7 +29,11 @@ from storage.interface import Event
 _SETTLE_SECONDS: Final = 1.0
 _RESYNC_SECONDS: Final = 5.0
 
-_COUNTED: Final = {count_name(r): r for r in RESOURCES if r.namespaced and r.is_stored}
+_COUNTED: Final = {
+    count_name(resource): resource
+    for resource in RESOURCES
+    if resource.namespaced and resource.is_stored
+}
 
 
 def resource_quota_status(

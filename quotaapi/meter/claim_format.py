@@ -129,7 +129,8 @@ def _parse_node(status: RawQuotaClaimStatus) -> NodeRecord | None:
 def node_status(node: NodeRecord) -> RawNode:
     """Converts a NodeRecord to the value of a claim's `status.node`."""
     labels: list[RawNodeLabel] = [
-        {"key": k} if v is None else {"key": k, "value": v} for k, v in node.labels.items()
+        {"key": key} if value is None else {"key": key, "value": value}
+        for key, value in node.labels.items()
     ]
     return {"podUID": node.pod_uid, "labels": labels}
 
@@ -146,5 +147,8 @@ def reservations_annotation(requests: tuple[AdmittedRequest, ...]) -> str | None
     for request in requests:
         base = request.base or Version("", "")
         entry = {"id": request.id, "uid": base.uid, "resourceVersion": base.resource_version}
-        entries.append({k: v for k, v in entry.items() if v} | {"metrics": encode(request.amounts)})
+        entries.append(
+            {field: value for field, value in entry.items() if value}
+            | {"metrics": encode(request.amounts)}
+        )
     return codec.encode(entries).decode() if entries else None

@@ -33,7 +33,12 @@ def forbidden(
     resource = inventory.resource
     details = {"name": key.name, "group": resource.group, "kind": resource.plural, "causes": causes}
     message = f"{inventory.name} {go_quote(key.name)} is forbidden: {why}"
-    return StatusError(403, "Forbidden", message, details={k: v for k, v in details.items() if v})
+    return StatusError(
+        403,
+        "Forbidden",
+        message,
+        details={field: value for field, value in details.items() if value},
+    )
 
 
 def unavailable(why: object) -> StatusError:

@@ -171,13 +171,19 @@ def maximum(*amounts: Usage) -> Usage:
     """Returns the largest amount of each metric."""
     largest: Usage = {}
     for usage in amounts:
-        largest |= {metric: n for metric, n in usage.items() if n > largest.get(metric, 0)}
+        largest |= {
+            metric: nanos for metric, nanos in usage.items() if nanos > largest.get(metric, 0)
+        }
     return largest
 
 
 def excess(amounts: Usage, over: Usage) -> Usage:
     """Returns how much each metric in `amounts` exceeds `over`. Metrics that don't exceed it are left out."""
-    return {m: more for m, n in amounts.items() if (more := n - over.get(m, 0)) > 0}
+    return {
+        metric: more
+        for metric, nanos in amounts.items()
+        if (more := nanos - over.get(metric, 0)) > 0
+    }
 
 
 def admit(state: ClaimState, request: AdmittedRequest, *, within_limits: bool = True) -> ClaimState:
@@ -236,11 +242,19 @@ def settle(
         if running == state.running:
             return state
         return replace(state, running=running, uid=uid if state.running else state.uid)
-    asked = {m: min(n, target[m]) for m, n in state.asked.items() if m in target}
+    asked = {
+        metric: min(nanos, target[metric])
+        for metric, nanos in state.asked.items()
+        if metric in target
+    }
     is_right = maximum(asked, state.observed) == target
     # The metrics of pending requests stay in `asked` only, because together with the price's metrics they might
     # be too many for one field.
-    observed = {m: n for m, n in target.items() if m in price or n > asked.get(m, 0)}
+    observed = {
+        metric: nanos
+        for metric, nanos in target.items()
+        if metric in price or nanos > asked.get(metric, 0)
+    }
     return ClaimState(asked, state.observed if is_right else observed, requests, running, uid=uid)
 
 

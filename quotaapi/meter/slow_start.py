@@ -98,9 +98,9 @@ class SlowStart:
         """
         window = self._window(workload, instant)
         window.pending = {
-            pending_name: t
-            for pending_name, t in window.pending.items()
-            if t > instant - self._seconds
+            pending_name: since
+            for pending_name, since in window.pending.items()
+            if since > instant - self._seconds
         }
         if name not in window.pending and len(window.pending) > len(window.stored):
             return PendingCreate(*min(window.pending.items(), key=lambda entry: entry[1]))

@@ -205,7 +205,8 @@ class Client:
             return self._endpoints
         instant = self._monotonic()
         return sorted(
-            self._endpoints, key=lambda e: e.avoid_until if e.avoid_until > instant else 0.0
+            self._endpoints,
+            key=lambda endpoint: endpoint.avoid_until if endpoint.avoid_until > instant else 0.0,
         )
 
     def _avoid(self, endpoint: _Endpoint) -> None:

@@ -46,7 +46,10 @@ class GuardState:
         may have been overwritten.
         """
         guards = zip(self._group.guards, self._ranges, strict=True)
-        for found in (self._epoch, *(r for key, r in guards if key in self._group.written)):
+        for found in (
+            self._epoch,
+            *(revision for key, revision in guards if key in self._group.written),
+        ):
             kvs = found.get("kvs")
             if kvs and records.txn_id_of(wire.value_of(kvs[0])) == txn_id:
                 return wire.number(kvs[0], "mod_revision")

@@ -213,7 +213,7 @@ class EtcdStore:
         self._last_delivered = 0
         async with aclosing(self.raw_events(after_revision)) as revisions:
             async for revision, raw in revisions:
-                yield revision, [self._event(e, i) for i, e in enumerate(raw)]
+                yield revision, [self._event(event, index) for index, event in enumerate(raw)]
 
     def _event(self, raw: wire.Message, index: int) -> RawEvent:
         kv = raw["kv"]
@@ -243,7 +243,10 @@ class EtcdStore:
                     is_checked = True
                 yield (
                     revision,
-                    [decode_history_event(self.relative_key, e, i) for i, e in enumerate(raw)],
+                    [
+                        decode_history_event(self.relative_key, event, index)
+                        for index, event in enumerate(raw)
+                    ],
                 )
 
     async def _write_id_at(self, key: str, revision: int) -> bytes:

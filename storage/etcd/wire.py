@@ -51,4 +51,4 @@ def range_request(key: bytes, **options: object) -> Message:
 def reads_request(keys: Sequence[bytes], revision: int) -> bytes:
     """Returns a Txn request that reads all `keys` at `revision`, or at the newest revision if it is 0."""
     options = {"revision": str(revision)} if revision else {}
-    return encode({"success": [{"request_range": range_request(k, **options)} for k in keys]})
+    return encode({"success": [{"request_range": range_request(key, **options)} for key in keys]})

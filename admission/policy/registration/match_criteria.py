@@ -38,7 +38,9 @@ class RuleWithOperations:
         def listed(field: str) -> frozenset[str]:
             return frozenset(rule.get(field) or ())
 
-        resources = frozenset(r if "/" in r else f"{r}/" for r in listed("resources"))
+        resources = frozenset(
+            resource if "/" in resource else f"{resource}/" for resource in listed("resources")
+        )
         return cls(
             listed("operations"),
             listed("apiGroups"),

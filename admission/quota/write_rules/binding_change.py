@@ -134,7 +134,9 @@ class BindingChange(ObjectChange):
             return
         kinds = [kind.resource for kind in self._kinds.values() if kind.count_metric in ledger.used]
         names = [
-            n for kind in kinds for n in index.users_of(self.key, kind.plural, MAX_NAMED_USERS)
+            name
+            for kind in kinds
+            for name in index.users_of(self.key, kind.plural, MAX_NAMED_USERS)
         ]
         noun = kinds[0].kind.lower() if len(kinds) == 1 else "object"
         raise InUseError(

@@ -140,7 +140,9 @@ class ChargedChange(ObjectChange):
         added = difference(charge, stored)
         prolonged = self._kind.prolonged(self._attributes, obj, charge)
         asked = without_adjustments(added)
-        asked |= {m: max(nanos, added.get(m, 0)) for m, nanos in cost.must_fit.items()}
+        asked |= {
+            metric: max(nanos, added.get(metric, 0)) for metric, nanos in cost.must_fit.items()
+        }
         accounts = self.path.accounts(balances)
         objections = self._kind.objections(self._attributes, obj, cost, accounts)
         refuse = None
@@ -161,7 +163,9 @@ class ChargedChange(ObjectChange):
             if refused or objections:
                 notes = field_errors.describe_defaults(self._attributes.defaulted)
                 refuse = partial(refusal, self._attributes, refused, [*objections, *notes])
-        elif prolonged and (refused := [r for a in accounts for r in a.refuse({}, prolonged)]):
+        elif prolonged and (
+            refused := [r for account in accounts for r in account.refuse({}, prolonged)]
+        ):
             refuse = partial(refusal, self._attributes, refused)
         checked = {} if cost.exempt else asked
         tolerated = [

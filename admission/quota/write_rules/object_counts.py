@@ -145,5 +145,9 @@ async def count_objects(changes: Iterable[Change]) -> dict[str, int]:
     Each `CountedCreate` in `changes` names a key prefix. Returns the number of objects under each of those
     prefixes.
     """
-    counts = {c.limits.prefix: c.limits.count for c in changes if isinstance(c, CountedCreate)}
+    counts = {
+        change.limits.prefix: change.limits.count
+        for change in changes
+        if isinstance(change, CountedCreate)
+    }
     return {prefix: await count(prefix) for prefix, count in counts.items()}

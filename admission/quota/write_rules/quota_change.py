@@ -64,7 +64,9 @@ class QuotaChange(ObjectChange):
         if self._obj is None or self._old is None:
             return frozenset()
         shown_fields = ("metrics", "budget", "warnAtPercent")
-        if all(self._obj["spec"].get(f) == self._old["spec"].get(f) for f in shown_fields):
+        if all(
+            self._obj["spec"].get(field) == self._old["spec"].get(field) for field in shown_fields
+        ):
             return frozenset()
         namespace = self._attributes.namespace
         name = self._attributes.name

@@ -125,7 +125,10 @@ class ReadinessChange:
     @property
     def is_needed(self) -> bool:
         stored = ready_condition(self._seen) or {}, enforced_condition(self._seen) or {}
-        return not all(a.items() <= b.items() for a, b in zip(self._states, stored, strict=True))
+        return not all(
+            expected.items() <= actual.items()
+            for expected, actual in zip(self._states, stored, strict=True)
+        )
 
     def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
         return RequiredKeys(frozenset((self.key,)))
@@ -136,7 +139,8 @@ class ReadinessChange:
             return
         quota = record.object()
         if all(
-            quota["metadata"].get(f) == self._seen["metadata"].get(f) for f in ("uid", "generation")
+            quota["metadata"].get(field) == self._seen["metadata"].get(field)
+            for field in ("uid", "generation")
         ):
             set_conditions(quota, quota, *self._states, balances.dependencies.clock())
             balances.put(self.key, encode_body(quota), record.header)

@@ -122,7 +122,7 @@ def forbidden_machine_types(
     """
     kept: dict[tuple[str, str], int] = {}
     if old is not None:
-        kept = {(p.name, p.machine_type): p.charged for p in demand_of(old).pools}
+        kept = {(pool.name, pool.machine_type): pool.charged for pool in demand_of(old).pools}
     wrong = [
         pool
         for pool in demand_of(shoot).pools

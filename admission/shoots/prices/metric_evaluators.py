@@ -53,7 +53,9 @@ EVALUATORS: tuple[MetricEvaluator, ...] = (
 UNCHARGED = frozenset({"pvc.<class>"})
 """The metrics that only limit usage inside a cluster. Shoots themselves are not charged for them."""
 
-if {e.metric for e in EVALUATORS} | UNCHARGED != {metric.name for metric in METRICS}:
+if {evaluator.metric for evaluator in EVALUATORS} | UNCHARGED != {
+    metric.name for metric in METRICS
+}:
     raise AssertionError("every metric has an evaluator or is declared as uncharged")
 
 

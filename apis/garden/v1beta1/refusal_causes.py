@@ -208,7 +208,9 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
     next_steps = NextSteps(pairs.get("requestable") == "true", unquote(pairs.get("contact", "")))
     currency = pairs.get("currency", "")
     if reason == QUOTA_EXCEEDED:
-        requested, used, limited = (nanos_of(pairs[k]) for k in ("requested", "used", "limited"))
+        requested, used, limited = (
+            nanos_of(pairs[key]) for key in ("requested", "used", "limited")
+        )
         form = format_of_limit(name, pairs["limited"])
         yield ExceededLimit(quota, name, form, requested, used, limited, next_steps, currency)
         return
@@ -283,5 +285,7 @@ def exceeded_message(quota: str, rows: Sequence[Sequence[str]]) -> str:
     Tekton, Argo and Jenkins recognise this format. Each row contains a metric, the requested quantity, the
     used quantity and the limit.
     """
-    requested, used, limited = (",".join(f"{r[0]}={r[n]}" for r in rows) for n in (1, 2, 3))
+    requested, used, limited = (
+        ",".join(f"{row[0]}={row[column]}" for row in rows) for column in (1, 2, 3)
+    )
     return f"exceeded quota: {quota}, requested: {requested}, used: {used}, limited: {limited}"

@@ -111,7 +111,11 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
                 yield field_errors.forbidden(f"{path}.{name}", detail)
             elif limited in _DEFAULTED:
                 kept = dict_at(kept_limit, name)
-                changed = {m: text for m, text in amounts[name].items() if kept.get(m) != text}
+                changed = {
+                    metric: text
+                    for metric, text in amounts[name].items()
+                    if kept.get(metric) != text
+                }
                 yield from _default_errors(f"{path}.{name}", limited, changed)
         yield from _order_errors(path, amounts)
 

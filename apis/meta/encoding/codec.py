@@ -267,7 +267,7 @@ def _decode_exactly(data: bytes) -> tuple[str, ...]:
         obj = dict(items)
         if len(obj) != len(items):
             counts = Counter(key for key, _ in items)
-            repeated[id(obj)] = [key for key, n in counts.items() if n > 1]
+            repeated[id(obj)] = [key for key, count in counts.items() if count > 1]
             keep.append(obj)
         return obj
 
@@ -293,8 +293,8 @@ def _paths(value: Any, repeated: dict[int, list[str]]) -> list[str]:
             for key, child in node.items():
                 walk(child, f"{prefix}{key}"[:MAX_PATH])
         elif isinstance(node, list):
-            for i, child in enumerate(node):
-                walk(child, f"{path}[{i}]")
+            for index, child in enumerate(node):
+                walk(child, f"{path}[{index}]")
 
     walk(value, "")
     return found[:MAX_REPORTED_DUPLICATES]

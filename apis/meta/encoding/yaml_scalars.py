@@ -36,7 +36,9 @@ def _resolve_numeric(text: str) -> Any:
     plain = text if text.startswith(".") else text.replace("_", "")
     if match := _INTEGER.fullmatch(plain):
         sign, *digits = match.groups()
-        base, found = next((b, d) for b, d in zip(_BASES, digits, strict=True) if d is not None)
+        base, found = next(
+            (b, group) for b, group in zip(_BASES, digits, strict=True) if group is not None
+        )
         value = int(f"{sign}{found}", base) if len(found) <= 64 else INT_MAX + 1
         if not INT_MIN <= value <= INT_MAX:
             raise out_of_range(text)

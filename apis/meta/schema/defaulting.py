@@ -56,7 +56,7 @@ def default_struct(node: Struct) -> Defaulter:
         if type(value) is not dict:
             return value
         if None in value.values():
-            for name in [n for n, v in value.items() if v is None and n in declared]:
+            for name in [key for key, item in value.items() if item is None and key in declared]:
                 del value[name]
         for name, convert, default in steps:
             if name in value:

@@ -108,8 +108,8 @@ def _within(a: str, b: str, edits: int, *, replace: bool) -> bool:
     if abs(len(a) - len(b)) > edits or len(set(a) - set(b)) > edits:
         return False
     at = 0
-    for x, y in zip(a, b, strict=False):
-        if x != y:
+    for left, right in zip(a, b, strict=False):
+        if left != right:
             break
         at += 1
     a = a[at:]

@@ -114,7 +114,10 @@ def _validate_names(metadata: Mapping[str, Any], namespaced: bool, path: str) ->
         errors.append(field_errors.required(f"{path}.namespace"))
     elif namespaced:
         if messages := dns1123_label(str(namespace)):
-            errors += [field_errors.invalid(f"{path}.namespace", namespace, m) for m in messages]
+            errors += [
+                field_errors.invalid(f"{path}.namespace", namespace, message)
+                for message in messages
+            ]
     elif namespace:
         errors.append(field_errors.forbidden(f"{path}.namespace", "not allowed on this type"))
     return errors

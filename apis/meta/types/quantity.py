@@ -25,8 +25,12 @@ _DECIMAL_SUFFIXES = ("n", "u", "m", "", "k", "M", "G", "T", "P", "E")
 _BINARY_SUFFIXES = ("", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
 
 _UNITS: dict[str, tuple[int, Format]] = {
-    **{suffix: (1000**i, "DecimalSI") for i, suffix in enumerate(_DECIMAL_SUFFIXES)},
-    **{suffix: (NANOS * 1024**i, "BinarySI") for i, suffix in enumerate(_BINARY_SUFFIXES) if i},
+    **{suffix: (1000**power, "DecimalSI") for power, suffix in enumerate(_DECIMAL_SUFFIXES)},
+    **{
+        suffix: (NANOS * 1024**power, "BinarySI")
+        for power, suffix in enumerate(_BINARY_SUFFIXES)
+        if power
+    },
 }
 
 _QUANTITY = re.compile(r"([+-]?)([0-9]*+)(\.?)([0-9]*+)([eEinumkKMGTP]*[+-]?[0-9]*)")

@@ -84,7 +84,7 @@ _OBJECT_OPERATORS: Final = {
 def label_selector_object(text: str) -> dict[str, Any]:
     """Converts a selector's text into a metav1.LabelSelector, like ParseToLabelSelector. Raises ValueError."""
     operators = {"=": "In", "==": "In", "!=": "NotIn"} | {
-        v: k for k, v in _OBJECT_OPERATORS.items()
+        operator: name for name, operator in _OBJECT_OPERATORS.items()
     }
     labels: dict[str, str] = {}
     expressions = []
@@ -211,9 +211,9 @@ def _checked(requirement: Requirement) -> Requirement:
     if requirement.operator in (">", "<") and not is_int64(requirement.values[0]):
         detail = "for 'Gt', 'Lt' operators, the value must be an integer"
         errors.append(field_errors.invalid("values[0]", requirement.values[0], detail))
-    for i, value in enumerate(requirement.values):
+    for index, value in enumerate(requirement.values):
         if messages := names.label_value(value):
-            path = f"values[{i}][{requirement.key}]"
+            path = f"values[{index}][{requirement.key}]"
             errors.append(field_errors.invalid(path, value, "; ".join(messages)))
             if len(errors) >= field_errors.MAX_ERRORS:
                 break

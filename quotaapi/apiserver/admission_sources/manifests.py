@@ -73,7 +73,10 @@ def parse_manifests(files: Mapping[str, bytes], served: Sequence[Resource]) -> M
     Raises ManifestError if any manifest is invalid.
     """
     found = [(name, obj) for name, data in files.items() for obj in _objects(name, data)]
-    found = [(f'{name}: {o["kind"]} "{o["metadata"].get("name", "")}"', o) for name, o in found]
+    found = [
+        (f'{name}: {manifest["kind"]} "{manifest["metadata"].get("name", "")}"', manifest)
+        for name, manifest in found
+    ]
     _refuse([f"{where}: {fault}" for where, obj in found for fault in _faults(obj)])
     manifests = Manifests()
     for where, obj in found:

@@ -168,7 +168,9 @@ def _body_of(review: Review) -> Object:
         spec["nonResourceAttributes"] = {"path": review.path, "verb": review.verb}
     else:
         names = ("group", "version", "resource", "subresource", "namespace", "name")
-        attributes = {k: v for k, v in zip(names, review.target, strict=True) if v}
+        attributes = {
+            name: value for name, value in zip(names, review.target, strict=True) if value
+        }
         spec["resourceAttributes"] = {"verb": review.verb, **attributes}
     return {
         "apiVersion": "authorization.k8s.io/v1",

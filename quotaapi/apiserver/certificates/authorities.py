@@ -41,7 +41,9 @@ class Authorities:
         """Parses a PEM bundle. Raises ValueError if it is invalid."""
         certificates = x509.load_pem_x509_certificates(pem) if pem.strip() else []
         self.pem = pem
-        self.der = b"".join(c.public_bytes(serialization.Encoding.DER) for c in certificates)
+        self.der = b"".join(
+            certificate.public_bytes(serialization.Encoding.DER) for certificate in certificates
+        )
         self._certificates = certificates
         self._store = Store(certificates) if certificates else None
 
@@ -112,7 +114,10 @@ class ServerCertificate:
     def all_of(cls, pem: bytes) -> "list[ServerCertificate]":
         """Returns all certificates in a PEM bundle. Raises ValueError if the bundle is invalid."""
         found = x509.load_pem_x509_certificates(pem) if pem.strip() else []
-        return [cls(c.public_bytes(serialization.Encoding.DER), _names_of(c)) for c in found]
+        return [
+            cls(certificate.public_bytes(serialization.Encoding.DER), _names_of(certificate))
+            for certificate in found
+        ]
 
     def is_valid_for(self, name: str) -> bool:
         """Returns whether the certificate is valid for a host name. A wildcard matches only the first label

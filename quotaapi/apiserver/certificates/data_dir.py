@@ -85,7 +85,9 @@ def write_private(path: Path, content: bytes) -> None:
 
 
 def _server_template(bind_address: str) -> LeafTemplate:
-    addresses = dict.fromkeys(ipaddress.ip_address(a) for a in ("127.0.0.1", "::1", bind_address))
+    addresses = dict.fromkeys(
+        ipaddress.ip_address(address) for address in ("127.0.0.1", "::1", bind_address)
+    )
     names: list[x509.GeneralName] = [x509.DNSName("localhost")]
     names += [x509.IPAddress(address) for address in addresses]
     return LeafTemplate(subject("quotaapi"), (ExtendedKeyUsageOID.SERVER_AUTH,), tuple(names))

@@ -176,8 +176,12 @@ class WatchCacheCollector:
         yield _CACHE_SYNCED.of(stack.reader.synced)
         yield _CACHE_REVISION.of(stack.cache.revision)
         yield _CACHE_LOADS.of(stack.reflector.loads)
-        objects = {group_resource_of(key): n for key, n in stack.cache.object_counts().items()}
+        objects = {
+            group_resource_of(key): count for key, count in stack.cache.object_counts().items()
+        }
         events = stack.cache.event_counts().items()
-        yield _CACHE_EVENTS.by({(group_resource_of(key)[1],): n for key, n in events})
+        yield _CACHE_EVENTS.by({(group_resource_of(key)[1],): count for key, count in events})
         yield _RESOURCE_OBJECTS.by(objects)
-        yield _STORAGE_OBJECTS.by({(f"{r}.{g}",): n for (g, r), n in objects.items()})
+        yield _STORAGE_OBJECTS.by(
+            {(f"{resource}.{group}",): count for (group, resource), count in objects.items()}
+        )

@@ -19,7 +19,7 @@ _DURATION = metrics.histogram(
     "authentication_duration_seconds",
     "Time spent on authentication, in seconds.",
     ("result",),
-    buckets=[0.001 * 2**n for n in range(15)],
+    buckets=[0.001 * 2**power for power in range(15)],
 )
 
 

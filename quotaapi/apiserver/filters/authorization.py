@@ -37,7 +37,7 @@ _DURATION = metrics.histogram(
     "authorization_duration_seconds",
     "Time spent on authorization, in seconds.",
     ("result",),
-    buckets=[0.001 * 2**n for n in range(15)],
+    buckets=[0.001 * 2**power for power in range(15)],
 )
 
 

@@ -61,7 +61,7 @@ _RESPONSE_SIZES = metrics.histogram(
     "apiserver_response_sizes",
     "Size of the responses to read requests, in bytes as sent.",
     ("verb", *_TARGET, "component"),
-    buckets=[10**n for n in range(3, 10)],
+    buckets=[10**power for power in range(3, 10)],
     stability="STABLE",
 )
 _INFLIGHT = metrics.sampled(
@@ -153,7 +153,7 @@ class RequestMetrics:
                 "",
                 "status",
                 BATCH,
-                *(s.name for s in group.subresources_of(resource)),
+                *(subresource.name for subresource in group.subresources_of(resource)),
             }
             for resource in group.resources
         }

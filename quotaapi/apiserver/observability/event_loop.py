@@ -91,7 +91,7 @@ def describe_tasks() -> str:
 def _place(task: "asyncio.Task[Any]") -> str:
     """Returns the task's stack as one line, from the outermost function to the one that is waiting."""
     name = "" if task.get_name().startswith("Task-") else f"{task.get_name()}: "
-    frames = (f"{f.f_code.co_qualname}:{f.f_lineno}" for f in _frames(task.get_coro()))
+    frames = (f"{frame.f_code.co_qualname}:{frame.f_lineno}" for frame in _frames(task.get_coro()))
     return name + " > ".join(frames)
 
 
@@ -99,7 +99,7 @@ def _frames(awaited: Any) -> Iterator[FrameType]:
     """Yields the frames along a chain of awaits. `Task.get_stack` would return only the outermost frame."""
     while awaited is not None:
         kinds = ("cr", "cr_await"), ("gi", "gi_yieldfrom"), ("ag", "ag_await")
-        found = next((k for k in kinds if hasattr(awaited, f"{k[0]}_frame")), None)
+        found = next((kind for kind in kinds if hasattr(awaited, f"{kind[0]}_frame")), None)
         if found is None:
             return
         frame = getattr(awaited, f"{found[0]}_frame")

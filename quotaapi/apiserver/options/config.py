@@ -112,9 +112,9 @@ def _validate_pairs(config: Config) -> None:
             "--audit-policy-file and --audit-log-path must be set together: the policy defines "
             "which requests are recorded, and the path where they are written"
         )
-    for one, other, first, second in pairs:
+    for flag, other, first, second in pairs:
         if (first is None) != (second is None):
-            raise ConfigError(f"--{one} and --{other} must be set together")
+            raise ConfigError(f"--{flag} and --{other} must be set together")
 
 
 def _validate_address(config: Config) -> None:

@@ -106,10 +106,17 @@ async def _commit(
         attributes.old["metadata"].get("finalizers", ()), options.propagation
     )
     if options.release_finalizer:
-        finalizers = [f for f in finalizers if f != store.resource.released_finalizer]
+        finalizers = [
+            finalizer for finalizer in finalizers if finalizer != store.resource.released_finalizer
+        ]
     protection = store.resource.in_use_finalizer
     try:
-        return await _store(store, record, attributes, [f for f in finalizers if f != protection])
+        return await _store(
+            store,
+            record,
+            attributes,
+            [finalizer for finalizer in finalizers if finalizer != protection],
+        )
     except InUseError as in_use:
         attributes.warnings.append(in_use.warning)
     return await _store(store, record, attributes, list(dict.fromkeys((*finalizers, protection))))

@@ -111,5 +111,7 @@ async def _patch(
 
 def _decoded(secret: Mapping[str, Any]) -> ServiceCertificate:
     data = secret.get("data") or {}
-    cert, key, bundle = (b64decode(data.get(k, "")) for k in ("tls.crt", "tls.key", "ca.crt"))
+    cert, key, bundle = (
+        b64decode(data.get(field, "")) for field in ("tls.crt", "tls.key", "ca.crt")
+    )
     return ServiceCertificate(cert, key, bundle)

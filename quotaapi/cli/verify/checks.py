@@ -46,7 +46,7 @@ class Findings:
         )
 
     def compare(self, subject: str, what: str, expected: Sums, found: Sums) -> None:
-        if any(expected[m] != found[m] for m in expected.keys() | found.keys()):
+        if any(expected[metric] != found[metric] for metric in expected.keys() | found.keys()):
             self.add(subject, what, text_of_sums(expected), text_of_sums(found))
 
     def compare_spent(self, subject: str, what: str, expected: Sums, found: Sums) -> None:

@@ -99,7 +99,7 @@ def read_books(record: Record | None) -> StoredBooks | None:
         day = Day(read_amounts(span["daily"]), _read_owners(span["owners"]))
         first = date.fromisoformat(span["first"])
         last = date.fromisoformat(span["last"])
-        ended.update((first + timedelta(n), day) for n in range((last - first).days + 1))
+        ended.update((first + timedelta(offset), day) for offset in range((last - first).days + 1))
     is_namespace = record.key.startswith(NAMESPACE_LEDGERS)
     is_open = is_namespace or "owners" in stored
     return StoredBooks(

@@ -278,7 +278,9 @@ def _near_limit(obj: Object) -> str:
 
 
 def sums_of(charge: Charge | None) -> Sums:
-    return Counter({canonical_name(m): nanos_of(q) for m, q in (charge or {}).items()})
+    return Counter(
+        {canonical_name(metric): nanos_of(quantity) for metric, quantity in (charge or {}).items()}
+    )
 
 
 def rate_of(charge: Sums) -> Sums:
@@ -294,5 +296,9 @@ def rate_of(charge: Sums) -> Sums:
 
 
 def text_of_sums(sums: Mapping[str, int]) -> str:
-    shown = (f"{m}={text_of(n, format_of(m))}" for m, n in sorted(sums.items()) if n)
+    shown = (
+        f"{metric}={text_of(nanos, format_of(metric))}"
+        for metric, nanos in sorted(sums.items())
+        if nanos
+    )
     return ",".join(shown) or "nothing"

@@ -139,7 +139,7 @@ def _is_charged_with(shoot: Object, metadata: Object) -> bool:
 
 def node_usage(node: Object) -> Usage:
     capacity = amounts((node.get("status") or {}).get("capacity"))
-    gpus = (n for name, n in capacity.items() if is_gpu(name))
+    gpus = (nanos for name, nanos in capacity.items() if is_gpu(name))
     return {
         "nodes.cpu": capacity.get("cpu", 0),
         "nodes.memory": capacity.get("memory", 0),

@@ -86,14 +86,22 @@ class Price:
 
     def counted(self, limited: Container[str]) -> Usage:
         """Returns the amounts that count against limits. Unlike `charged`, it doesn't check the number of metrics."""
-        return {m: n for m, n in self.usage.items() if m not in self.dynamic or m in limited}
+        return {
+            metric: nanos
+            for metric, nanos in self.usage.items()
+            if metric not in self.dynamic or metric in limited
+        }
 
     def spends(self, limited: Container[str]) -> Usage:
         """Returns the amounts that count against budgets.
 
         If the object's author chose a metric's name, that metric is only included if it is in `limited`.
         """
-        return {m: n for m, n in self.running.items() if m not in self.dynamic or m in limited}
+        return {
+            metric: nanos
+            for metric, nanos in self.running.items()
+            if metric not in self.dynamic or metric in limited
+        }
 
 
 class Pricer:
@@ -214,7 +222,11 @@ class Pricer:
             usage.pop(COST, None)
         running = {} if amounts.running is None else _chargeable(amounts.running) | count
         # Only charged metrics are spent, so that the limit on the number of metrics applies to both.
-        running = {m: n for m, n in running.items() if n < LARGEST and m in usage}
+        running = {
+            metric: nanos
+            for metric, nanos in running.items()
+            if nanos < LARGEST and metric in usage
+        }
         dynamic = frozenset(filter(self._is_dynamic, usage)) or _NO_NAMES
         shared = usage if running == usage else running
         price = Price(usage, dynamic, read or _NO_KEYS, amounts.changes_at, shared)

@@ -276,7 +276,9 @@ class UsageReporter:
 
     async def _bindings(self, users: _Users, _query: UsageQuery, after: Position) -> Items:
         bindings = (
-            [] if users.quota.selects else [b for links in users.links.values() for b in links]
+            []
+            if users.quota.selects
+            else [binding for links in users.links.values() for binding in links]
         )
         async for position, record in _in_order(bindings, after):
             yield position, usage_items.binding_item(record)

@@ -43,7 +43,9 @@ def sorted_by(frame: Frame, items: list[Any], keys: list[Any]) -> list[Any]:
 
 
 def _is_sorted(frame: Frame, items: list[Any]) -> bool:
-    return not any(a > b for a, b in zip(_ordered(frame, items), items[1:], strict=False))
+    return not any(
+        item > following for item, following in zip(_ordered(frame, items), items[1:], strict=False)
+    )
 
 
 def _extreme(choose: Callable[..., Any], frame: Frame, items: list[Any]) -> Any:

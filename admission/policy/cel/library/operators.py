@@ -149,7 +149,13 @@ OVERLOADS: Final = (
     Overload("_[_]", (object, object), index, metered=True),
     Overload("_[?_]", (object, object), optional_index, metered=True),
     Overload("_in_", (object, list), is_in, metered=True),
-    Overload("_in_", (object, dict), lambda frame, k, m: map_key(frame, k) in m, 2, metered=True),
+    Overload(
+        "_in_",
+        (object, dict),
+        lambda frame, key, mapping: map_key(frame, key) in mapping,
+        2,
+        metered=True,
+    ),
     *(
         Overload(name, (kind,), len)
         for name in ("size", ".size")

@@ -121,7 +121,9 @@ def _text(frame: Frame, value: Any) -> str:
     if type(value) is list:
         return f"[{_join(frame, [_item_text(frame, item) for item in value], ', ')}]"
     if type(value) is dict:
-        entries = [f"{_item_text(frame, k)}:{_item_text(frame, v)}" for k, v in value.items()]
+        entries = [
+            f"{_item_text(frame, key)}:{_item_text(frame, item)}" for key, item in value.items()
+        ]
         return f"{{{_join(frame, sorted(entries), ', ')}}}"
     if type(value) not in _TEXTS:
         raise ValueError(f"error during formatting: %s cannot format a {type_name(value)}")

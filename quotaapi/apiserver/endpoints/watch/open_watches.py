@@ -24,7 +24,7 @@ _SIZES = metrics.histogram(
     "Average size in bytes of the events that were sent to a watch together. kube-apiserver "
     "records each event separately.",
     ("group", "version", "resource"),
-    buckets=[1024 * 2**n for n in range(8)],
+    buckets=[1024 * 2**power for power in range(8)],
 )
 _INIT_EVENTS = metrics.counter(
     "apiserver_init_events_total",

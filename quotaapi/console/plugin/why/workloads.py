@@ -76,7 +76,7 @@ def _named_claims(spec: object) -> Iterator[Object]:
 def _pod_count(workload: Object, spec: Mapping[str, object]) -> int:
     if workload.get("kind") == "DaemonSet":
         return at(workload, "status", "desiredNumberScheduled") or 1
-    numbers: dict[str, int] = {field: n for field, n in spec.items() if type(n) is int}
+    numbers: dict[str, int] = {field: count for field, count in spec.items() if type(count) is int}
     at_once = numbers.get("replicas", numbers.get("parallelism", 1))
     return min(at_once, numbers.get("completions", at_once))
 

@@ -116,7 +116,8 @@ def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
     """
     metrics = {metric for by_metric in amounts for metric, nanos in by_metric.items() if nanos}
     return next(
-        (key for key in (COST, _GPUS.key) if any(counts_as(m, key) for m in metrics)), "cpu"
+        (key for key in (COST, _GPUS.key) if any(counts_as(metric, key) for metric in metrics)),
+        "cpu",
     )
 
 

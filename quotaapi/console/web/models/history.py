@@ -186,7 +186,10 @@ class Chart:
             return {index: f"{day:%a}" for index, day in enumerate(self.periods)}
         indexes = ((2 * number + 1) * count // (2 * _X_LABELS) for number in range(_X_LABELS))
         days = {index: self.periods[index] for index in indexes}
-        return {i: f"{day:%b}" if self.step > 1 else day_text(day, day) for i, day in days.items()}
+        return {
+            index: f"{day:%b}" if self.step > 1 else day_text(day, day)
+            for index, day in days.items()
+        }
 
     def text(self, value: float) -> str:
         unit = PlainUnit.of(self.metric, in_bytes=self.is_size)
