@@ -106,7 +106,7 @@ def _usage(spec: Object, status: Object, resized: _Resized) -> Usage:
         requests[name] = requests.get(name, 0) + nanos
         if limits.get(name):
             limits[name] += nanos
-    usage = {f"requests.{name}": n for name, n in requests.items() if _is_counted(name)}
+    usage = {f"requests.{name}": amount for name, amount in requests.items() if _is_counted(name)}
     return usage | {f"limits.{name}": limits[name] for name in _COMPUTE if name in limits}
 
 

@@ -60,9 +60,8 @@ def _alternatives(request: Object) -> Mapping[str, Object]:
     name = text_at(request, "name")
     if subrequests := list_at(request, "firstAvailable"):
         return {f"{name}/{text_at(option, 'name')}": option for option in subrequests}
-    return {
-        name: request.get("exactly") or request
-    }  # In v1beta1, the request itself has these fields.
+    # In v1beta1, the request itself has the fields of `exactly`.
+    return {name: request.get("exactly") or request}
 
 
 def _metric(request: Object) -> str:

@@ -139,7 +139,9 @@ class QuotaAccount:
         percent = self.quota.warn_at
         metrics: list[NearMetric | BudgetUse] = []
         if (budget := self.budget) is not None:
-            growing = tuple(x for x in budget.limits if asked.get(x.metric, 0) > 0)
+            growing = tuple(
+                budgeted for budgeted in budget.limits if asked.get(budgeted.metric, 0) > 0
+            )
             uses = near_budgets(replace(budget, limits=growing), self.spending_with(asked), percent)
             metrics += (replace(use, currency=self.currency) for use in uses)
         for limit in self.limits:

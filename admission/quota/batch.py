@@ -205,7 +205,9 @@ class BatchProcessor:
         replica may have seen another replica's write for one key but not yet for another. `_fail_faulty` asks
         the store to find out which it is.
         """
-        snapshots.update((w.seen.key, w.seen) for w in batch.waiters if w.seen is not None)
+        for waiter in batch.waiters:
+            if waiter.seen is not None:
+                snapshots[waiter.seen.key] = waiter.seen
         faults: dict[Waiter, Exception] = {}
         while True:
             batch.waiters = [waiter for waiter in batch.waiters if not waiter.outcome.done()]

@@ -61,11 +61,9 @@ def targets_of(binding: BindingView, quotas: Sequence[QuotaView]) -> ChargeTarge
     _, namespace, _ = split_object_key(binding.key)
     targets = tuple(charge_target(quota, namespace) for quota in quotas if not quota.selects)
     ledger = binding_ledger_of(binding.key)
-    written = {
-        ledger,
-        *(target.usage for target in targets),
-        *(target.quota for target in targets if target.has_total),
-    }
+    usages = (target.usage for target in targets)
+    totals = (target.quota for target in targets if target.has_total)
+    written = {ledger, *usages, *totals}
     guarded = {binding.key, *binding.quota_keys} - written
     fault = _fault(binding, quotas)
     return ChargeTargets(ledger, targets, frozenset(written), frozenset(guarded), fault)

@@ -272,8 +272,10 @@ class BatchScheduler:
         Returns None if someone else has locked one of the keys. The caller has already locked the keys in
         `held`.
         """
-        exclusive: frozenset[str] = frozenset().union(*(w.required_keys.exclusive for w in waiters))
-        shared = frozenset().union(*(w.required_keys.shared for w in waiters)) - exclusive
+        exclusive: frozenset[str] = frozenset().union(
+            *(queued.required_keys.exclusive for queued in waiters)
+        )
+        shared = frozenset().union(*(queued.required_keys.shared for queued in waiters)) - exclusive
         lock = self._transactor.try_lock(exclusive - held, shared - held)
         if lock is None:
             return None

@@ -158,9 +158,8 @@ def _check_lifetimes(attributes: Attributes, accounts: Sequence[QuotaAccount]) -
     quotas.
     """
     relied_on = attributes.relied_on.get(LIFETIMES)
-    if relied_on is not None and relied_on != tuple(
-        filter(None, (account.lifetime for account in accounts))
-    ):
+    lifetimes = (account.lifetime for account in accounts)
+    if relied_on is not None and relied_on != tuple(filter(None, lifetimes)):
         raise errors.timeout(
             "the secret binding, or the lifetime that its quotas allow, changed while the request "
             "was being processed; nothing was stored",

@@ -104,9 +104,9 @@ async def update_deadlines(
 async def _reconcile(context: ControllerContext, grace: timedelta, _key: str) -> Again:
     by_index = context.reader.by_index
     spent = [
-        key
+        record
         for kind in (QUOTA, QUOTA_USAGE)
-        for key in by_index(kind.plural, BUDGET_INDEX, EXHAUSTED)
+        for record in by_index(kind.plural, BUDGET_INDEX, EXHAUSTED)
     ]
     shoots = {shoot.key: shoot for shoot in by_index(SHOOT.plural, SPENT_BUDGETS, SPENT_BUDGETS)}
     wanted: dict[str, set[tuple[str, str]]] = {key: set() for key in shoots}

@@ -147,8 +147,6 @@ def reservations_annotation(requests: tuple[AdmittedRequest, ...]) -> str | None
     for request in requests:
         base = request.base or Version("", "")
         entry = {"id": request.id, "uid": base.uid, "resourceVersion": base.resource_version}
-        entries.append(
-            {field: value for field, value in entry.items() if value}
-            | {"metrics": encode(request.amounts)}
-        )
+        non_empty = {field: value for field, value in entry.items() if value}
+        entries.append(non_empty | {"metrics": encode(request.amounts)})
     return codec.encode(entries).decode() if entries else None

@@ -187,9 +187,8 @@ class ClaimStore:
         This only succeeds if the claim hasn't changed since it was read.
         """
         version = claim.resource_version
-        if set(claim.finalizers) - {
-            METER_FINALIZER
-        }:  # The claim will remain, so stop its spending and reservations.
+        # With another finalizer the claim will remain, so stop its spending and reservations.
+        if set(claim.finalizers) - {METER_FINALIZER}:
             metadata = {"resourceVersion": version, "annotations": {RESERVATIONS: None}}
             response = await self._patch(key, {"metadata": metadata})
             version = text_at(response.body, "metadata", "resourceVersion")

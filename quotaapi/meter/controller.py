@@ -228,9 +228,8 @@ class ClaimController:
             try:
                 reading = await read(cluster, resource, key)
             except NotFound:
-                if await discover(
-                    cluster, resource
-                ):  # The object may exist in another API version.
+                # The object may exist in another API version.
+                if await discover(cluster, resource):
                     raise
                 reading = Reading(None, 0)
         except KubeError:

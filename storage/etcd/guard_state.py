@@ -46,10 +46,8 @@ class GuardState:
         may have been overwritten.
         """
         guards = zip(self._group.guards, self._ranges, strict=True)
-        for found in (
-            self._epoch,
-            *(revision for key, revision in guards if key in self._group.written),
-        ):
+        written_ranges = (response for key, response in guards if key in self._group.written)
+        for found in (self._epoch, *written_ranges):
             kvs = found.get("kvs")
             if kvs and records.txn_id_of(wire.value_of(kvs[0])) == txn_id:
                 return wire.number(kvs[0], "mod_revision")

@@ -111,7 +111,9 @@ def prepare(
         written=written,
         compares={key: compare(names[key], revision) for key, revision in guards.items()},
         writes=writes,
-        replaces=any(isinstance(w, Put) and guards[w.key] for w in transaction.writes),
+        replaces=any(
+            isinstance(change, Put) and guards[change.key] for change in transaction.writes
+        ),
         size=size,
     )
 

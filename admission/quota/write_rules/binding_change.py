@@ -155,10 +155,10 @@ class BindingChange(ObjectChange):
         crowded = list(too_many_metrics(ledger.used, ledger.used, entering))
         if refused or crowded:
             raise refusal(self._attributes, refused, crowded)
-        self.warnings = [
-            *self.warnings,
-            *filter(None, (a.warn(ledger.used, a.tolerate(ledger.used)) for a in entering)),
-        ]
+        new_warnings = (
+            entered.warn(ledger.used, entered.tolerate(ledger.used)) for entered in entering
+        )
+        self.warnings = [*self.warnings, *filter(None, new_warnings)]
         if not enter:
             return
         for key in self._added:

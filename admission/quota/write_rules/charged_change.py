@@ -164,7 +164,9 @@ class ChargedChange(ObjectChange):
                 notes = field_errors.describe_defaults(self._attributes.defaulted)
                 refuse = partial(refusal, self._attributes, refused, [*objections, *notes])
         elif prolonged and (
-            refused := [r for account in accounts for r in account.refuse({}, prolonged)]
+            refused := [
+                exceeded for account in accounts for exceeded in account.refuse({}, prolonged)
+            ]
         ):
             refuse = partial(refusal, self._attributes, refused)
         checked = {} if cost.exempt else asked

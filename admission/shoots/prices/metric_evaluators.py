@@ -53,9 +53,8 @@ EVALUATORS: tuple[MetricEvaluator, ...] = (
 UNCHARGED = frozenset({"pvc.<class>"})
 """The metrics that only limit usage inside a cluster. Shoots themselves are not charged for them."""
 
-if {evaluator.metric for evaluator in EVALUATORS} | UNCHARGED != {
-    metric.name for metric in METRICS
-}:
+_EVALUATED = {evaluator.metric for evaluator in EVALUATORS}
+if {metric.name for metric in METRICS} != _EVALUATED | UNCHARGED:
     raise AssertionError("every metric has an evaluator or is declared as uncharged")
 
 

@@ -164,12 +164,8 @@ def _cell(obj: Object, now: datetime) -> str | None:
             note = " (overdrawn)" if use.spent > use.hard else " (spent)"
         found.append(f"{use.name}: {use.amounts('/')}{note}")
     declared = sorted(dict_at(obj, "spec", "budget", "metrics").items())
-    return (
-        ", ".join(
-            found or (f"{metric}: -/{hard}{unit_suffix(metric)}" for metric, hard in declared)
-        )
-        or None
-    )
+    without_spending = (f"{metric}: -/{hard}{unit_suffix(metric)}" for metric, hard in declared)
+    return ", ".join(found or without_spending) or None
 
 
 BUDGET_COLUMN: Final = Column(

@@ -81,7 +81,10 @@ def price_text(price: Object) -> str:
 
 def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]:
     """Yields the errors in `spec.prices` that the schema cannot detect."""
-    last = {canonical_metric(text_at(price, "metric")): i for i, price in enumerate(prices)}
+    last = {
+        canonical_metric(text_at(price, "metric")): position
+        for position, price in enumerate(prices)
+    }
     for index, price in enumerate(prices):
         path = f"spec.prices[{index}]"
         name = text_at(price, "metric")

@@ -85,9 +85,8 @@ def decode_json(data: bytes) -> Decoded:
         raise DecodeError(_go_message(e)) from e
     encoded = _encode_bounded(value)
     if encoded[_WRAPPING:-_WRAPPING] == data.rstrip():
-        return Decoded(
-            value, size=len(data)
-        )  # compact JSON, as Go clients send: nothing was dropped
+        # This is compact JSON, as Go clients send it, so nothing was dropped.
+        return Decoded(value, size=len(data))
     if (
         data.count(b":") != encoded.count(b":")
         or b"\\u003" in data

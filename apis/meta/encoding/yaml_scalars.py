@@ -37,7 +37,7 @@ def _resolve_numeric(text: str) -> Any:
     if match := _INTEGER.fullmatch(plain):
         sign, *digits = match.groups()
         base, found = next(
-            (b, group) for b, group in zip(_BASES, digits, strict=True) if group is not None
+            (radix, group) for radix, group in zip(_BASES, digits, strict=True) if group is not None
         )
         value = int(f"{sign}{found}", base) if len(found) <= 64 else INT_MAX + 1
         if not INT_MIN <= value <= INT_MAX:

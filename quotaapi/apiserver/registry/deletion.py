@@ -110,13 +110,9 @@ async def _commit(
             finalizer for finalizer in finalizers if finalizer != store.resource.released_finalizer
         ]
     protection = store.resource.in_use_finalizer
+    other_finalizers = [finalizer for finalizer in finalizers if finalizer != protection]
     try:
-        return await _store(
-            store,
-            record,
-            attributes,
-            [finalizer for finalizer in finalizers if finalizer != protection],
-        )
+        return await _store(store, record, attributes, other_finalizers)
     except InUseError as in_use:
         attributes.warnings.append(in_use.warning)
     return await _store(store, record, attributes, list(dict.fromkeys((*finalizers, protection))))

@@ -64,12 +64,14 @@ def check(state: VerifiedState, affected: Affected, findings: Findings) -> None:
         if (spends := state.charged[key].spends) is not None:
             findings.compare(key, "rate", spends, rate_of(state.charged[key].balance.charge))
     owners = [owner for key in affected.ledgers if (owner := parse_ledger_key(key))]
-    for key in affected.bindings | {object_key(*o) for o in owners if o[0] != "quotas"}:
+    binding_keys = {object_key(*parts) for parts in owners if parts[0] != "quotas"}
+    for key in affected.bindings | binding_keys:
         _check_binding(state, key, findings)
     for namespace in affected.namespaces:
         _check_namespace(state, namespace, findings)
     missing = affected.quotas.keys() - state.quotas.keys()
-    for key in affected.references | missing | {object_key(*o) for o in owners if o[0] == "quotas"}:
+    quota_keys = {object_key(*parts) for parts in owners if parts[0] == "quotas"}
+    for key in affected.references | missing | quota_keys:
         _check_references(state, key, findings)
     for key in affected.quotas.keys() & state.quotas.keys():
         _check_quota(state, key, findings)

@@ -171,9 +171,8 @@ class VerifiedState:
 
     def _quotas_of(self, namespace: str, charged: StoredCharge) -> list[str]:
         bound = [quota for binding in charged.bindings for quota in self.bindings.get(binding, ())]
-        return bound + [
-            quota[0] for quota in self.selections.get(namespace, ()) if self.exists(quota)
-        ]
+        selecting = self.selections.get(namespace, ())
+        return bound + [quota[0] for quota in selecting if self.exists(quota)]
 
     def exists(self, quota: QuotaIdentity) -> bool:
         key, uid = quota

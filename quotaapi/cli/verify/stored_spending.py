@@ -47,7 +47,7 @@ def shared_periods(first: date, second: date) -> list[str]:
         return day, day.isocalendar()[:2], (day.year, day.month), quarter, day.year, None
 
     pairs = zip(PERIODS, numbers(first), numbers(second), strict=True)
-    return [period for period, left, other in pairs if left == other]
+    return [period for period, left, right in pairs if left == right]
 
 
 @dataclass(frozen=True, slots=True)

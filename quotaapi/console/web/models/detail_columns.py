@@ -54,7 +54,7 @@ def namespace_columns(
 
 
 def _limit_cell(metric: str, in_use: Mapping[str, InUse], shared: bool, row: Fullness) -> Cell:
-    limit = next((one for one in row.limits if one.metric == metric), None)
+    limit = next((candidate for candidate in row.limits if candidate.metric == metric), None)
     if limit is None:
         return Cell()
     present = in_use.get(row.name)
@@ -69,7 +69,7 @@ def _limit_cell(metric: str, in_use: Mapping[str, InUse], shared: bool, row: Ful
 
 
 def _budget_cell(metric: str, row: Fullness) -> Cell:
-    budget = next((one for one in row.budgets if one.metric == metric), None)
+    budget = next((candidate for candidate in row.budgets if candidate.metric == metric), None)
     if budget is None:
         return Cell()
     note = budget.forecast if budget.falls_short else ""

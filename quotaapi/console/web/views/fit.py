@@ -72,9 +72,8 @@ async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dic
     headroom = fitting.headroom_of_review(review, applied)
     other_types = {}
     reason = ""
-    if (
-        review.get("quotas") and not review["allowed"]
-    ):  # the review only lists quotas if the cluster is valid
+    # The review only lists quotas if the cluster is valid.
+    if review.get("quotas") and not review["allowed"]:
         offer = offers.get(f"{text_at(shoot, 'spec', 'cloud', 'profile')}/{provider_of(shoot)}", {})
         other_types = await _other_types(
             visit, shoot, needs, headroom, offer.get("machineTypes", ())
