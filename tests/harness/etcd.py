@@ -16,6 +16,7 @@ import requests
 from apis.garden.storage_keys import REFUSALS
 from apis.meta.encoding.codec import decode_json
 from quotaapi.cli.verify import command as verify_command
+from quotaapi.controllers.leader_election import KEY as LEADER_KEY
 from tests.etcd_process import EtcdProcess
 from tests.harness.server import ROOT
 
@@ -69,25 +70,24 @@ def current_revision(etcd_url: str) -> int:
 def count_writes(etcd_url: str, session: requests.Session | None = None) -> int:
     """Returns a counter that increases with every write to etcd.
 
-    Writes that record refusals aren't counted, because the server makes them at an unpredictable later time.
+    The server writes records of refusals and the leader's key at unpredictable times, so those aren't counted.
     """
-    prefix = f"/registry/{REFUSALS}"
-    keys = {"key": _base64(prefix), "range_end": _base64(prefix[:-1] + "0")}
     with requests.Session() as own:
         own.trust_env = False
-        answer = (session or own).post(f"{etcd_url}/v3/kv/range", json=keys, timeout=10).json()
-    of_refusals = sum(int(stored["version"]) for stored in answer.get("kvs", ()))
-    return int(answer["header"]["revision"]) - of_refusals
+        prefixes = (f"/registry/{REFUSALS}", f"/registry/{LEADER_KEY}")
+        reads = {"success": [{"request_range": _range(prefix)} for prefix in prefixes]}
+        answer = (session or own).post(f"{etcd_url}/v3/kv/txn", json=reads, timeout=10).json()
+    in_background = sum(
+        int(stored["version"])
+        for response in answer["responses"]
+        for stored in response["response_range"].get("kvs", ())
+    )
+    return int(answer["header"]["revision"]) - in_background
 
 
 def most_keys(etcd_url: str, prefix: str, since: int) -> int:
     """Returns the maximum number of keys under `prefix` at any revision since `since`."""
-    end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
-    keys: dict[str, str | int] = {
-        "key": _base64(prefix),
-        "range_end": _base64(end),
-        "count_only": True,
-    }
+    keys = _range(prefix) | {"count_only": True}
     with requests.Session() as session:
         session.trust_env = False
 
@@ -98,6 +98,11 @@ def most_keys(etcd_url: str, prefix: str, since: int) -> int:
             return int(response.json().get("count", 0))
 
         return max(map(count, range(since, current_revision(etcd_url) + 1)))
+
+
+def _range(prefix: str) -> dict[str, str | int]:
+    end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
+    return {"key": _base64(prefix), "range_end": _base64(end)}
 
 
 def _base64(text: str) -> str:
