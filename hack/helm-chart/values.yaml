@@ -156,7 +156,7 @@ meter:
   builtIn: [pods, persistentvolumeclaims, services]
   # What these Meters do with an object that exceeds a quota: `Deny`, `Warn` or `Observe`.
   action: Deny
-  # What `Deny` does [while quotaapi is down](meter.md#fail-or-ignore): `Fail` refuses new objects in metered namespaces, and `Ignore` admits them.
+  # What `Deny` does [while quotaapi is down](meter.md#choose-a-failure-policy): `Fail` refuses new objects in metered namespaces, and `Ignore` admits them.
   failurePolicy: Fail
   # The [prices](#the-built-in-meters) of each of these Meters.
   prices:
@@ -196,7 +196,7 @@ meter:
   containerSecurityContext: {}
 
 ui:
-  # Run [the web UI](ui.md#in-a-cluster). Users sign in with a token.
+  # Run [the web UI](ui.md#run-the-web-ui-in-a-cluster). Users sign in with a token.
   enabled: false
   # The URL at which users open the web UI, such as `https://quota.example.com`. It must use HTTPS and have no path. The default is for `kubectl port-forward`.
   url: http://localhost:8080
@@ -215,7 +215,7 @@ ui:
     # Annotations of the Ingress, for example for cert-manager.
     annotations: {}
   oauth2Proxy:
-    # Use [oauth2-proxy](ui.md#with-oauth2-proxy) to sign users in with this OIDC issuer. kube-apiserver must accept the issuer's ID tokens.
+    # Use [oauth2-proxy](ui.md#sign-in-with-oauth2-proxy) to sign users in with this OIDC issuer. kube-apiserver must accept the issuer's ID tokens.
     issuer: ""
     # The oauth2-proxy image, including your registry and a tag.
     image: ""
