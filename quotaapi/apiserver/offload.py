@@ -108,8 +108,9 @@ class ThreadOffload:
     def count_arriving(self, size: int) -> None:
         """Records that another `size` bytes of a large request body have been received.
 
-        Raises a 429 error if all partially received bodies together would exceed MAX_ARRIVING_BYTES. Once the
-        body is complete or abandoned, call this with the negative of its total to release the bytes.
+        Raises a 429 error if all partially received bodies together would exceed MAX_ARRIVING_BYTES. Once a
+        body is complete or abandoned, the caller must release its bytes. To do so, call
+        `count_arriving(-total)`, where `total` is the number of bytes counted for that body.
         """
         if size > 0 and self.arriving_bytes + size > MAX_ARRIVING_BYTES:
             raise errors.too_many_requests(_TOO_MANY)

@@ -105,8 +105,8 @@ class ManifestSource(Followers):
 class FolderContent:
     """The manifest files in a folder, sorted by name.
 
-    `ignored` lists the files that aren't manifests, and `fault` is the error message if the folder couldn't
-    be read.
+    `ignored` lists the files that aren't manifests. If the folder couldn't be read, `fault` contains the
+    error message.
     """
 
     files: Mapping[str, bytes]

@@ -58,7 +58,10 @@ class _Verified:
 
 
 class PeerVerifier:
-    """Verifies each connection's client certificate once, and again when the CAs change or the certificate expires."""
+    """Verifies the client certificate of each connection, and caches the result.
+
+    A certificate is verified again if the CAs have changed or the certificate has expired.
+    """
 
     def __init__(self, clock: Callable[[], datetime]) -> None:
         self._clock = clock

@@ -41,7 +41,10 @@ class RequestHeaders:
 
 
 class RequestHeaderAuthenticator:
-    """Authenticates users by the front proxy's headers. `names` returns the current header configuration, if any."""
+    """Authenticates users from the headers that the front proxy sets.
+
+    `names` is a function that returns the current header configuration, or None if there is none.
+    """
 
     def __init__(self, names: Callable[[], RequestHeaders | None]) -> None:
         self._names = names

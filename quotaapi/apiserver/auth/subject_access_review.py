@@ -139,8 +139,9 @@ def _ttl_seconds(review: Review) -> float:
 
 
 def _weight(review: Review) -> int:
-    """Returns how many cache slots a review uses. One slot covers 1,000 characters, which take up at most 4
-    KB of memory.
+    """Returns how many cache slots a review uses.
+
+    A slot holds 1,000 characters. That is at most 4 KB of memory.
     """
     return 1 + review.length // 1000
 

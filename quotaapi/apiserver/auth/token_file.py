@@ -23,7 +23,7 @@ class TokenFileAuthenticator:
     def __init__(self, users: Mapping[bytes, UserInfo], *, known_only: bool = False) -> None:
         """Creates an authenticator for the given users.
 
-        An unknown token is normally rejected. If `known_only` is set, it is passed on to the next
+        An unknown token is normally rejected. If `known_only` is set, the token is left to the next
         authenticator instead.
         """
         self._users = users

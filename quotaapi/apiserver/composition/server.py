@@ -220,7 +220,7 @@ def _collectors(server: Server, health: Health) -> CollectorRegistry:
 
 
 def _pages(group: ApiGroup, health: Health, metrics_page: Handler) -> Mapping[str, Handler]:
-    """Returns the handlers for OpenAPI, discovery and metrics, keyed by path. The root path lists all of them."""
+    """Returns the handlers for OpenAPI, discovery and metrics, keyed by path. The page at `/` lists these paths."""
     described = openapi.pages(group)
     listed = discovery.pages(group, (*health.paths, "/metrics", *described))
     return {

@@ -97,10 +97,11 @@ _ANY_FIELD = _AnyField()
 
 
 def _narrowed(info: RequestInfo) -> RequestInfo:
-    """Treats a list or watch with the field selector `metadata.name=NAME` as a request for that one object.
+    """Returns `info` with its `name` set, if the request is a list or watch that selects one object by name.
 
-    Returns `info` with its `name` set in that case, and unchanged otherwise. As in kube-apiserver, a user
-    then only needs permission for that one object, and not for the whole collection.
+    Such a request has the field selector `metadata.name=NAME`. As in kube-apiserver, the user then only needs
+    permission for that object, and not for the whole collection. For any other request, `info` is returned
+    unchanged.
     """
     if info.verb not in _COLLECTION_VERBS or info.name or "fieldSelector" not in info.query:
         return info

@@ -136,10 +136,10 @@ class _InFlight:
 
 
 class RequestMetrics:
-    """Assigns metric labels to a server's requests, and reports how many are in flight.
+    """Chooses the metric labels for each request, and reports how many requests are in flight.
 
-    Only the API group's resources and the given paths are used as label values. Otherwise clients could fill
-    up memory by requesting made-up names.
+    A resource is only used as a label value if it belongs to the API group, and a path only if it is in
+    `paths`. Otherwise, clients could fill up memory by requesting made-up names.
     """
 
     def __init__(

@@ -14,10 +14,11 @@ class ConfigError(ValueError):
 class Config:
     """The server options that apply to any API group. `quotaapi serve --help` explains each one.
 
-    If there is no `kubeconfig` but `in_cluster` is set, the server uses the pod's service account. With
-    neither option, it runs stand-alone. `stand_alone` records that the operator explicitly asked for
-    stand-alone mode. Without `etcd_servers`, the server runs an embedded etcd. `audit_log_maxsize` is in MiB,
-    and `audit_log_maxage` is in days.
+    * The server connects to a cluster if `kubeconfig` or `in_cluster` is set. If only `in_cluster` is set, it
+      uses the pod's service account. If neither is set, it runs stand-alone.
+    * `stand_alone` records that the operator explicitly asked for stand-alone mode.
+    * If `etcd_servers` is empty, the server runs an embedded etcd.
+    * `audit_log_maxsize` is in MiB, and `audit_log_maxage` is in days.
     """
 
     bind_address: str = "127.0.0.1"

@@ -160,8 +160,8 @@ async def create_object(store: StoreOptions, new: NewObject) -> Written:
 async def _check_name(store: StoreOptions, key: str) -> None:
     """Raises NameTakenError if an object with this key already exists.
 
-    If this process knows of such an object, it asks etcd to confirm that the object still exists. Otherwise,
-    it doesn't ask etcd. If an object does exist in that case, the transaction fails later with a conflict.
+    If this process knows of such an object, it asks etcd to confirm that the object still exists. If it knows
+    of none, it doesn't ask etcd, so it can miss an object. The transaction then fails later with a conflict.
     """
     existing = await store.newest(key)
     if existing is not None and not await store.is_current(key, existing):

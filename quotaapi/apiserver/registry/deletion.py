@@ -45,9 +45,9 @@ async def delete(
 ) -> Written:
     """Deletes an object, or marks it as terminating if it has finalizers.
 
-    If the object changes in the meantime, admission runs again. Before a request is refused or treated as a
-    no-op, the cached object is checked against etcd, because it may be stale. If `listed_uid` is given, an
-    object with a different uid is treated as not found.
+    If the object changes in the meantime, admission runs again. The cached object may be stale, so it is
+    checked against etcd before the request is refused or treated as a no-op. If `listed_uid` is given and the
+    object has a different uid, the object is treated as not found.
     """
     resource = store.resource
 
@@ -165,8 +165,14 @@ def _terminating(store: StoreOptions, old: Object, finalizers: list[str]) -> Obj
 def finalizers_after(finalizers: Sequence[str], propagation: str) -> list[str]:
     """Returns the finalizers that an object should have after a delete request.
 
-    A `propagation` policy replaces the garbage collector's finalizers. `Orphan` sets `orphan`, `Foreground`
-    sets `foregroundDeletion`, and `Background` sets neither. Without a policy, the finalizers are unchanged.
+    The garbage collector has two finalizers, `orphan` and `foregroundDeletion`. The `propagation` policy
+    determines which of them the object gets:
+
+    * `Orphan`: only `orphan`.
+    * `Foreground`: only `foregroundDeletion`.
+    * `Background`: neither.
+
+    Without a policy, the finalizers are unchanged.
     """
     wanted = {"Orphan": "orphan", "Foreground": "foregroundDeletion"}.get(propagation)
     if not propagation or (

@@ -134,8 +134,8 @@ def carry_over(new: Metadata, old: Metadata) -> None:
 def update_errors(new: Metadata, old: Metadata) -> list[FieldError]:
     """Returns an error for each forbidden change to an object's metadata.
 
-    One such change is a new name. Only a mutating webhook can cause that error, because a client's attempt to
-    rename the object is refused earlier.
+    For example, the name must not change. Only a mutating webhook can cause that particular error. If a
+    client tries to rename an object, its request is refused earlier.
     """
     found = []
     if "deletionTimestamp" in old:

@@ -90,11 +90,11 @@ def _refuse(resource: Resource, obj: Object, found: Sequence[FieldError]) -> Non
 
 
 def applied_null_errors(resource: Resource, new: Object, old: Object | None) -> list[FieldError]:
-    """Returns errors for quantities that are null in the manifest of a client-side `kubectl apply`.
+    """Returns an error for each null quantity in the manifest that was passed to `kubectl apply`.
 
-    kubectl drops null values from the object, so `cpu: null` would silently remove a limit. We can still
-    detect them, because kubectl keeps them in the last-applied-configuration annotation. The check is skipped
-    if an update leaves that annotation unchanged.
+    A client-side apply drops null values from the object, so `cpu: null` would silently remove a limit. We
+    can still detect the nulls, because kubectl keeps them in the last-applied-configuration annotation. The
+    check is skipped if an update leaves that annotation unchanged.
     """
     text = _manifest(new)
     if "null" not in text or (old is not None and text == _manifest(old)):

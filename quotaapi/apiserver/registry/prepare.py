@@ -113,7 +113,9 @@ def keep_status(resource: Resource, new: Object, old: Object) -> None:
 
 
 def keep_server_status(resource: Resource, new: Object, old: Object) -> None:
-    """Restores the stored values of the `status` fields that only the server may set."""
+    """Copies the server-controlled `status` fields from the stored object to the new one. Clients may not set
+    these fields.
+    """
     if not resource.server_status:
         return
     stored = old.get(STATUS) or {}

@@ -35,11 +35,12 @@ async def list_page(store: StoreOptions, namespace: str, query: ListQuery) -> Pa
 
 
 async def _list_one(store: StoreOptions, key: str, predicate: Predicate | None) -> Page:
-    """Lists a single object by reading it directly. This is used when a query can match only that object.
+    """Serves a list request by reading a single object directly. This is used if the query can match no other
+    object.
 
-    This first determines the current resourceVersion, and then reads the object at that version or later. If
-    the object is newer, the list gets the object's version. This way, a watch that starts from the list's
-    version neither misses nor repeats an event.
+    The function first determines the store's current resourceVersion. It then reads the object, as of that
+    version or a later one. The list is given the higher of the two versions, the store's or the object's.
+    This way, a watch that starts from the list's version neither misses nor repeats an event.
     """
     version = await store.reader.current_version()
     record = await store.reader.get(key, resource_version=version)

@@ -346,9 +346,9 @@ def _invalid_version(resource: Resource, name: str, value: object, why: str) -> 
 def _check_version(resource: Resource, wanted: Object, name: str, record: Record) -> None:
     """Checks that the client's resourceVersion matches the stored record.
 
-    Raises OutdatedError if the client's version is older, and StatusError if it is newer, missing or
-    malformed. A newer version may mean that our own record is stale, so `guaranteed_update` checks with etcd
-    before it passes a StatusError on.
+    Raises OutdatedError if the client's version is older. Raises StatusError if it is newer, missing or
+    malformed. If the client's version is newer, our own record may be stale. So `guaranteed_update` checks
+    the record against etcd before it sends a StatusError to the client.
     """
     text = wanted["metadata"].get("resourceVersion", "0")
     try:

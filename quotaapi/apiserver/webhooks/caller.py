@@ -87,11 +87,12 @@ class WebhookCaller:
         self._unanswered: Counter[tuple[str, str]] = Counter()
 
     def waiting(self) -> int:
-        """Returns how many API requests are waiting for a webhook. These requests are exempt from the
+        """Estimates how many API requests are waiting for a webhook. These requests are exempt from the
         in-flight limit.
 
-        One request can wait for several webhooks at once. Adding up the calls to all webhooks would count
-        such a request twice. So this returns only the number of calls to the busiest webhook.
+        The estimate is the number of unanswered calls to the busiest webhook. The calls to all webhooks
+        aren't added up, because one request can wait for several webhooks at once, and would be counted more
+        than once.
         """
         return max(self._unanswered.values()) if self._unanswered else 0
 

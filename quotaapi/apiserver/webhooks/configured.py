@@ -65,8 +65,8 @@ class ConfiguredWebhooks:
         source.follow(kind, self._replace)
 
     def all(self) -> Sequence[ConfiguredWebhook]:
-        """Returns the webhooks that have a rule for this API group. They are in the order in which they are
-        called.
+        """Returns the webhooks in the order in which to call them. A webhook is only included if it has a
+        rule for this API group.
 
         Raises a 503 error if the webhook configurations haven't been loaded yet.
         """

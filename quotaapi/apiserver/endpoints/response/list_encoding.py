@@ -22,8 +22,10 @@ _YAML_PART_BYTES: Final = 8 * 1024
 class LongObject:
     """A response object that has one long list field, such as the `items` of a list or the `rows` of a Table.
 
-    `long` is the name of that field. `around` is the whole object, but with that list left empty. The list's
-    entries are built on demand: `make` takes some of the `records` and returns their entries.
+    * `long` is the name of that field.
+    * `around` is the response object, with that field left empty.
+    * `make` builds the field's entries on demand. It takes a chunk of `records`, and returns the entries for
+      that chunk.
     """
 
     around: Object

@@ -94,8 +94,9 @@ def value(
 def stored(
     exchange: Exchange, body: bytes, representation: Representation, *, status: int = 200
 ) -> web.Response:
-    """Returns a response for a stored object. `body` is the object, already encoded as JSON. The shape must
-    be OBJECT.
+    """Returns a response that contains a stored object.
+
+    `body` is the object, already encoded as JSON. `representation.shape` must be OBJECT.
     """
     if representation.yaml or wants_pretty(exchange):
         return value(exchange, codec.decode_json(body).value, representation, status=status)
@@ -192,7 +193,11 @@ async def stream(
 async def _recorded(
     audit: AuditContext, parts: AsyncIterator[Bytes], *, yaml: bool
 ) -> AsyncIterator[Bytes]:
-    """Passes a streamed response through, and saves a copy for the audit event unless it is too large."""
+    """Yields the chunks of a streamed response unchanged, and saves a copy of the response for the audit
+    event.
+
+    If the response is too large, no copy is saved.
+    """
     kept = []
     size = 0
     async for part in parts:

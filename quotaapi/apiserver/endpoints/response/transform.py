@@ -60,7 +60,11 @@ def include_object(text: str) -> IncludeObject:
 
 
 def check_shape(representation: Representation, *, is_list: bool) -> None:
-    """Raises 406 if a list is requested as PartialObjectMetadata, or an object as PartialObjectMetadataList."""
+    """Raises a 406 error if the requested shape doesn't fit the response.
+
+    A list can't be sent as PartialObjectMetadata, and a single object can't be sent as
+    PartialObjectMetadataList.
+    """
     if representation.shape is Shape.METADATA and is_list:
         raise errors.StatusError(406, "NotAcceptable", _REFUSED_LIST)
     if representation.shape is Shape.METADATA_LIST and not is_list:

@@ -99,8 +99,8 @@ def _cache_key(form: str, kind: str, record: Record) -> tuple[str, str, str, int
 class WatchEncoder:
     """Encodes the events of one watch. `tables` is set if the client asked for Tables.
 
-    `form` identifies the output format in the cache. Watches of the same resource with the same `form` get
-    identical lines.
+    `form` identifies the output format in the cache. If two watches have the same resource and the same
+    `form`, they get identical lines.
     """
 
     def __init__(

@@ -50,8 +50,8 @@ class EventCounts:
 class OpenWatches:
     """Tracks a server's open watches.
 
-    Each watch waits for events inside `interruptible`, so that `end` can wake it up. This keeps shutdown from
-    having to wait for watches.
+    Each watch waits for events inside `interruptible`, so that `end` can wake it up. This way, the server can
+    shut down without waiting for the watches to time out.
     """
 
     def __init__(

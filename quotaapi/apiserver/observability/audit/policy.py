@@ -41,10 +41,10 @@ class Recording:
 
 @valueclass
 class GroupResources:
-    """Matches the resources of an API group against patterns like `pods`, `pods/status`, `pods/*`, `*/status`
-    or `*`.
+    """Selects some of an API group's resources, using patterns.
 
-    If there are no patterns, every resource in the group matches.
+    Examples of patterns are `pods`, `pods/status`, `pods/*`, `*/status` and `*`. If there are no patterns,
+    every resource in the group is selected.
     """
 
     group: str = ""
