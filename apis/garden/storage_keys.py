@@ -79,8 +79,11 @@ def idle_spending_key(usage_key: str) -> str:
 def idle_spending_prefix(namespace: str = "") -> str:
     """Returns the key prefix for the records of idle spending.
 
-    While a namespace has no QuotaUsage for a quota, such a record preserves its spending. The prefix covers
-    all namespaces unless `namespace` is given. Namespaces sort in the same order as with `resource_prefix`.
+    Such a record stores what a namespace has spent under a quota. It is used while the namespace has no
+    QuotaUsage for that quota.
+
+    The prefix covers all namespaces unless `namespace` is given. Namespaces sort in the same order as with
+    `resource_prefix`.
     """
     return f"{IDLE_SPENDING}{namespace}/" if namespace else IDLE_SPENDING
 
@@ -110,11 +113,10 @@ def parse_day_key(key: str) -> tuple[date, str]:
 
 
 def account_index_prefix(day: date, quota: str = "") -> str:
-    """Returns a key prefix in the index of who has spent under a quota.
+    """Returns the key prefix of a quota's index entries for one month. `day` is any day in that month.
 
-    The index is divided by month, and `day` selects the month. It has one entry for each account that spent
-    under the quota (see `admission.quota.history`). An entry's key is the quota's prefix followed by the
-    account name.
+    The index lists the accounts that have spent under the quota (see `admission.quota.history`). Each account
+    has one entry. The entry's key is the quota's prefix followed by the account name.
 
     `quota` is given as `namespace/name`. If `quota` is empty, the prefix covers all quotas.
     """
@@ -149,10 +151,11 @@ def count_marker_key(resource: str, namespace: str) -> str:
 
 
 def pending_lifetime_key(quota_key: str, binding_key: str = "") -> str:
-    """Returns the key of the work item for applying a quota's cluster lifetime.
+    """Returns the key of a work item for a quota's cluster lifetime.
 
-    The work item records that the lifetime has not been applied yet. By default, it covers all of the quota's
-    clusters. If `binding_key` is given, it only covers the clusters of that binding.
+    A quota can limit how long its clusters live. The work item records that this limit has not been applied
+    to the clusters yet. By default, the work item covers all of the quota's clusters. If `binding_key` is
+    given, it only covers the clusters of that binding.
     """
     paths = [quota_key.removeprefix(resource_prefix("quotas"))]
     if binding_key:

@@ -13,8 +13,8 @@ class Subresource:
     """Declares a subresource other than /status. It has its own kind, in the same API group as its resource.
 
     The `get` verb returns an object of this kind. The `update` and `patch` verbs take one as their body, and
-    return the parent resource. `query` maps each query parameter that is specific to the subresource to its
-    OpenAPI type and description.
+    return the parent resource. `query` declares the subresource's own query parameters. It maps each name to
+    an OpenAPI type and a description.
     """
 
     name: str
@@ -28,9 +28,9 @@ class Subresource:
 class ApiGroup:
     """The kinds in one API group and version. Discovery lists them in the order of `resources`.
 
-    `subresources` and `tables` are keyed by the resource's plural name. `tables` can hold an alternative
-    declaration of a kind, and Tables are then rendered from that one. This lets the kind's columns depend on
-    the server's configuration.
+    `subresources` and `tables` are keyed by the resource's plural name. If `tables` has an entry for a kind,
+    its Tables are rendered from that Resource instead of the one in `resources`. This lets the kind's columns
+    depend on the server's configuration.
     """
 
     resources: Sequence[Resource]

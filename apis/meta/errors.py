@@ -1,7 +1,7 @@
 """API errors in the form of metav1.Status, with the same messages as kube-apiserver.
 
-Client libraries depend on the reasons and details (`IsNotFound`, `IsConflict`, `retryAfterSeconds`). Each
-error therefore has one constructor here, and no other module builds a failure Status.
+Client libraries depend on the exact reasons and details (`IsNotFound`, `IsConflict`, `retryAfterSeconds`). To
+keep these consistent, each error has one constructor here, and no other module builds a failure Status.
 """
 
 from __future__ import annotations
@@ -137,7 +137,8 @@ def precondition_failed(
 ) -> StatusError:
     """Returns a 409 error for a failed `uid` or `resourceVersion` precondition.
 
-    As in kube-apiserver, the message names the kind, whereas all other conflicts name the resource.
+    The message names the object's kind, although the messages of all other conflicts name its resource.
+    kube-apiserver does the same.
     """
     label, change = {
         "uid": ("UID", "deleted and then recreated"),
@@ -317,7 +318,7 @@ def service_unavailable(message: str, seconds: int = 1) -> StatusError:
 
 
 def insufficient_storage(message: str) -> StatusError:
-    """Returns a 507 error which reports that etcd is full. kube-apiserver returns a 500 in this case.
+    """Returns a 507 error, for use when etcd is full. (kube-apiserver returns a 500 in this case.)
 
     The error deliberately omits retryAfterSeconds. With it, client-go would retry ten times before showing
     the message.

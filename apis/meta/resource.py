@@ -26,8 +26,10 @@ class Column:
 
     `cell` computes the value from the object and its stored header. `type` is an OpenAPI type, or `date` for
     an RFC 3339 time that is displayed as an age. Columns with a `priority` above 0 are only shown with `-o
-    wide`. For a value that changes over time, `as_of` computes it from the result of `cell` and the current
-    time.
+    wide`.
+
+    Set `as_of` if the value changes over time. It takes the result of `cell` and the current time, and
+    returns the value to display.
     """
 
     name: str
@@ -56,21 +58,21 @@ class Resource:
     * `server_status` names the top-level fields of `status` that only the server writes.
     * `initial_status` returns the status of a new object, given its creator's name and its creationTimestamp.
     * `in_use_finalizer` is a finalizer that keeps a deleted object until it is no longer in use. The final
-      admission step reports that it is still in use by raising `InUseError`.
+      admission step raises `InUseError` if the object is still in use.
     * `released_finalizer` is a finalizer that is removed by a delete request with `releaseFinalizer=true`.
       This lets the controller that owns the finalizer delete an object in a single request.
     * `watch_instead` tells clients what to watch instead, if the kind can be listed but not watched.
     * `list_parameters` declares the kind's own query parameters for lists. It maps each name to an OpenAPI
       type and a description.
-    * `stable_part` returns an object without the fields that depend on other objects, such as a quota's
-      usage. These fields are recomputed on every write.
-    * `defaults` modifies an object in place to fill in the defaults that depend on other fields.
+    * `stable_part` returns an object without its derived fields, such as a quota's usage. Derived fields
+      depend on other objects, and are recomputed on every write.
+    * `defaults` fills in the defaults that depend on other fields. It modifies the object in place.
     * `rules` performs the validation that a schema can't express. It receives the new object, and the old
       object or None.
     * `warnings` returns warnings about a valid object, like a strategy's WarningsOnCreate and
       WarningsOnUpdate.
-    * `selectable_fields` maps each field that a field selector can use to a function that returns its value.
-      metadata.name and metadata.namespace are always supported.
+    * `selectable_fields` declares the fields that a field selector can use. It maps each field to a function
+      that returns its value. metadata.name and metadata.namespace are always supported.
     * `indexes` maps each watch cache index to a function that returns an object's values in that index.
     """
 

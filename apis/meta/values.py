@@ -2,9 +2,10 @@
 
 mypy treats a valueclass as a frozen dataclass and reports assignments to its fields. At run time, it is an
 ordinary dataclass, which is faster to create. A `@dataclass(frozen=True)` sets every field through
-`object.__setattr__`, so creating a value with five fields takes 0.77 µs instead of 0.20 µs, and a single
-create request builds about sixty such values. Values that are created only once, such as configuration, are
-regular frozen dataclasses.
+`object.__setattr__`. With five fields, that takes 0.77 µs instead of 0.20 µs. The difference adds up, because
+one request to create an object builds about sixty such values.
+
+Values that are created only once, such as configuration, are regular frozen dataclasses.
 """
 
 from collections.abc import Mapping

@@ -103,7 +103,7 @@ def metric_title(metric: str, among: Iterable[str] = (), before: str = "") -> st
 
 
 def amount_phrase(metric: str, amount: str, before: str = "") -> str:
-    """Returns `amount` followed by the metric's short name, as in `8 GPUs`, `1 pod` or `400 GPU hours`.
+    """Returns `amount` followed by the metric's friendly name, as in `8 GPUs`, `1 pod` or `400 GPU hours`.
 
     `amount` is already formatted. A metric without a friendly name is shown without its domain, so
     example.com/licenses gives `5 licenses`.
@@ -185,9 +185,10 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
     The amounts are given in nanos. The result starts with the limit, as in [`1024Gi`, `80Gi`] or [`10`,
     `0.5`]. The limit's suffix decides whether the unit is binary or decimal.
 
-    The unit is normally chosen to suit the smallest amount, but it is at most one step below the unit of the
-    largest. For example, if the largest amount is in Ti, the unit is Gi or Ti. A rounded amount starts with a
-    tilde. Money has no unit, and has at least two decimals.
+    The unit normally suits the smallest amount. However, it is never more than one step below the unit that
+    suits the largest amount. For example, if the largest amount is 2Ti, the unit is Gi or Ti.
+
+    A rounded amount starts with a tilde. Money has no unit, and has at least two decimals.
     """
     if metric == COST:
         return [shown_amount(COST, nanos) for nanos in (limit.nanos, *amounts)]

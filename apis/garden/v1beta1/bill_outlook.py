@@ -1,6 +1,6 @@
-"""The schema of the Bill fields for the overview.
+"""The schemas of a Bill's `teams` and `outlook` fields, which the overview displays.
 
-These fields contain the teams, their limits, and the forecast for the month.
+`teams` lists the teams and their limits. `outlook` contains the forecast for the month.
 """
 
 from typing import Final

@@ -1,6 +1,6 @@
-"""The schema and validation of budgets, which limit a metric multiplied by time.
+"""The schema and validation of budgets. A budget limits spending, which is usage multiplied by time.
 
-This module declares `spec.budget`, and the budget status that several kinds share. All amounts are the metric
+This module declares `spec.budget`, and the budget status that several kinds share. All amounts are usage
 multiplied by hours: `gpu: 500` is 500 GPU hours, and `memory: 100Gi` is 100 GiB hours. The `cost` metric is a
 price per hour, so its budget is an amount of money.
 """
@@ -186,8 +186,9 @@ def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
     """Returns whether a Quota has `whenSpent: Evict` but is being deleted. Such a quota no longer evicts
     pods.
 
-    Otherwise, deleting a quota could get pods evicted. The deletion ends the quota's grants, and that can
-    suddenly exhaust its budget. A finalizer can then keep the quota around for any length of time.
+    Deleting a quota ends its grants, and that can suddenly exhaust its budget. A finalizer can then keep the
+    quota around for any length of time. If the quota still evicted pods during that time, its deletion would
+    cause evictions.
     """
     is_terminating = bool(at(quota, "metadata", "deletionTimestamp"))
     return is_terminating and declared_when_spent(quota) is WhenSpent.EVICT

@@ -1,9 +1,10 @@
-"""The annotation that declares new usage in a claim. A meter needs it when the claim's charge stays the same.
+"""An annotation with which a meter declares new usage in a claim, even if the claim's charge stays the same.
 
 A claim is named after its object. When a StatefulSet replaces the pod `web-0`, the claim may still be charged
 for the previous pod. The new pod then doesn't increase the charge. That is correct for limits, because the
 two pods never exist at the same time. But a spent budget still has to refuse the new pod. The meter therefore
-lists the new pod's metrics in an annotation. They are preceded by an ID that is unique to the request:
+lists the new pod's metrics in an annotation. The annotation's value starts with an ID that is unique to the
+request:
 
     quota.garden.sapcloud.io/increase: 5f0c9a41d2e7:cost,pods,requests.cpu
 
@@ -27,7 +28,9 @@ def increase_annotation(write_id: str, metrics: Iterable[str]) -> str:
 
 
 def increased_metrics(claim: Object, old: Object | None) -> set[str]:
-    """Returns the metrics that an update of a claim declares as new usage."""
+    """Returns the metrics in a claim's `INCREASE` annotation. The result is empty if the annotation is the
+    same as in `old`.
+    """
     text = text_at(claim, "metadata", "annotations", INCREASE)
     if not text or text == text_at(old, "metadata", "annotations", INCREASE):
         return set()

@@ -75,7 +75,9 @@ def metric_quantities(doc: str, *, minimum: str = "0", most: int = MAX_METRICS) 
 def metric_name_errors(
     path: str, metrics: Mapping[str, Any], known: tuple[str, ...] | None = None
 ) -> Iterator[FieldError]:
-    """Yields an error for each metric that is unknown or is listed twice, under its name and its alias.
+    """Yields an error for each unknown or duplicate metric.
+
+    A metric is a duplicate if both its name and its alias are listed.
 
     Pass `known` to accept only the metric names in that list. In these names, `<class>` stands for any volume
     class.
@@ -98,8 +100,8 @@ def metric_name_errors(
 def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> FieldError:
     """Returns the validation error for an unknown metric.
 
-    `known` lists the accepted metrics, and None means all of them. That list would be too long to show, so
-    the error then gives a hint instead.
+    `known` lists the accepted metrics, and the error shows that list. If `known` is None, all valid metrics
+    are accepted. There are too many of those to show, so the error gives a hint instead.
     """
     if known is None:
         hint = (

@@ -124,7 +124,8 @@ class _Entry(NamedTuple):
 
 
 def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
-    """Yields an error for each of a Meter's prices that rises more than tenfold without a confirmation.
+    """Yields an error for each price in a Meter that rises more than tenfold, unless the update confirms the
+    increase.
 
     The check doesn't compare the lists entry by entry. Instead, it compares the old and the new rate on every
     possible node. That way it also catches indirect increases, which come from changing `per` or from adding,
@@ -153,10 +154,10 @@ def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:
 
 
 def _steeply_replaced(entry: _Entry, new: list[_Entry], old: list[_Entry]) -> _Entry | None:
-    """Returns an old entry whose price `entry` raises more than tenfold, or None if there is none.
+    """Checks whether `entry` raises a price more than tenfold. Returns the old entry for that price, or None.
 
-    Only the old entries that `entry` replaces are considered. It replaces an old entry if some possible node
-    matched that entry before and matches `entry` now.
+    `entry` is only compared with the old entries that it replaces. It replaces an old entry if some possible
+    node used to get its price from the old entry, and now gets it from `entry`.
     """
     for candidate in old:
         if is_steep(candidate.rate, entry.rate):

@@ -47,8 +47,9 @@ _OF_STORAGE_CLASS = ".storageclass.storage.k8s.io/"
 class QuotaMetric:
     """A metric that quotas can limit.
 
-    `format` determines the suffixes of its canonical quantities; it is BinarySI for bytes. If `integer` is set, amounts
-    must be whole numbers, like those of extended resources in a core ResourceQuota.
+    `format` determines which suffixes the metric's canonical quantities use. Metrics in bytes use BinarySI.
+    If `integer` is set, amounts must be whole numbers. A core ResourceQuota has the same rule for extended
+    resources.
     """
 
     name: str
@@ -184,7 +185,8 @@ def _qualified(name: str) -> QuotaMetric:
 
 
 def count_names(names: Iterable[str]) -> int:
-    """Counts canonical metric names, for the purpose of limiting a ledger's size.
+    """Counts canonical metric names, giving more weight to long ones. The count is used to limit a ledger's
+    size.
 
     A name of up to 128 characters counts as 1, a name of up to 256 counts as 2, and so on. Built-in names
     count as 0.

@@ -1,7 +1,10 @@
-"""The periods of a budget. This is the only place that knows when a period starts and when it renews.
+"""The periods of a budget. All periods follow the calendar in UTC.
 
-All periods follow the calendar in UTC. The `match` statements here have no default, so the type checker reports every
-place that has to handle a new period. `quotaapi verify` has its own calendar on purpose.
+Only this module knows when a period starts and when it renews. The one exception is `quotaapi verify`, which
+deliberately has its own calendar code.
+
+The `match` statements here have no default case. If you add a period, the type checker reports every place
+that has to handle it.
 """
 
 from datetime import UTC, date, datetime, time, timedelta

@@ -47,8 +47,8 @@ def confirmation_errors(
 
     Call this for a price that rises more than tenfold.
 
-    The error has the type `FieldValueForbidden`. Clients can tell from this type that a confirmation is
-    needed, because no other error about a price's amount has it.
+    The error has the type `FieldValueForbidden`. No other error about a price's amount has this type, so
+    clients can tell that a confirmation is needed.
     """
     entry = confirmation_entry(name, new_price)
     if entry in confirmed_entries(old):

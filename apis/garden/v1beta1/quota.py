@@ -1,7 +1,9 @@
 """The Quota kind, which sets limits and budgets.
 
-A quota is attached in one of two ways. Either it selects namespaces, and applies to those. Or bindings refer
-to it, and it applies to the shoots and claims that use these bindings.
+A quota is attached in one of two ways:
+
+* The quota selects namespaces. It then applies to those namespaces.
+* Bindings refer to the quota. It then applies to the shoots and claims that use these bindings.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -310,8 +312,8 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:
     """Yields a warning for each metric that has a budget but no limit.
 
-    A metric is skipped if the same was already true in `old`. Otherwise, every update would repeat the
-    warning.
+    A metric is skipped if it already had a budget but no limit in `old`. Otherwise, every update would repeat
+    the warning.
     """
     for name in sorted(unlimited_budgets(new) - unlimited_budgets(old)):
         yield (

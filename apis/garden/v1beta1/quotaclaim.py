@@ -69,8 +69,8 @@ def running_of(claim: Object) -> dict[str, str] | None:
 
     The result has the same format as that of `charged_of`.
 
-    A claim only has this field if it represents an object in a cluster. For any other claim, the result is
-    None. The whole charge of such a claim counts against budgets.
+    Returns None if the claim doesn't represent an object in a cluster. Such a claim has no `status.running`,
+    and its whole charge counts against budgets.
     """
     return _largest(claim, _RUNNING) if _is_of_a_cluster(claim) else None
 
@@ -155,8 +155,8 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 def _metered_errors(ref: Mapping[str, Any]) -> Iterator[FieldError]:
     """Yields the errors in the `spec.objectRef` of a meter's claim.
 
-    The reference must name a resource that could have a Meter. It must also name a cluster, because the
-    cluster name protects the claim from changes by other users.
+    The reference must name a resource, and that name must be valid for a Meter. The reference must also name
+    a cluster. The cluster name is what protects the claim from changes by other users.
     """
     for field in ("cluster", "resource"):
         if not ref.get(field):

@@ -159,7 +159,8 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:
-    """Yields an error for each attempt to raise a limit or budget that the quota doesn't have.
+    """Checks that the quota has every limit and budget that an increase would raise. Yields an error for each
+    missing one.
 
     `terms` describes the increase. It is the `spec` or the `status.granted` of a valid QuotaRequest.
     """

@@ -10,8 +10,8 @@ webhook's Status. So the amounts are encoded in the message, as exact canonical 
     BudgetTooSmall  namespace/name[metric]  requested=90k,budget=1k,currency=EUR
     Objection                               a sentence giving any other reason for the same refusal
 
-docs/reference/api.md promises this form. The sentence may change at any time, except for the words `exceeded
-quota`.
+docs/reference/api.md promises this form. The sentence for people may change at any time, except for the words
+`exceeded quota`.
 """
 
 import re
@@ -150,7 +150,7 @@ class ExhaustedBudget(_QuotaMetric):
 class TooFastForBudget(_QuotaMetric):
     """A budget that a single request would use up entirely within a minute.
 
-    `requested` is in nanos (10^-9) of the metric, and `budget` is in nanos times hours.
+    `requested` is in nanos (10^-9) of the metric, and `budget` is in nanos of the metric multiplied by hours.
     """
 
     reason: ClassVar[str] = BUDGET_TOO_SMALL

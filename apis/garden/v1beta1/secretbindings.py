@@ -61,16 +61,17 @@ def allows_missing(binding: Object | None) -> bool:
 
 
 def missing_reference(path: str, kind: str, namespace: str, name: str) -> FieldError:
-    """Returns the error for a binding's reference to an object that does not exist."""
+    """Returns the error for a binding that refers to a missing object."""
     why = f"there is no {kind} of this name in namespace {field_errors.go_quote(namespace)}"
     way_out = f'create it first, or annotate the binding with {ALLOW_MISSING}: "true"'
     return field_errors.not_found(path, name, f"{why}; {way_out}")
 
 
 def missing_warning(path: str, kind: str, namespace: str, name: str) -> str:
-    """Returns the warning for a binding's reference to an object that does not exist.
+    """Returns the warning for a binding that refers to a missing object.
 
-    It replaces the `missing_reference` error if the binding has the `ALLOW_MISSING` annotation.
+    If the binding has the `ALLOW_MISSING` annotation, it gets this warning instead of the `missing_reference`
+    error.
     """
     return (
         f"{path}: the {kind} {namespace}/{name} does not exist; until it is created, everything "

@@ -4,8 +4,8 @@ subresource.
 `quotas/NAME/usage` reports on all namespaces, and `appliedquotas/NAME/usage` only on the namespace of the
 request.
 
-`quotas/NAME/usage` can also include the quota's bill or its refusals. This is for people who may read a
-quota's usage, but have no access to the namespaces that it applies to.
+`quotas/NAME/usage` can also include the quota's bill or its refusals. This helps people who may read the
+quota's usage, but have no access to the namespaces under the quota.
 """
 
 from typing import Final

@@ -1,8 +1,8 @@
 """Decodes and encodes API objects. JSON is handled here, and YAML is delegated to `yaml_codec`.
 
 Request bodies are decoded with orjson, which fails to report three kinds of error. There is a quick check for
-each of them, which costs a few microseconds for an ordinary body. Only if a check finds something is the body
-decoded again by the standard library, which is slow but exact.
+each of them, which costs a few microseconds for an ordinary body. If a check finds something, the standard
+library decodes the body again. That is slow but exact.
 
 * *Duplicate fields.* The decoded value is encoded again. If a field was dropped, the result contains fewer
   colons than the body. A body that contains `\\u003a`, the escape sequence for a colon, is always decoded

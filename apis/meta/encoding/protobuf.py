@@ -56,8 +56,8 @@ def decode_object(data: bytes, declared: Fields) -> dict[str, Any]:
     """Decodes a protobuf-encoded Kubernetes object, and returns its `apiVersion`, `kind` and the `declared`
     fields.
 
-    The envelope consists of four magic bytes and a `runtime.Unknown`, with the type in field 1 and the object
-    in field 2. Raises ValueError.
+    The data starts with four magic bytes, followed by a `runtime.Unknown` message. That message has the type
+    in field 1 and the object in field 2. Raises ValueError.
     """
     if not data.startswith(_MAGIC):
         raise ValueError("provided data does not appear to be a protobuf message")

@@ -4,9 +4,9 @@ The applied configuration is merged into the live object. Fields that the manage
 longer applies are removed, unless another manager owns them. Changing a field that another manager owns is a
 conflict, unless the apply is forced, in which case ownership of the field is transferred.
 
-`kubectl apply --server-side` can take over the fields in the last-applied annotation of client-side apply
-without conflicts. As long as that annotation exists, the server keeps it up to date, so that users can go
-back to client-side apply.
+Client-side apply records its fields in the last-applied annotation. `kubectl apply --server-side` can take
+over these fields without conflicts. As long as that annotation exists, the server keeps it up to date, so
+that users can go back to client-side apply.
 
 A configuration that doesn't match the schema results in a 400 error. kube-apiserver returns the same message,
 but as a 500.
@@ -199,7 +199,7 @@ def _pruned(
        if they are in `last` and nobody owns them.
 
     An undeclared field, a map key or a list item is always removed as a whole. That is true even if another
-    manager owns some of its contents through an update.
+    manager has updated some of its contents, and so owns them.
     """
     if not field_set.difference(last, applied):
         return merged

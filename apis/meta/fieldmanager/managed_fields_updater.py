@@ -101,7 +101,8 @@ class ManagedFieldsUpdater:
         return in_order(capped(rest))
 
     def taken_from(self, entries: Iterable[Entry], changed: FieldSet, removed: FieldSet) -> Entries:
-        """Returns `entries` with the `changed` and `removed` fields taken away from their previous owners.
+        """Returns `entries` without the fields in `changed` and `removed`. The previous owners lose these
+        fields.
 
         An entry is dropped if its API version isn't served, because its fields can't be interpreted.
         """
@@ -153,10 +154,11 @@ class ManagedFieldsUpdater:
 
 
 def keep_times(new: Object, old: Object) -> None:
-    """Restores the old managedFields in `new` if an update changed nothing but their timestamps.
+    """Copies the managedFields from `old` to `new` if the two objects differ only in the managedFields
+    timestamps.
 
-    After that, the update changes nothing at all. This case arises when a server-side apply makes changes and
-    the server reverts them.
+    The update then changes nothing at all. This case arises when a server-side apply makes changes and the
+    server reverts them.
     """
     before = old["metadata"].get("managedFields")
     after = new["metadata"].get("managedFields")

@@ -255,7 +255,7 @@ def _swagger_consumes(operation: OpenAPIOperation) -> tuple[str, ...]:
 
     If a kind preserves unknown fields, strategic merge patch is left out. The v2 schema of such a kind has no
     properties, so it has no merge keys either. kubectl would compute its patches from that schema, and assume
-    that lists are replaced. But the server merges them.
+    that lists are replaced. That would be wrong, because the server merges them.
 
     These kinds still offer strategic merge patch in v3. kubectl has preferred v3 since version 1.29.
     """

@@ -1,11 +1,12 @@
 """Converts a kind's schema to OpenAPI.
 
-The v3 schema contains everything that is declared. In v2, however, a struct has no properties if it preserves
-unknown fields. This is because old versions of kubectl validate against v2, and would reject any field that
-isn't listed. kube-apiserver does the same for custom resources.
+The v3 schema contains everything that is declared. In v2, however, a struct that preserves unknown fields is
+published without its properties. This is because old versions of kubectl validate against v2, and would
+reject any field that isn't listed. kube-apiserver does the same for custom resources.
 
-Terraform also reads v2. When it sends a struct without properties, it expects to get exactly the same value
-back. Nothing in such a struct may therefore have a default or a canonical form (decision 53).
+Terraform also reads v2. If a struct has no properties there, Terraform expects to get back exactly the value
+that it sent. A default or a canonical form would change the value, so no field in such a struct may have one
+(decision 53).
 """
 
 from dataclasses import dataclass
@@ -121,7 +122,9 @@ def _common(node: SchemaNode) -> Object:
 
 
 def _description(node: SchemaNode) -> str:
-    """Returns a node's description, extended with the constraints that its OpenAPI schema can't express."""
+    """Returns a node's description, plus a sentence for each constraint that OpenAPI can't express, such as
+    "Immutable."
+    """
     sentences = [node.doc] if node.doc else []
     if isinstance(node, QuantityText | IntOrString) and node.minimum is not None:
         sentences.append(f"Must be at least {node.minimum}.")

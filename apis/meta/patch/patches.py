@@ -1,7 +1,7 @@
 """Parses the bodies of PATCH requests that use JSON merge patch (RFC 7386) or JSON patch (RFC 6902).
 
-A body is parsed once but may be applied several times, because after a conflict it is applied again to the
-newest object. The result therefore never shares values with the patch. The result of a merge patch does share
+A patch is parsed once, but after a conflict it is applied again to the newest object. To keep the patch
+reusable, the patched object never shares values with it. After a merge patch, the patched object does share
 its unchanged values with the original object.
 """
 
@@ -65,7 +65,8 @@ def parse_json_patch(data: bytes) -> Patch:
     """Parses a JSON patch.
 
     Raises StatusError with code 400 if it isn't a list of operations, or with code 413 if there are too many.
-    Operations that are invalid or that fail for the object cause a 422 later, when the patch is applied.
+    An individual operation may still be invalid, or may fail. That causes a 422 later, when the patch is
+    applied.
     """
     decoded = _decode(data)
     operations = decoded.value

@@ -146,8 +146,8 @@ def _sorted(merged: Items, order: Items, current: Items, key: str) -> Items:
     The items form two groups. Those that appear in `order` are sorted by it. The others keep their order from
     `current`.
 
-    The two groups are then interleaved. An item of the second group is placed before the first item of the
-    other group that came after it in `current`.
+    The two groups are then interleaved. At each step, the next items of the two groups are compared. The item
+    that isn't in `order` goes first only if it came before the other item in `current`.
     """
     places = _places(order, key)
     before = _places(current, key)

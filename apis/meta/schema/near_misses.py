@@ -1,9 +1,9 @@
 """Finds unknown fields that are probably misspellings of a declared field, such as `gpus` for `gpu`.
 
 A struct that preserves unknown fields can't reject them. But if a declared field determines how much quota an
-object uses, a misspelling must not go unnoticed. Such fields are listed in `Struct.aliases`, along with other
-names that users might try. An unknown field is a *near miss* for a listed field if any of the following is
-true:
+object uses, a misspelling must not go unnoticed. Such declared fields are listed in `Struct.aliases`, along
+with other names that users might try. An unknown field is a *near miss* for a listed field if any of the
+following is true:
 
 * It is one of the field's aliases.
 * It differs only in case, dashes, underscores or a plural s.
@@ -134,10 +134,10 @@ def by_resemblance(node: Struct) -> Meant | None:
 
 
 def by_case(node: Struct) -> Meant | None:
-    """Returns a function that recognizes a declared field's name in the wrong case.
+    """Returns a function that recognizes wrongly capitalized field names, such as `Spec` for `spec`.
 
-    Such unknown fields matter because Go's encoding/json ignores case. Go clients would mistake them for the
-    declared field. Returns None if the struct drops unknown fields, or declares no fields.
+    To the server, such a name is an unknown field. But Go's encoding/json ignores case, so Go clients would
+    mistake it for the declared field. Returns None if the struct drops unknown fields, or declares no fields.
     """
     declared = {name.casefold(): name for name in node.fields}
     return (

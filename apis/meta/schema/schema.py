@@ -6,13 +6,13 @@ The passes run in this order:
 2. `default` fills in defaults, handles nulls, and converts quantities to their canonical form.
 3. After admission, `validate` checks the result. For an update, so does `validate_update`.
 
-The schema is compiled once, and each pass visits only the parts of an object that the declaration has rules
-for. Preserved unknown fields therefore cost nothing, and the recursion depth is bounded by the declaration
-rather than by the object.
+The schema is compiled once. Each pass skips any part of an object for which the schema has no rules. So
+preserved unknown fields cost nothing, and a pass never recurses deeper than the schema, however deep the
+object is.
 
 Nulls are handled as in Kubernetes' structural schemas. A null is replaced with the field's default. If there
-is no default, it is dropped from an object with declared fields. In a list or map it is kept, and validation
-rejects it.
+is no default, the outcome depends on where the null is. In an object with declared fields, it is dropped. In
+a list or map, it is kept, and validation rejects it.
 """
 
 from collections.abc import Callable

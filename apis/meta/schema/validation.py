@@ -61,7 +61,7 @@ def _check_struct(node: Struct, *, root: bool) -> Check:
 
 
 def _resembling_field(name: str, value: Mapping[str, Any], meant: Meant | None) -> str:
-    """Returns a hint if the missing field `name` seems to be misspelled in the object.
+    """Returns a hint if the object contains a likely misspelling of the missing field `name`.
 
     Otherwise, it returns an empty string.
     """

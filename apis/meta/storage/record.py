@@ -40,15 +40,15 @@ class Header:
       quota's usage), it is the exact sum of the objects' charges. Entries whose names begin with a sign
       describe spending rather than a metric (see `admission.quota.spending`).
     * `count`: the number of objects that a ledger counts.
-    * `prices`: the price list that applied when the object was admitted. It lets the server recompute the
-      charge even if a type that the object uses has since been removed from its profile.
+    * `prices`: the price list that applied when the object was admitted. The object may use a type that has
+      since been removed from its CloudProfile. With this list, the server can still recompute the charge.
     * `grants`: the extra quota that has been granted through QuotaRequests. It is stored in the ledger whose
       limits it raises.
     * `spending`: the cumulative totals of a budget (see `admission.quota.spending`).
     * `books`: daily spending that hasn't been moved to the history yet (see `admission.quota.books`).
 
-    The rest of the generic server knows nothing about quotas. This class is the exception, because every
-    write reads these fields, so they should be typed. Storage uses only the methods and constants below, so
+    The rest of the generic server knows nothing about quotas. This class is the exception. Every write reads
+    these fields, so it is worth giving them types. Storage uses only the methods and constants below, so
     adding a field doesn't affect any other generic code.
     """
 

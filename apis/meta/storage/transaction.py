@@ -45,8 +45,9 @@ class Transaction:
     `guards` maps each key to the mod_revision that it must have, where 0 means that the key must not exist.
     Every written key must be guarded, and no key may be written twice.
 
-    Guards alone don't prevent a transaction from being applied twice, because a key that was created can be
-    deleted again. `storage.etcd.group_commit` takes care of that.
+    Guards alone don't prevent a transaction from being applied twice. For example, if a transaction creates a
+    key and someone deletes that key, the guard holds again. `storage.etcd.group_commit` prevents such a
+    repeat.
     """
 
     guards: Mapping[str, int]

@@ -31,8 +31,8 @@ class Transactor(Protocol):
     def lock_object(self, key: str) -> AbstractAsyncContextManager[None]:
         """Locks `key` exclusively for the duration of the block. Waiters get the lock in order of arrival.
 
-        A waiter that is cancelled leaves nothing locked. While a key has waiters, `try_lock` fails for it, so
-        that even a busy quota can still be edited.
+        A waiter that is cancelled leaves nothing locked. While a key has waiters, `try_lock` fails for that
+        key. This gives the waiters priority, so that even a busy quota can still be edited.
         """
         ...
 
@@ -54,7 +54,8 @@ class Transactor(Protocol):
         ...
 
     async def newest(self, keys: Collection[str]) -> dict[str, Snapshot]:
-        """Returns the newest value of each key, and reads it from etcd only if this process doesn't know it.
+        """Returns the newest known value of each key. A key is only read from etcd if this process knows no
+        value for it.
 
         The values may be stale, which a transaction's guards will detect. Raises Unavailable.
         """

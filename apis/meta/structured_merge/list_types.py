@@ -220,7 +220,8 @@ def _interleaved(live: Sequence[str], config: Sequence[str]) -> Iterator[str]:
     that they used to follow, as far as the two orders are compatible. At each step:
 
     1. If both lists are at the same item, take it.
-    2. Skip a live item that is also in the configuration, unless it is the next item that both lists share.
+    2. If the live item is also in the configuration, skip it. The exception is the configuration's next
+       shared item, which is never skipped.
     3. Take the live items that aren't in the configuration, and then the configuration's next item.
     """
     on_both_sides = set(live)

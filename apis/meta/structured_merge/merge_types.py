@@ -53,9 +53,9 @@ class MergeType(Protocol):
         ...
 
     def ensure_named_fields_are_members(self, fields: FieldSet) -> FieldSet:
-        """Returns `fields` with the parents of its paths added, as long as those parents are declared fields.
+        """Returns `fields` together with the parents of its paths. For example, `.spec.scope` adds `.spec`.
 
-        For example, `.spec.scope` adds `.spec`. Map keys and list items are not added.
+        A parent is only added if it is a declared field. Map keys and list items are not added.
         """
         ...
 

@@ -177,9 +177,9 @@ class ObjectType:
 
 
 def _contains_ignored(owner: MergeType, value: Any) -> bool:
-    """Returns whether an object contains any of `owner.ignored`, the fields that no client may own or remove.
+    """Returns whether an object contains any of the fields in `owner.ignored`.
 
-    Such an object can't be removed as a whole.
+    No client may own or remove these fields, so such an object can't be removed as a whole.
     """
     return (
         isinstance(owner, ObjectType)
