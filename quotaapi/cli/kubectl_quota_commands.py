@@ -183,7 +183,7 @@ async def _correct(session: Session, options: Options) -> int:
 
 
 async def _why(session: Session, options: Options) -> int:
-    """Checks whether each object in a file fits the quotas, independently of the other objects."""
+    """Checks whether the objects in a file fit the quotas. Each object is checked on its own."""
     objects = _read(options.filename)
     default_namespace = session.namespace
     reviews = []

@@ -32,8 +32,11 @@ _DATE: Final = "a date such as 2027-03-31 (the end of that day in UTC), or an RF
 def parse(argv: Sequence[str] | None) -> argparse.Namespace:
     """Parses the command line, or exits with code 2.
 
-    The result is normalized in three ways. The namespace in a NAMESPACE/NAME argument overrides `-n`. `quota`
-    contains the value of either `--quota` or `-l`. And `-o wide` sets `wide` instead of `output`.
+    The result is normalized in three ways:
+
+    * If an argument has the form NAMESPACE/NAME, its namespace overrides `-n`.
+    * `quota` contains the value of either `--quota` or `-l`.
+    * `-o wide` sets `wide`, and leaves `output` empty.
     """
     parser, commands = parsers()
     options = parser.parse_args(argv)

@@ -91,7 +91,7 @@ def _parser() -> CommandParser:
 
 
 def _is_secure(origin: str) -> bool:
-    """Reports whether browsers send cookies with the `Secure` attribute to this origin."""
+    """Reports whether browsers treat this origin as secure, so that they send `Secure` cookies to it."""
     url = urlsplit(origin)
     return url.scheme == "https" or url.hostname in ("localhost", "127.0.0.1", "::1")
 

@@ -74,9 +74,9 @@ async def serving_ui(
 
 
 async def _mark_if_authenticated(request: web.Request, response: web.StreamResponse) -> None:
-    """Marks a connection as authenticated once it has loaded a page that requires signing in.
+    """Marks a connection as authenticated if the response is a page that only signed-in users can see.
 
-    From then on, it doesn't count towards the limit on unauthenticated connections.
+    From then on, the connection doesn't count towards the limit on unauthenticated connections.
     """
     is_page = response.status == 200 and response.content_type == "text/html"
     if is_page and request.path != "/sign-in":

@@ -65,8 +65,8 @@ class Pods:
             previous = quarters
 
     def of_refused(self, workload: Workload) -> Iterator[StoryRequest]:
-        """Yields requests that try to create a workload's pods, and are refused. The last request was sent
-        exactly `workload.age` days ago.
+        """Yields the API requests for a workload whose pods are refused. The last request is dated exactly
+        `workload.age` days ago.
         """
         last, _ = self._lifetime(workload)
         pause = min(_HOUR, last - last.replace(hour=0, minute=0, second=0)) / workload.replicas

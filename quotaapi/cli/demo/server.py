@@ -80,8 +80,8 @@ async def play(
 ) -> None:
     """Replays the demo's API requests. Raises KubeError.
 
-    For each request, it sets the server's clock to the request's time, and then sends it as the request's
-    user.
+    Before each request, the server's clock is set to the request's time. The request is then sent with the
+    credentials of its user.
     """
     for request in requests:
         set_time(request.at)

@@ -164,9 +164,9 @@ def _requests(now: datetime) -> Iterator[StoryRequest]:
 
 
 def _correction(now: datetime) -> StoryRequest:
-    """Returns the request that credits a team for an outage yesterday.
+    """Returns the API request that gives a team a credit for yesterday's outage.
 
-    It appears in this month's bill, unless today is the first of the month.
+    The credit appears in this month's bill, unless today is the first of the month.
     """
     reason = "A failed GPU node kept the assistant's pods idle for six hours."
     day = _ago(now, 1).date()
@@ -177,8 +177,8 @@ def _correction(now: datetime) -> StoryRequest:
 def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
     """Yields the API requests that mark the Meters as ready.
 
-    Each request also sets the Meter's object count. `past` contains the earlier requests, and an object is
-    counted if they create it and don't delete it.
+    Each request also reports how many objects the Meter counts. That number is computed from the earlier
+    requests in `past`. It is the number of claims that they create and never delete.
     """
     claims = (
         request.body

@@ -100,8 +100,10 @@ def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[Stor
     """Yields the API request that creates a meter's claim at `start`. If `end` is given, a second request
     deletes the claim at that time.
 
-    The claim's object counts as pending until a request from `set_running` starts it. The claim only gets the
-    meter's finalizer if it is never deleted. That way, no extra request is needed to remove the finalizer.
+    The claim's object is pending at first. Use `set_running` to start it.
+
+    If `end` is given, the claim is created without the meter's finalizer. This saves the request that would
+    have to remove the finalizer.
     """
     if end is None:
         claim = {**claim, "metadata": {**claim["metadata"], "finalizers": [METER_FINALIZER]}}

@@ -25,11 +25,11 @@ _ADMISSION: Final = "/apis/admissionregistration.k8s.io/v1"
 class ClusterState:
     """The objects in a cluster that `quotaapi doctor` examines. A field is None if its object doesn't exist.
 
-    `namespaces` maps each namespace's name to its labels. Terminating namespaces are treated as deleted,
-    because quotaapi's own namespace can't finish terminating while its APIService exists.
-
-    If the Meters and quotas couldn't be read, `api_error` says why. `webhooks` belong to the meter, and
-    `other_webhooks` to everyone else. `ready_meters` is the number of ready pods behind the meter's Service.
+    * `namespaces` maps each namespace's name to its labels. Terminating namespaces are treated as deleted,
+      because quotaapi's own namespace can't finish terminating while its APIService exists.
+    * `api_error` is set if the Meters and quotas couldn't be read, and gives the reason.
+    * `webhooks` are the meter's webhooks, and `other_webhooks` are all the others.
+    * `ready_meters` is the number of ready pods behind the meter's Service.
     """
 
     namespaces: Mapping[str, Mapping[str, str]]

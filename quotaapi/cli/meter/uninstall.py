@@ -27,8 +27,8 @@ A meter that is still running would recreate them within this time.
 async def uninstall(options: argparse.Namespace) -> None:
     """Uninstalls the meter. Raises InstallationError, KubeError or ClusterAccessError.
 
-    The meter's webhook and Secret are removed from the cluster. Its claims and its entries in the status of
-    the Meters are removed from the quota server.
+    In the cluster, this removes the meter's webhook and Secret. On the quota server, it removes the meter's
+    claims. It also removes this cluster's entry from the status of each Meter.
     """
     async with AsyncExitStack() as stack:
         name = options.cluster

@@ -70,7 +70,9 @@ async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> Non
 
 
 async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
-    """Gives a price to each newly found type of device, so that it is counted. Returns whether there were any."""
+    """Sets a price for each newly found type of device, so that the meter counts it. Returns whether any
+    price was added.
+    """
     is_changed = False
     for name, inventory in list(service.inventories.items()):
         prices = list_at(inventory.meter, "spec", "prices")

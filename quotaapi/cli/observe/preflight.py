@@ -22,10 +22,12 @@ class _LeftOut(Exception):
 
 
 async def readable(cluster: KubeClient) -> tuple[dict[str, str], list[str]]:
-    """Checks which resources the user can list and watch.
+    """Checks which resources the user can list and watch, and returns a pair of results.
 
-    Returns two things: the API version of each readable resource, keyed by the Meter's name, and a message
-    about each resource that can't be read. Raises ClusterAccessError if namespaces or pods can't be read.
+    The first result maps a Meter's name to the API version of its resource. It includes only the readable
+    resources. The second result contains a message about each unreadable resource.
+
+    Raises ClusterAccessError if namespaces or pods can't be read.
     """
     names = ("namespaces", *NOUNS)
     found = await asyncio.gather(

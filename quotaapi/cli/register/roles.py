@@ -94,8 +94,8 @@ def _readable(resources: Sequence[Resource]) -> Sequence[Object]:
 def _answered(resource: Resource) -> Sequence[str]:
     """Returns the verbs that RBAC should allow on a resource.
 
-    They may include `watch` even if the resource can't be watched. A watch request then reaches the server,
-    whose error message says what to watch instead. That is more helpful than a 403.
+    The verbs may include `watch` even if the resource can't be watched. This lets a watch request reach the
+    server. The server's error message then says what to watch instead, which is more helpful than a 403.
     """
     return (*resource.verbs, "watch") if resource.watch_instead else resource.verbs
 

@@ -40,7 +40,10 @@ class RegistrationFailed(Exception):
 
 
 async def find_serving(client: KubeClient, location: ServiceLocation) -> ServiceCertificate:
-    """Returns the certificate in the Secret, or an empty one if there is none. Raises KubeError."""
+    """Reads the serving certificate from its Secret. Raises KubeError.
+
+    Returns an empty ServiceCertificate if no certificate is stored.
+    """
     secret = serving_secret(location, ServiceCertificate())
     return _decoded(await find(client, path_of(secret)) or {})
 

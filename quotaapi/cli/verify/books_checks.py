@@ -36,8 +36,8 @@ TO_STAY = f"to be kept for {KEPT_DAYS} days"
 def wanted_history(step: Step) -> Iterator[str]:
     """Yields the keys of the history records that `check_books` needs for a revision.
 
-    These include the key of each day that the revision writes to the history. They also include the keys of
-    that day's index entries, unless the revision changes those entries too.
+    If the revision writes a day to the history, this yields the day's key and the keys of its index entries.
+    An index entry is skipped if the revision changes it too.
     """
     for key, record in step.changes.items():
         if key.startswith(DAYS) and record is not None:
@@ -55,10 +55,10 @@ def index_keys(recorded_day: Record) -> list[str]:
 
 
 def books_in(account: str, read: Callable[[str], Record | None]) -> list[StoredBooks]:
-    """Returns a list of an account's books (its daily spending), with one item for each record that contains
-    them.
+    """Returns an account's books, which contain its daily spending.
 
-    In a consistent store, the list has at most one item.
+    The books can be stored under several keys, so the result is a list with one item for each copy that was
+    found. In a consistent store, there is at most one copy.
     """
     return [books for key in keys_of(account) if (books := read_books(read(key)))]
 
@@ -130,11 +130,11 @@ def _check_account(
 
 
 def _is_taken_over(books: StoredBooks, quotas: Mapping[str, StoredQuota]) -> bool:
-    """Reports whether the quota that owns these books has been replaced by one that has a selector.
+    """Reports whether these books belong to a quota that has been replaced.
 
-    The old quota used bindings, and the new one has the same name. In that case, the old quota's ledger drops
-    the current day's spending. The namespace's own ledger already counts that spending under the same quota
-    name.
+    This covers one case: the old quota used bindings, and a new quota of the same name uses a selector. The
+    old quota's ledger then drops the current day's spending. That spending isn't lost, because the
+    namespace's own ledger already counts it under the same quota name.
     """
     keys = (object_key("quotas", *owner.name.split("/")) for owner in books.owners.quotas)
     return any(key in quotas and quotas[key].selects for key in keys)

@@ -142,8 +142,9 @@ def _check_usages(
     If the namespace has grants or charges on the quota, there must be exactly one such QuotaUsage, and its
     content must be correct.
 
-    The limits in a QuotaUsage are only checked if this revision writes the QuotaUsage. At other times they
-    may be out of date, because a quota can have too many QuotaUsages to update in one revision.
+    The limits in a QuotaUsage are only checked if this revision writes the QuotaUsage. They may be out of
+    date otherwise. When a quota's limits change, the server can't always update all of its QuotaUsages in one
+    revision, because there may be too many.
     """
     findings.checks += 1
     quota, namespace = quota_in_namespace

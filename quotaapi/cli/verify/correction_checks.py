@@ -82,10 +82,10 @@ def check_floor(key: str, day: Day | None, corrected: Sums, findings: Findings) 
 
 
 def budget_corrections(step: Step, quotas: Mapping[str, StoredQuota]) -> BudgetCorrections:
-    """Returns a mapping from a ledger's key to the new Corrections that must adjust the ledger's budget
-    spending.
+    """Returns the Corrections that a revision creates, grouped by the ledgers that they must adjust.
 
-    A Correction adjusts every quota that applied on the corrected day, unless the quota no longer exists.
+    The result is keyed by ledger key. A Correction adjusts the budget spending of every quota that applied on
+    the corrected day. Quotas that no longer exist are skipped.
     """
     found: dict[str, list[StoredCorrection]] = defaultdict(list)
     for correction in _created(step):

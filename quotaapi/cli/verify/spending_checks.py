@@ -133,7 +133,10 @@ def _corrected(spending: StoredSpending, corrections: Sequence[StoredCorrection]
 
 
 def _check_time_of_total(step: Step, key: str, own: StoredSpending, findings: Findings) -> None:
-    """Checks that a QuotaUsage and its quota's total get the same timestamp when the QuotaUsage's charge changes."""
+    """Checks that a QuotaUsage's spending has the same timestamp as its quota's total spending.
+
+    The check only applies if this revision changes the QuotaUsage's charge.
+    """
     old = step.before(key)
     usage = old or step.after(key)
     if not key.startswith(USAGES) or usage is None:

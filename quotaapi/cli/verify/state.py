@@ -114,7 +114,7 @@ class VerifiedState:
         self._affected = Affected()
 
     def take_affected(self) -> Affected:
-        """Returns everything that was affected by the changes since the last call, and starts a new collection."""
+        """Returns the objects and ledgers that have been affected since the last call, and then forgets them."""
         affected = self._affected
         self._affected = Affected()
         return affected

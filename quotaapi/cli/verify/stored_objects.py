@@ -84,9 +84,9 @@ class StoredCharge:
 class StoredQuota:
     """The verifier's view of a Quota.
 
-    `hard` is spec.metrics, `used` is status.used, and `shown_hard` is status.hard. `near_limit` is the reason
-    of the NearLimit condition if that is True, and is otherwise empty. `budget_states` contains the states in
-    status.budget.
+    * `hard` is spec.metrics, `used` is status.used, and `shown_hard` is status.hard.
+    * `near_limit` is the reason of the NearLimit condition. It is empty unless the condition is True.
+    * `budget_states` contains the states in status.budget.
     """
 
     uid: str
@@ -172,8 +172,8 @@ def _running(claim: Object) -> Sums | None:
     """Returns the amounts that a claim should be billed for. Returns None if the claim doesn't refer to an
     object in a cluster.
 
-    The amounts come from the claim's status.running. If any of them is positive, the result also counts the
-    claim itself, as 1 in the metric `CLAIM_COUNT`.
+    The amounts come from the claim's status.running. If any of them is positive, the claim itself is billed
+    too, so the metric `CLAIM_COUNT` is 1 in the result.
     """
     if not (claim["spec"].get("objectRef") or {}).get("cluster"):
         return None
@@ -182,10 +182,10 @@ def _running(claim: Object) -> Sums | None:
 
 
 def _observed(claim: Object) -> Sums:
-    """Returns the amounts in a claim's charge that are exempt from limits.
+    """Returns the part of a claim's charge that is exempt from limits.
 
-    They come from the claim's status.observed. If the claim's spec asks for nothing, the result also counts
-    the claim itself, as 1 in the metric `CLAIM_COUNT`.
+    The amounts come from the claim's status.observed. If the claim's spec asks for nothing, the claim itself
+    is exempt too, so the metric `CLAIM_COUNT` is 1 in the result.
     """
     observed = sums_of(_status(claim, "observed"))
     if not sums_of(claim["spec"].get("metrics")).total():
