@@ -123,7 +123,10 @@ async def _reconcile(context: ControllerContext, grace: timedelta, _key: str) ->
 async def _shoots_to_expire(
     context: ControllerContext, ledgers: Sequence[Record]
 ) -> AsyncIterator[tuple[QuotaView, Record]]:
-    """Finds the spent budgets in `ledgers`, and yields (quota, shoot) for each shoot that has to expire as a result."""
+    """Yields a (quota, shoot) pair for each shoot that has to expire because the quota's budget is spent.
+
+    Only the budgets in `ledgers` are checked.
+    """
     now_millis = millis_of(context.clock())
     users: dict[str, Mapping[str, Sequence[Record]]] = {}
     async for some in in_parts(ledgers):

@@ -79,14 +79,14 @@ async def _all() -> Iterable[str]:
 
 @dataclass(frozen=True, slots=True)
 class Controller:
-    """A reconcile function, together with the triggers that cause it to be called.
+    """A reconcile function, together with its triggers.
 
-    `keys` returns all keys to reconcile. It is called at the start, and then every `resync_seconds` if that
-    is set. After a watch event, the controller waits for `settle_seconds`, so that a burst of events causes
-    only one call.
-
-    `subscribe` is for event sources other than the watch cache. It is called at the start, and receives a
-    callback. The source can use that callback to queue a key.
+    * `keys` returns all keys to reconcile. It is called when the controller starts. If `resync_seconds` is
+      set, it is called again at that interval.
+    * `settle_seconds` is how long the controller waits after a watch event. This way, a burst of events
+      causes only one call to `reconcile`.
+    * `subscribe` connects an event source other than the watch cache. It is called when the controller
+      starts, and receives a callback. The source can use that callback to queue a key.
     """
 
     name: str

@@ -92,11 +92,10 @@ def next_notice(expires: datetime, now: datetime) -> datetime | None:
 
 
 def _due_notice(expires: datetime, now: datetime) -> int:
-    """Determines which warning about an upcoming expiration should be sent now.
+    """Returns which expiration warning is due now, or 0 if none is due.
 
-    Warnings are sent a fixed number of hours before the expiration (`NOTICE_HOURS`). This returns that number
-    for the warning that is due. Each warning is due for the duration `RECENT`. Returns 0 if no warning is
-    due.
+    A warning is identified by the number of hours that it comes before the expiration. `NOTICE_HOURS` lists
+    these numbers. Each warning stays due for the duration `RECENT`.
     """
     for hours in NOTICE_HOURS:
         if timedelta() <= now - (expires - timedelta(hours=hours)) < RECENT:

@@ -68,11 +68,11 @@ class _HistoryPruning:
         return (midnight - self._context.clock()).total_seconds() + 1
 
     async def _prune(self, first_kept: date) -> None:
-        """Removes the history of the dates before `first_kept`, oldest first. It stops early if it has
-        removed as many dates as it may in one day.
+        """Removes the history of the dates before `first_kept`, oldest first. Only a few dates may be removed
+        per day, so it may stop early.
 
-        It then removes the index entries for the removed dates. It also removes the retired spending records
-        that haven't been updated after those dates (see the top of this module).
+        It then removes the index entries for the removed dates. It also removes a retired spending record if
+        its last update was on or before a removed date (see the top of this module).
         """
         while (oldest := await self._oldest_date()) is not None and oldest < first_kept:
             if not self._dates_left:

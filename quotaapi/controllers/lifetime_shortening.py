@@ -124,10 +124,11 @@ class _Shortening:
     async def _outliving(
         self, bindings: set[str], lifetime: QuotaLifetime, work: Record
     ) -> Sequence[Record]:
-        """Returns the shoots of these bindings that would outlive `lifetime`.
+        """Returns the shoots that would outlive `lifetime`. Only shoots that use one of the `bindings` are
+        considered.
 
-        Grants that extend the lifetime are ignored here. They are taken into account when each shoot is
-        updated.
+        A grant may extend the lifetime, but this method ignores grants. They are taken into account later,
+        when each shoot is updated.
         """
         paths = {key.removeprefix(f"{GROUP}/") for key in bindings}
         not_before = self._context.clock() + self._grace

@@ -168,10 +168,10 @@ class _Selections:
         return _SWEEP_SECONDS if is_settled and not has_reported else _SETTLE_SECONDS
 
     def _forget_affected(self, selectors: Selectors) -> None:
-        """Starts using a new set of selectors.
+        """Switches to a new set of selectors, and forgets the earlier results that may no longer be valid.
 
-        If the change may affect a namespace, that namespace will be compared again. The results for all other
-        namespaces are kept.
+        If the new selectors may affect a namespace, that namespace will be compared again. The results for
+        all other namespaces are kept.
         """
         changes = selectors.changed_since(self._selectors)
         self._selectors = selectors

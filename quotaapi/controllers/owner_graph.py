@@ -84,8 +84,9 @@ class OwnerGraph:
         ]
 
     def _remove(self, uid: str) -> list[str]:
-        """Removes a node if it exists. Returns the uids of any of its owners that are being deleted in the
-        foreground, because they may have been waiting for it.
+        """Removes a node if it exists, and returns the uids of the owners that may have been waiting for it.
+
+        An owner waits for its dependents while it is being deleted in the foreground.
         """
         owners = [owner.uid for owner in self.nodes.pop(uid).owners] if uid in self.nodes else []
         for owner in owners:

@@ -45,10 +45,10 @@ def protection(context: ControllerContext) -> Controller:
 
 
 def _watch_users(plural: str, index: str, prefix: str) -> Watch:
-    """Returns a watch for objects that use a quota or binding, such as the shoots of a binding.
+    """Returns a watch that queues a quota or binding whenever it may have become unused.
 
-    When such an object is deleted or changes its references, the quota or binding that it used may become
-    unused. So the watch queues that quota or binding.
+    The watch follows the objects of the resource `plural`, such as shoots. If a shoot is deleted or changes
+    its references, the watch queues the binding that the shoot used before.
 
     `index` is the watch cache index that contains the references. Adding `prefix` to a reference gives its
     storage key.

@@ -37,10 +37,10 @@ async def _refresh(context: ControllerContext, key: str) -> None:
 
 
 def usages_of_changed_quota(context: ControllerContext, event: Event) -> Iterable[str]:
-    """Returns the keys of a changed Quota's QuotaUsages, because they may need a refresh. `event` is the
-    watch event for the Quota.
+    """Returns the keys of the QuotaUsages that may need a refresh after a Quota has changed.
 
-    The result is empty if the event only changed the quota's usage, and not its spec.
+    `event` is the watch event for the Quota. The result is empty if only the Quota's usage has changed, and
+    not its spec.
     """
     if not indexes_changed(event):
         return ()
