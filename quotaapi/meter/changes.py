@@ -56,8 +56,9 @@ class Changes:
     def record_deletion(self, uid: str) -> None:
         """Remembers for a while that the object with this uid was deleted.
 
-        The watch of claims may lag. It can then deliver the reservation for a create request after the object
-        is already gone. The remembered uid shows that this request has completed.
+        This is needed because the watch of claims may lag. It may deliver a reservation for creating an
+        object when that object has already been created and deleted again. The remembered uid then shows that
+        the create request has completed.
         """
         instant = time.monotonic()
         while self._deleted and next(iter(self._deleted.values())) < instant:

@@ -60,16 +60,19 @@ class Claim:
 
     @property
     def is_protected(self) -> bool:
-        """Whether the meter's finalizer needs no repair.
+        """Whether the claim can be left as it is, without adding the meter's finalizer.
 
-        That is the case if the claim has the finalizer. It is also the case if the claim is being deleted,
-        because finalizers can't be added then.
+        That is the case if the claim already has the finalizer. It is also the case if the claim is being
+        deleted, because finalizers can't be added then.
         """
         return METER_FINALIZER in self.finalizers or self.terminating
 
     @property
     def is_released(self) -> bool:
-        """Whether the meter has deleted the claim and removed its finalizer, and only other finalizers remain."""
+        """Whether the meter has released the claim, by deleting it and removing the meter's finalizer.
+
+        Such a claim still exists only because it has other finalizers.
+        """
         return self.terminating and METER_FINALIZER not in self.finalizers
 
 

@@ -107,9 +107,10 @@ class Comparison:
         return self._charges.start(claim, found, uid, self._context.limited)
 
     def unclaimed(self, key: Key) -> PricedObject | None:
-        """Returns the cached object if its claim can be created from the cache, without reading the cluster.
+        """Returns the cached object if the cache is enough to create its claim. Otherwise returns None.
 
-        That is only possible for an object in the backlog. Returns None if it isn't possible.
+        The cache can only be enough if the object is in the backlog. Any other object has to be read from the
+        cluster.
         """
         has_expressions = bool(self._inventory.meter["spec"].get("charges"))
         if key not in self._inventory.backlog or key in self._claims.values or has_expressions:

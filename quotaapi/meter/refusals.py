@@ -142,7 +142,10 @@ def explained(
 def _is_pending(
     shortage: Shortage, own: Inventory, own_key: Key, inventories: Sequence[Inventory]
 ) -> bool:
-    """Reports whether the request would fit this limit if the other reservations in this cluster were released."""
+    """Reports whether a request exceeds a limit only because of other requests' reservations.
+
+    Only the reservations in this cluster are considered.
+    """
     if not isinstance(shortage, ExceededLimit):
         return False
     quota = Key(*shortage.quota)

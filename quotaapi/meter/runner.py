@@ -85,10 +85,9 @@ class MeterRunner:
 
 
 def absence(resource: ApiResource, served: GroupResources) -> Readiness | None:
-    """Returns the `Ready` condition that explains why the cluster doesn't serve a Meter's resource or
-    version.
+    """Checks whether the cluster serves a Meter's resource in the version that the Meter names.
 
-    Returns None if the cluster does serve it.
+    If it does, returns None. Otherwise, returns a `Ready` condition that explains the problem.
     """
     versions = versions_of(resource.plural, served)
     if resource.version in versions:

@@ -76,7 +76,10 @@ def _of_content(name: str, paths: list[FieldPath]) -> Iterator[str]:
 
 
 def _metadata_in(path: FieldPath) -> list[FieldPath]:
-    """Returns the mutable `metadata` fields that can affect the value at `path`, which an expression reads."""
+    """Returns the `metadata` fields in which an update can change the value at `path`.
+
+    `path` is a field path that one of the Meter's expressions reads.
+    """
     match path:
         case () | ("metadata",):
             # Finalizers only count if an expression names them, so that objects can be deleted during an

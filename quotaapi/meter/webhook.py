@@ -162,12 +162,14 @@ class Webhook:
             return await self._reserve(inventory, key, admitted, new, dry_run=False)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
-        """Waits until there is no backlog (uncharged objects) under the quotas that apply to this request.
+        """Waits until the existing objects have been charged to the quotas that this request needs.
 
-        Raises StatusError if there is still a backlog after a few seconds, or if the claims can't be watched.
+        Objects that haven't been charged yet are called the backlog. Raises StatusError if there is still a
+        backlog after a few seconds, or if the claims can't be watched.
 
-        After those seconds, the meter may still be listing the objects. That alone doesn't stop the request,
-        because a slow list in a large cluster would then block all requests.
+        If the meter is still listing the objects after those seconds, it doesn't know the backlog yet. The
+        request isn't refused for that reason alone. Otherwise, a slow list in a large cluster would block all
+        requests.
         """
         began = time.monotonic()
         claims = inventory.claims

@@ -267,7 +267,10 @@ class Evictor:
 
 
 def _targets(budgets: Mapping[Key, Mapping[str, Spent]], spenders: Spenders) -> dict[Target, float]:
-    """Returns the pods that are still spending from an exhausted budget. Each maps to its grace period in seconds."""
+    """Returns the pods that are still spending from an exhausted budget.
+
+    The result maps each `Target` (a pod and a budget) to its grace period in seconds.
+    """
     spent: defaultdict[str, dict[Cause, float]] = defaultdict(dict)
     for by_namespace in budgets.values():
         for namespace, causes in by_namespace.items():

@@ -175,9 +175,10 @@ def shown(
     """Returns the value for `status.eviction` in a pod's claim, or None if no eviction is scheduled.
 
     `notices` are this replica's notices for the pod, and `stored` is the field's current value. All replicas
-    write the same field, and the earliest eviction time wins. If the stored time has passed without an
-    eviction, the replica that wrote it must be gone. Only in that case does a later time replace the stored
-    time.
+    write the same field, and the earliest eviction time wins.
+
+    There is one exception. If the stored time has passed and the pod wasn't evicted, the replica that wrote
+    that time must be gone. A later time may then replace it.
     """
     if stored and stored.quota in unread:
         return stored

@@ -109,7 +109,11 @@ class WebhookReconciler:
         return bool(self._credentials.key)
 
     def accepts(self, token: str) -> bool:
-        """Reports whether a token is valid. The token in the installed configuration does not expire."""
+        """Reports whether a token is valid.
+
+        Tokens normally expire, but a token stays valid for as long as the installed webhook configuration
+        contains it.
+        """
         is_token = self._credentials.is_token
         now = self._clock()
         if not is_token(token, now, math.inf):
@@ -278,8 +282,8 @@ class WebhookReconciler:
         )
 
     async def _create(self, path: str, version: str, kind: str, owners: Sequence[Object]) -> Object:
-        """Returns the object at `path`. It first creates an empty object there, unless another replica has
-        already done so.
+        """Creates an empty object at `path`, and returns the stored object. If another replica has already
+        created the object, that one is returned.
 
         It uses server-side apply rather than a POST, because RBAC can't restrict a POST to a single name.
         """

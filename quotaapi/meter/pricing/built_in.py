@@ -98,13 +98,15 @@ def _is_large(pod: Object) -> bool:
 
 
 def _end_of_grace(metadata: Object) -> float | None:
-    """Returns the Unix time at which a deleted pod stops counting if its node is lost.
+    """Returns the Unix time at which a terminating pod's grace period ends, or None if there is no such time.
 
-    Returns None if there is no such time.
+    If the pod's node is lost, the pod stops counting at that time.
 
-    deletionTimestamp already includes the grace period, but Kubernetes adds it a second time, and so does the
-    meter. The timestamp is ignored if the pod isn't stored yet, because a client that creates a pod with
-    server-side apply can set it to any value.
+    The result is deletionTimestamp plus the grace period. deletionTimestamp already includes the grace
+    period, but Kubernetes adds it a second time, and so does the meter.
+
+    If the pod isn't stored yet, its deletionTimestamp is ignored. A client can set that field to any value
+    when it creates a pod with server-side apply.
     """
     deleted = metadata.get("deletionTimestamp")
     grace = metadata.get("deletionGracePeriodSeconds")

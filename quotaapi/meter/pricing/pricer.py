@@ -282,9 +282,10 @@ def _at_rates(price: Price, prices: MeterPrices, rates: Rates) -> Price:
 
 
 def _countable_cost(own_cost: int, usage: Usage, rates: Rates) -> int:
-    """Adds up the parts of a cost, smallest first, for as long as the sum stays below `LARGEST`.
+    """Returns a cost, leaving out its largest parts if that is needed to keep the sum below `LARGEST`.
 
-    Dropping the whole cost instead would let one absurd resource request make all the others free.
+    The smaller parts are still counted. If the whole cost were dropped, one absurd resource request would
+    make all the others free.
     """
     parts = [own_cost, *(cost_of(usage, {metric: rate}) for metric, rate in rates.items())]
     return max((total for total in accumulate(sorted(parts)) if total < LARGEST), default=0)
