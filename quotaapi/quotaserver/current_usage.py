@@ -68,10 +68,10 @@ class CurrentUsageReader:
         ]
 
     async def _selected(self, quota: QuotaView, obj: Object) -> Collection[str]:
-        """Returns the namespaces that are selected by `obj`, which is the old or the new version of a quota.
+        """Returns the namespaces that a quota selects. `obj` is the old or the new version of that quota.
 
-        It matches the selector against the namespaces' labels. If the labels are unknown, it uses the ledgers
-        instead, and returns each namespace whose ledger lists the quota.
+        The selector in `obj` is matched against the namespaces' labels. If the labels are unknown, the
+        ledgers are used instead. A namespace then counts as selected if its ledger lists the quota.
         """
         if (by_labels := await self.clusters.selected_by(obj)) is not None:
             return by_labels.keys()

@@ -181,7 +181,7 @@ class AppliedQuotaRest(ComputedRest):
 
 
 def _enforced(applied: Object, state: _State) -> Object:
-    """Returns an AppliedQuota's `Enforced` condition. This is for quotas that have a selector.
+    """Returns the `Enforced` condition for an AppliedQuota. The quota must have a selector.
 
     Only the AppliedQuota's own namespace is taken into account.
     """

@@ -154,10 +154,12 @@ class BillSums:
 class PresentUsage:
     """Computes a bill's `inUse` field, which shows the current usage.
 
-    All three mappings are keyed by account. `owners` contains the current quotas and billing labels, and
-    `charges` contains the stored usage. `inside_shoots` contains the resource requests of pods that run
-    inside Shoots. These requests are subtracted from the usage, because the Shoots' machines are already
-    counted.
+    The constructor takes three mappings, all keyed by account:
+
+    * `owners` contains the current quotas and billing labels.
+    * `charges` contains the stored usage.
+    * `inside_shoots` contains the resource requests of pods that run inside Shoots. These requests are
+      subtracted from the usage, because the Shoots' machines are already counted.
     """
 
     def __init__(

@@ -70,7 +70,8 @@ def billed_accounts(
 def is_about_quotas(query: ParsedBillQuery) -> bool:
     """Reports whether a bill is filtered or grouped by quota.
 
-    Quotas with bindings have separate accounts, and only such a bill uses those accounts.
+    If it is, the bill also uses the separate accounts that are kept for quotas with bindings. Other bills
+    ignore those accounts.
     """
     return bool(query.quota) or query.group_by == BY_QUOTA
 

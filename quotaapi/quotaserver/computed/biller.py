@@ -322,11 +322,11 @@ def _declared_sizes(query: ParsedBillQuery, quotas: Iterable[QuotaView]) -> set[
     """Returns the custom metrics, such as example.com/disk, that should be displayed as sizes in bytes.
 
     A metric counts as a size if a quota's limit for it has a binary suffix, such as Gi. Clients divide sizes
-    by 2^30, so a wrong unit makes a whole column of the bill look like zero.
+    by 2^30. If a metric is mistaken for a size, its whole column in the bill looks like zero.
 
-    Department admins can write lower-level quotas, but must not be able to change the units in a bill for
-    several namespaces. So such a bill only considers the top-level quotas, and the quota that it is filtered
-    by.
+    Department admins can write lower-level quotas, but they must not be able to cause that mistake for other
+    namespaces. So if a bill covers several namespaces, only the top-level quotas are considered. If the bill
+    is filtered by a quota, that quota is considered too.
     """
     return {
         limit.metric

@@ -186,10 +186,10 @@ class DaysReader:
         return found
 
     def _namespace_ledgers(self, accounts: Iterable[str]) -> list[Record]:
-        """Returns the ledgers of the namespaces in which the given accounts are kept.
+        """Returns the namespace ledger for each of the `accounts` that belongs to a quota with bindings.
 
-        An account is only considered if it belongs to a quota with bindings. The name of such an account has
-        the form `namespace/quota`.
+        The name of such an account has the form `namespace/quota`, and the ledger is that namespace's. All
+        other accounts are skipped.
         """
         if self._query.namespace:
             return []  # `ledgers` has already returned it.

@@ -59,7 +59,7 @@ async def _requests_in(reader: Reader, shoot: Object) -> Usage:
 
 
 def hardware_requests(names: Iterable[str]) -> Collection[str]:
-    """Returns those `names` that stand for a pod's CPU, memory or GPU requests.
+    """Filters `names`, and keeps the metrics for a pod's CPU, memory and GPU requests.
 
     `names` are the metric names in a stored charge.
     """

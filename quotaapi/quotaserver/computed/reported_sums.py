@@ -22,9 +22,10 @@ from storage.interface import Reader
 
 
 def read_share(reader: Reader, views: ViewCache, quota: QuotaView) -> Share:
-    """Returns a quota together with the data that is needed to calculate its total limits.
+    """Returns a `Share`, which contains a quota and the data that is needed to calculate its total limits.
 
-    That data consists of its current grants and, for `scope: project`, the namespaces that it selects.
+    The data consists of the quota's current grants. If the quota has `scope: project`, the data also includes
+    the selected namespaces.
     """
     requests = reader.by_index(
         QUOTA_REQUEST.plural, "grantedQuota", f"{quota.namespace}/{quota.name}"

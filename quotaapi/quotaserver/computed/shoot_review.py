@@ -223,8 +223,9 @@ async def _largest_groups(
 
     If the Shoot has hundreds of groups, the last ones are left out to limit the work.
 
-    `allows` runs validating admission on a resized Shoot. Pass None if admission accepted the original Shoot.
-    In that case, only a ShootLimitRange can refuse another size, so this function checks the ranges directly.
+    `allows` is a function that runs validating admission on a resized Shoot. It isn't needed if admission
+    accepted the original Shoot, because only a ShootLimitRange could then refuse another size. Pass None in
+    that case, and the limit ranges are checked directly.
     """
     count = len(workers_of(reviewed.shoot))
     priced = 0

@@ -141,8 +141,8 @@ def _lowest_limit(
 def _first_budget(accounts: Sequence[QuotaAccount]) -> Object | None:
     """Returns the most urgent budget of the given quotas, or None if they have no budgets.
 
-    An exhausted budget is the most urgent. Next comes the budget that will run out first, and then the one
-    with the highest percentage spent.
+    An exhausted budget is more urgent than any other. Otherwise, the budget that will run out first is
+    chosen. In a tie, the budget with the highest percentage spent is chosen.
     """
     candidates = [
         (use, budget.period, account.quota)

@@ -205,7 +205,11 @@ class UsageReporter:
         return report | await self._bill(users.quota, query)
 
     async def _refusals(self, quota: QuotaView, query: UsageQuery) -> Object:
-        """Returns the field `refusals` if it was requested, and the field `continue` if there is another page."""
+        """Returns a dict with the report's `refusals` field. The dict is empty if the client didn't ask for
+        refusals.
+
+        If there is another page, the dict also contains the `continue` field.
+        """
         if query.refusals is None:
             return {}
         name = f"{quota.namespace}/{quota.name}"
@@ -215,7 +219,11 @@ class UsageReporter:
         return {REFUSALS: list(page.items), **following}
 
     async def _bill(self, quota: QuotaView, query: UsageQuery) -> Object:
-        """Returns the field `bill` if it was requested, and the field `continue` if the bill has another page."""
+        """Returns a dict with the report's `bill` field. The dict is empty if the client didn't ask for a
+        bill.
+
+        If the bill has another page, the dict also contains the `continue` field.
+        """
         if query.bill is None:
             return {}
         name = f"{quota.namespace}/{quota.name}"
