@@ -23,10 +23,10 @@ class OperationOptions(Protocol):
 
 @dataclass(slots=True)
 class FieldOwners:
-    """Computes the managedFields for the object in a create or update.
+    """Computes the managedFields for an object that is being created or updated.
 
-    The managedFields must not list an owner for any field that a webhook sets. So when a webhook changes the
-    object, the managedFields are saved in `final`, and are not computed again.
+    Fields that a webhook sets must have no owner. So if a webhook changes the object, the managedFields are
+    saved in `final`. They are not computed again after that.
     """
 
     compute: Callable[[Object], list[Object]]
@@ -48,10 +48,10 @@ class _Common:
       sent only once, because plugins may run several times for one request.
     * `defaulted` lists the fields that admission filled in. It maps each field's path to the source of the
       value, so that a refusal does not blame the client for that value.
-    * `relied_on` records what plugins read from other objects without holding a lock. Each plugin chooses
-      its own dictionary key. The final admission step compares these values with the stored state.
-    * `sent` is a shallow copy of the client's object, taken before any server-controlled fields were
-      overwritten. Only mutating webhooks see the copy.
+    * `relied_on` records what plugins read from other objects without holding a lock. Each plugin chooses its
+      own dictionary key. The final admission step compares these values with the stored state.
+    * `sent` is a shallow copy of the client's object. It is taken before the server overwrites the fields
+      that it controls. Only mutating webhooks see the copy.
     * `owners` is None if the request leaves managedFields unchanged.
     * `options` is None if the operation was not requested by a client.
     """

@@ -19,16 +19,18 @@ So the client that reports actual usage never has to coordinate with the client 
 writes its own field.
 
 **Reporting facts needs a separate permission,** the verb `update` on `quotaclaims/status`
-(`admission.plugins.claim_rights`). A client with this permission is called an *observer*. A create cannot
-include a status. It must always be possible to record a fact, so an observer may always create a claim that
-asks for nothing. This works even if the namespace or the binding is being deleted, or the number of claims is
-at its limit. The same permission protects the claims that represent objects in a cluster, because deleting
-one would release quota that is still in use.
+(`admission.plugins.claim_rights`). A client with this permission is called an *observer*. It must always be
+possible to record a fact, but a claim cannot be created with a status. So an observer may always create a
+claim that asks for nothing, and then write its status. This works even if the namespace or the binding is
+being deleted, or the number of claims is at its limit.
+
+Some claims represent objects in a cluster. The same permission protects these claims, because deleting one
+would release quota that is still in use.
 
 **Spending.** An ordinary claim spends its whole charge from budgets. A claim that represents an object in a
 cluster spends `status.running` instead. That field is empty until an observer has seen the object run. The
-spec decides which rule applies, because a claim is created without a status, and only observers can set
-`spec.objectRef.cluster`.
+field `spec.objectRef.cluster` tells the two types of claim apart, and only observers can set it. A status
+field wouldn't work for this, because a new claim has no status.
 
 **Clients can choose any metric name, and ledgers add up all of them,** so that a limit can be added without a
 recount. A claim has at most 32 names, and `admission.quota.write_rules.metric_bounds` limits the number in a

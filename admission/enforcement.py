@@ -3,19 +3,19 @@
 Only quotas with a selector have this condition.
 
 A quota can only refuse usage that is submitted to it. For pods and other objects in a cluster, that is the
-job of a Meter. So each metric that the quota limits is traced to the Meters that can charge it. Each of those
-Meters has to exist, be ready, deny requests, and cover the quota's namespaces. Programs may claim any metric
-name, so it is usually fine if no Meter is known to charge a metric. The exceptions are names that are clearly
-meant for objects in a cluster, such as `cpu`, `nvidia.com/gpu` and `secrets` (see `correction_of`).
+job of a Meter. So for each metric in the quota, this module finds the Meters that can charge it. Each of
+those Meters has to exist, be ready, deny requests, and cover the quota's namespaces. Programs may claim any
+metric name, so it is usually fine if no Meter is known to charge a metric. The exceptions are names that are
+clearly meant for objects in a cluster, such as `cpu`, `nvidia.com/gpu` and `secrets` (see `correction_of`).
 
 The stored condition, the AppliedQuota and the warnings on a create or update all come from `judge`. They
 differ only in the namespaces that they pass, and a verdict never mentions any other namespace. A verdict also
 quotes nothing from a Meter's status. That status can name objects in any namespace, and whoever reads the
 verdict may not be allowed to read Meters.
 
-A Meter stops being `Ready` after each edit and while it has a backlog. To keep the condition from flapping,
-that only counts after `UNREADY_GRACE_PERIOD`. A Meter that has never been ready doesn't get the benefit of
-the doubt: the status is Unknown until the grace period is over.
+A Meter stops being `Ready` after each edit and while it has a backlog. To keep `Enforced` from flapping, a
+Meter only counts as unready after `UNREADY_GRACE_PERIOD`. A Meter that has never been ready doesn't get the
+benefit of the doubt: the status is Unknown until the grace period is over.
 """
 
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
@@ -112,7 +112,7 @@ class MeterState:
     def always_charges(self, metric: str) -> bool:
         """Returns whether the Meter always charges a metric.
 
-        False means that the Meter only charges the metric while some quota names it.
+        False means that the metric is only charged while some quota names it.
 
         Only call this for a metric that the Meter can charge.
         """
@@ -189,10 +189,10 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
 def why_unenforced(
     quota: Object, metric: str, namespaces: Mapping[str, Object] | None, metering: Metering
 ) -> str:
-    """Explains why the Meters may admit usage above a quota's limit or budget for one canonical metric.
+    """Explains why the Meters might not enforce a quota's limit or budget for `metric`.
 
-    Returns an empty string if they refuse such usage. The quota's own action isn't considered. `namespaces`
-    has the same meaning as in `judge`.
+    `metric` must be a canonical name. Returns an empty string if the Meters do enforce the limit or budget.
+    The quota's own action isn't considered. `namespaces` has the same meaning as in `judge`.
     """
     if (selector := selector_of(quota)) is None:
         # Such a quota applies through bindings, so only the meters inside Shoots charge it.
@@ -205,7 +205,7 @@ def why_unenforced(
 
 
 def correction_of(metric: str, metering: Metering) -> str:
-    """Suggests how to fix a limit on a metric that no Meter charges.
+    """Returns advice for a quota that limits `metric`, although no Meter charges that metric.
 
     For example, the advice for `cpu` is "to limit pods, use requests.cpu". Returns an empty string if claims
     or Shoots can use the metric, because the limit may then be intentional.
@@ -286,9 +286,10 @@ def _of_action(quota: Object) -> Iterator[Verdict]:
 
 
 def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdict]:
-    """Yields the problems with metrics that a quota limits but nothing counts.
+    """Yields the problems with a quota's uncharged metrics.
 
-    No existing Meter can charge any of the `metrics`. Each problem includes advice on fixing it.
+    `metrics` contains the metrics that the quota limits, but that no existing Meter can charge. Each problem
+    includes advice on fixing it.
     """
     missing: dict[str, list[str]] = {}
     for metric in metrics:

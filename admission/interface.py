@@ -11,7 +11,7 @@ from apis.meta.values import valueclass
 
 
 class MutatingPlugin(Protocol):
-    """A plugin that fills in fields that a request left unset. Such plugins run in order, before schema validation."""
+    """A plugin that fills in an object's unset fields. Such plugins run in order, before schema validation."""
 
     async def admit(self, attributes: WriteAttributes) -> None:
         """Changes `attributes.obj` in place if necessary, or raises StatusError to refuse the request.
@@ -81,9 +81,9 @@ class ObjectWrite:
 
 
 class InUseError(errors.StatusError):
-    """The 409 error for a request that would remove an object that is still in use.
+    """A 409 error that says that an object is still in use.
 
-    It is also raised if the request would remove the finalizer that protects such an object.
+    It is raised if a request would remove such an object, or would remove the object's protective finalizer.
 
     A DELETE request doesn't fail with this error. It marks the object as terminating instead, and the client
     receives the text in `warning`.

@@ -6,15 +6,17 @@ to the ledgers, and those ledgers are stored whenever a claim is written. The se
 names don't help, because an object that already exists is always charged. Without a limit here, a department
 could grow its ledgers until etcd refuses those writes, and its pods would then spend nothing.
 
-So the number of names is limited. All names in a top-level quota count if that quota has a selector, because
-only administrators can create such a quota. Its descendants can add a limited number of names between them.
-All other quotas select no namespace, so their names are ignored.
+So the number of names is limited. Only administrators can create a top-level quota with a selector, so all
+names in such a quota are accepted. Its descendants can add more names, up to a maximum that they share. All
+other quotas select no namespace, so their names are ignored.
 
 The children of a top-level quota may be departments with different admins. So if there are too many names,
-each child gets an equal share for its own descendants. A department can use the part that the others don't
-need, but it can't displace a name that is within another department's share.
+each department gets an equal share of the maximum for the quotas below it. A department can also use any part
+of the maximum that the others don't need. But it can't displace a name that is within another department's
+share.
 
-The server applies the same rule, so that a quota whose limit is ignored doesn't claim to be enforced.
+The server applies the same rule. If the meter ignores one of a quota's limits, the server doesn't report that
+quota as enforced.
 """
 
 from collections import defaultdict
@@ -125,10 +127,10 @@ def _branch(top: Key, children: Mapping[tuple[str, str], list[Key]]) -> Iterator
 
 
 def _added(root: Quota, branches: Iterable[Sequence[Quota]]) -> set[str]:
-    """Returns the metric names that appear in the `branches` but not in `root`, their top-level quota.
+    """Returns the metric names that the `branches` add to their top-level quota, `root`.
 
-    Names are accepted in the order of their rank until the maximum is reached, and the rest are left out.
-    Built-in names are always included.
+    `_ranked` gives each name a rank. Names are accepted in that order until the maximum is reached, and the
+    rest are left out. Built-in names are always included.
     """
     built_in: set[str] = set()
     added: set[str] = set()
@@ -147,8 +149,9 @@ def _added(root: Quota, branches: Iterable[Sequence[Quota]]) -> set[str]:
 def _ranked(branch: Sequence[Quota], known: Iterable[str]) -> Iterator[tuple[int, str]]:
     """Yields a (rank, name) pair for each metric that a branch adds to the `known` ones.
 
-    The names in the branch's first quota have the rank 0, which is the best. The rank of any other name is
-    the share of the maximum, in characters, that the branch has used up to and including that name.
+    A lower rank is better. The names in the branch's first quota have the rank 0. After that, the rank is a
+    running total of characters: it says how much of the maximum the branch has used, including the current
+    name.
     """
     seen = set(known)
     rank = 0

@@ -47,7 +47,7 @@ def pod_resources(
 
 
 def running_pod_resources(spec: Object, status: Object, weights: GpuWeights) -> Usage:
-    """Returns the `requests.*` and `limits.*` that are in effect for a started pod on its node.
+    """Returns the `requests.*` and `limits.*` that a started pod currently has on its node.
 
     A resize only counts once the pod's status shows it. Raises ValueError for an invalid quantity.
     """
@@ -87,9 +87,7 @@ def _as_applied(spec: Object, status: Object) -> Object:
 
 
 def _with_reported_resources(owner: Object, status: Object) -> Object:
-    """Returns a copy of a container or pod spec, with its CPU and memory replaced by the values that its
-    status reports.
-    """
+    """Returns a copy of a container or pod spec. In the copy, the CPU and memory amounts are taken from `status`."""
     if not owner.get("resources") or not status.get("resources"):
         return owner
     resources = dict(owner["resources"])
@@ -207,8 +205,8 @@ def _of_containers(spec: Object, of_container: Callable[[Object, bool], _Resourc
 def _is_resize_infeasible(status: Object, generation: int) -> bool:
     """Returns whether the kubelet has rejected the pod's latest resize as infeasible.
 
-    A rejection of an earlier resize is ignored. This differs from Kubernetes, where an outdated rejection
-    lets the next resize bypass the quota.
+    A rejection of an earlier resize is ignored. Kubernetes doesn't ignore it, and so lets the next resize
+    bypass the quota.
     """
     for condition in status.get("conditions") or ():
         if condition.get("type") == "PodResizePending":

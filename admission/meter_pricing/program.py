@@ -38,8 +38,8 @@ class Program:
 
     * `errors` lists the fields that fail to compile. If there are any, no object can be priced.
     * `resources` contains the resources that the references read.
-    * `written_metrics` contains the metric names that appear as literals in the Meter, and so can't have been
-      invented by tenants.
+    * `written_metrics` contains the metric names that appear as literals in the Meter. Tenants can't have
+      invented these names.
     * `calls_pod_resources` is true if an expression uses the whole result of `podResources`.
     * `paths` contains the fields of the object that the expressions read. A path also covers all fields below
       it.

@@ -18,7 +18,9 @@ _MOST_DEVICES: Final = 32
 
 
 def requested_devices(claim: Object) -> Usage:
-    """Returns the maximum number of devices that a ResourceClaim can be allocated, for each device class."""
+    """Returns the maximum number of devices that can be allocated to a ResourceClaim. The result is keyed by
+    device class.
+    """
     total = Counter[str]()
     for request in list_at(claim, "spec", "devices", "requests"):
         most = Counter[str]()

@@ -4,7 +4,8 @@ It also warns if a child's parent is missing, or if the children add up to more 
 
 The refusal and the warnings reveal information about the parent and its other children. So the checks only
 run for a user who has the verb `divide` on the parent. Other users can only change the child's amounts.
-Similarly, the approver of a grant is only warned if they may divide the parent or read its usage.
+Similarly, the approver of a grant is only warned if they have `divide` on the parent, or may read the
+parent's usage.
 
 If several children are created at the same time, they may all pass the check and exceed the maximum number.
 The newest children then select no namespaces (`admission.quota.division`).
@@ -95,10 +96,11 @@ class ChildQuotas:
             )
 
     async def _check_grant(self, attributes: Attributes, request: Object) -> None:
-        """Warns if approving a QuotaRequest for a child quota would let the children exceed their parent's
-        limit or budget.
+        """Warns if a grant to a child quota would make the children add up to more than their parent's limit
+        or budget.
 
-        If they exceed it already, it only warns if the grant makes this worse.
+        The children may already add up to more. In that case, there is only a warning if the grant makes the
+        excess larger.
         """
         grant = grant_of(request)
         if grant is None or grant == grant_of(attributes.old):

@@ -25,8 +25,9 @@ class ClaimRights:
     charge while the object still exists.
 
     In a terminating namespace, ordinary permission to delete claims is enough to delete a meter's claims. The
-    namespace controller has no other permission. A claim that must survive this needs a finalizer, which only
-    an observer can remove. For the same reason, only observers may delete with `releaseFinalizer=true`.
+    namespace controller has no other permission. A claim that must survive the namespace's deletion needs a
+    finalizer, and only an observer can remove that finalizer. A delete request with `releaseFinalizer=true`
+    removes it too, so only observers may send one.
 
     When an observer creates a claim that asks for nothing, this plugin also marks the request with
     `FOR_OBSERVATION`.

@@ -107,10 +107,9 @@ def _reach(quota: Object) -> object:
 
 
 def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
-    """Yields a suggestion for each metric name that is probably a mistake. It only considers names that no
-    Meter charges.
+    """Yields a suggestion for each metric name that is probably a mistake.
 
-    It skips the metrics for which the `Enforced` condition already gives advice.
+    A metric is skipped if a Meter charges it, or if the `Enforced` condition already gives advice for it.
     """
     meters = metering.meters
     named = set(map(count_metric, meters)).union(

@@ -9,7 +9,8 @@ new field, so the rule is simpler: any change to the spec needs the verb if the 
 A quota also determines which namespaces its descendants select. Suppose that a descendant has `Evict`.
 Creating its missing parent, or widening the parent's selector, exposes more namespaces to eviction. So the
 user needs the verb on that descendant. This applies even if the descendant has `action: Warn`. An
-administrator may later switch it to `Deny`, and its spec wouldn't show that the namespaces have changed.
+administrator may later switch the descendant to `Deny`. They couldn't tell from its spec that it now selects
+more namespaces.
 """
 
 from collections.abc import AsyncIterator
@@ -28,7 +29,7 @@ from apis.meta.unstructured import at
 class EvictionRights:
     """Requires the verb `evict` to change a quota that has `whenSpent: Evict`.
 
-    The verb is also required to change the selector of such a quota's parent, or of any other ancestor.
+    The verb is also required to change the selector of any of that quota's ancestors.
     """
 
     def __init__(self, tree: QuotaTree, rights: Rights) -> None:

@@ -5,7 +5,8 @@ Only a change that makes the quota stricter gets a warning: a new or lower amoun
 a selector that reaches more namespaces, a switch from `Warn` to `Deny`, or a switch to `whenSpent: Evict`.
 There is no warning for applying the same quota again, or for raising a limit.
 
-A warning only says that new usage will be refused if the limit is enforced (`admission.enforcement`).
+If the limit is enforced (`admission.enforcement`), the warning says that new usage will be refused.
+Otherwise, it makes no such promise.
 
 A quota's total is no secret from its author, who can read it in the status. But for a quota with `scope:
 project`, the namespaces are only named if the user may read its usage.
@@ -61,8 +62,9 @@ class ExceededLimitWarnings:
     """Warns about limits that are already exceeded and budgets that are already spent. It never refuses a
     request.
 
-    It must run after the `NamespaceSelectors` plugin. A refused request still returns its warnings, so a user
-    who may not set a selector could otherwise learn the usage of other namespaces.
+    It must run after the `NamespaceSelectors` plugin. That plugin refuses users who may not set a selector. A
+    refused request still returns the warnings that were added so far. If this plugin ran first, its warnings
+    would show such users the usage of other namespaces.
     """
 
     def __init__(
@@ -160,7 +162,10 @@ def _is_tightened(limit: QuotaLimit, earlier: Sequence[QuotaLimit]) -> bool:
 
 
 def _consequence(finding: _Finding, action: Action, obstacle: str) -> str:
-    """Says what happens next. `obstacle` is the reason why the Meters may not enforce the limit, if any."""
+    """Returns the part of a warning that tells the user what happens to running and new usage.
+
+    `obstacle` explains why the Meters might not enforce the limit. It is empty if they do enforce it.
+    """
     if action is Action.WARN:
         return "The quota only warns, so nothing is stopped or refused"
     # Even with an obstacle, pods may be evicted in the clusters and namespaces that it doesn't affect.

@@ -135,8 +135,8 @@ def _defaults(
 ) -> Mapping[str, str]:
     """Returns the defaulted fields that may have caused the refusal. The error message lists them.
 
-    These are the defaulted fields of the refused worker pools. If the shoot was refused as a whole, all pools
-    are included.
+    If a worker pool violates a limit, its defaulted fields are returned. If the shoot as a whole violates a
+    limit, the defaulted fields of all pools are returned.
     """
     refused = {item.worker for item in found.values()}
     paths = {

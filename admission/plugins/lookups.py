@@ -34,7 +34,9 @@ class AllProfiles(Protocol):
 
 class Shoots(Protocol):
     async def stored_prices(self, namespace: str, name: str) -> Mapping[str, Any] | None:
-        """Returns the price list under which a stored shoot was admitted (`Header.prices`)."""
+        """Returns the price list that is stored with a shoot (`Header.prices`). The shoot was admitted at
+        these prices.
+        """
 
 
 class LimitRanges(Protocol):

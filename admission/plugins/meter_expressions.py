@@ -3,9 +3,9 @@
 A Meter whose expressions don't compile is refused. If it were stored, it would block every object that it
 meters, in every cluster.
 
-The plugin also warns about two billing mistakes, which only the compiled expressions reveal. One is that a
-Meter has a price for a metric but doesn't charge the metric. The other is that two Meters charge the same
-resource requests.
+The plugin also uses the compiled expressions to detect two billing mistakes, and warns about them. One is
+that a Meter has a price for a metric but doesn't charge the metric. The other is that two Meters charge the
+same resource requests.
 """
 
 from collections.abc import Iterable, Iterator

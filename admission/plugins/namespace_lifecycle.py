@@ -13,7 +13,7 @@ from apis.meta.errors import StatusError
 
 
 class NamespaceLifecycle:
-    """Checks that an object's namespace exists and, for a create, that it is not terminating.
+    """Checks that an object's namespace exists. For a new object, the namespace also must not be terminating.
 
     Deletes are always allowed, because a terminating namespace has to be emptied.
 

@@ -2,9 +2,9 @@
 
 The account's quota is one that has `scope: secret`.
 
-Such a quota counts the bindings that refer to it, not all users of the secret. Leaving it out of a binding is
-allowed, but is usually a mistake, because the account then has more usage than the quota shows. So it is
-reported with a warning and a metric.
+Such a quota only counts usage through the bindings that refer to it. It doesn't count other uses of the
+secret. Leaving the quota out of a binding is allowed, but is usually a mistake, because the account then has
+more usage than the quota shows. So an omission is reported with a warning and a metric.
 """
 
 from collections import Counter
@@ -38,8 +38,9 @@ def omissions(
     Returns that quota's key, and the bindings that don't refer to it. Both are empty if no binding uses any
     quota in `totals`.
 
-    A cloud account may deliberately be split between several quotas. So if more than one binding leaves out
-    the account's quota, those that use another quota in `totals` are not reported.
+    A cloud account may deliberately be split between several quotas. This is assumed if more than one binding
+    leaves out the account's quota. In that case, a binding is not reported if it uses another quota in
+    `totals`.
     """
     named = Counter(key for binding in bindings for key in binding.quota_keys if key in totals)
     if not named:

@@ -1,7 +1,7 @@
 """Prevents users from removing the finalizers that provisioners have set.
 
-Without its finalizer, a deleted Shoot would disappear and release its charge before a provisioner had seen
-the deletion, and its machines would keep running.
+Without its finalizer, a deleted Shoot would disappear before a provisioner had seen the deletion. Its charge
+would be released, but its machines would keep running.
 """
 
 from collections.abc import Collection

@@ -36,11 +36,12 @@ class QuotaRequests:
             await self._check_right(attributes)
 
     async def _check_reference(self, attributes: CreateAttributes) -> None:
-        """Checks that the quota in a new QuotaRequest applies to the request's namespace.
+        """Checks the quota that a new QuotaRequest refers to.
 
-        That quota must also have a limit for everything that the request wants to raise. The error is the
-        same whether the quota is missing or just doesn't apply. This way, requesters can't find out which
-        quotas exist.
+        The quota must apply to the request's namespace. The error is the same whether the quota is missing or
+        just doesn't apply. This way, requesters can't find out which quotas exist.
+
+        The quota must also have a limit for everything that the request wants to raise.
         """
         wanted = quota_of(attributes.obj)
         known = await self._quotas.requestable_quotas(attributes.namespace)

@@ -1,13 +1,13 @@
 """Checks the references in a request. Each referenced object must exist, and the user must be allowed to read
 it.
 
-An update is only checked for the references that it changes, so a binding can still be labelled after its
-secret has been deleted. The request's transaction is conditional on the existence of quotas and bindings, so
-no race can leave a dangling reference.
+In an update, only the changed references are checked. So a binding can still be labelled after its secret has
+been deleted. The request's transaction is conditional on the existence of quotas and bindings, so no race can
+leave a dangling reference.
 
 Secrets are stored elsewhere, so the transaction cannot depend on them. A binding with the annotation
-`ALLOW_MISSING` may be created before its secret. For such a binding, the secret is checked whenever a shoot
-or claim is created or increases its usage, and must exist by then.
+`ALLOW_MISSING` may be created before its secret. The secret must then exist by the time the binding is used.
+This is checked whenever a shoot or claim is created or increases its usage.
 
 Any other binding had a secret when it was created. If that secret is gone, the client only gets a warning. A
 cached answer is good enough for this warning.

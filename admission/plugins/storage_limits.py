@@ -6,8 +6,8 @@ Every replica keeps all objects in memory, so a single namespace could otherwise
 everyone.
 
 Some kinds belong to teams. An *ordinary user* is someone who may write such an object, but may not update its
-status. Ordinary users may only use a fraction of the kind's maximum size. The rest is headroom for the data
-that quota owners, provisioners and the server add later, so an ordinary user can't block those additions.
+status. Ordinary users may only use a fraction of the kind's maximum size. The rest is reserved for data that
+quota owners, provisioners and the server add later. This way, an ordinary user can't block those additions.
 Anyone who may update one of a Shoot's quotas counts as a quota owner. The status is not counted, and requests
 to subresources are not checked.
 

@@ -53,7 +53,9 @@ class NamedType:
 
 
 class UnknownTypeWarnings:
-    """Warns about newly added type names that no CloudProfile defines. It never refuses a request."""
+    """Warns if a request adds a machine type, volume type or similar name that no CloudProfile defines. It
+    never refuses a request.
+    """
 
     def __init__(self, profiles: AllProfiles) -> None:
         self._profiles = profiles

@@ -1,4 +1,4 @@
-"""Warns about a `whenSpent` that can have no effect, or that affects more than its author may expect."""
+"""Warns about a budget's `whenSpent` setting if it has no effect, or affects more than its author may expect."""
 
 from collections.abc import Callable, Iterator
 from itertools import islice

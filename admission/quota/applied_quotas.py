@@ -113,7 +113,8 @@ def stored_account(
     views: ViewCache,
     dependencies: Dependencies,
 ) -> QuotaAccount:
-    """Returns a quota together with the ledgers that record one namespace's charges against it.
+    """Returns a namespace's account with a quota. The account consists of the quota and the ledgers for the
+    namespace's charges.
 
     `usages` maps storage keys to records. It contains the namespace's QuotaUsage if there is one. Otherwise,
     it may contain an *idle record*, which keeps the spending of a removed QuotaUsage.

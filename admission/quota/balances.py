@@ -130,7 +130,8 @@ class QuotaAccount:
 
         `asked` is the increase in usage, and `tolerated` lists the limits and budgets that the request was
         allowed to exceed. If any of those belong to this quota, the warning names them. Otherwise, the
-        warning lists the metrics that the request increases and that end up at or above `warnAtPercent`.
+        warning lists the metrics that are at or above `warnAtPercent` after the request. A metric is only
+        listed if the request increases it.
         """
         name = self.quota.namespace, self.quota.name
         if own := [shortage for shortage in tolerated if shortage.quota == name]:
@@ -287,8 +288,8 @@ class Balances:
         record.
 
         This is either an *idle* record, which is in the watch cache, or a *retired* one, which is only in
-        etcd (see `spending_ledgers.py`). A retired record is only found if a change in the batch has asked
-        for its key to be read.
+        etcd (see `spending_ledgers.py`). A retired record is only found if one of the batch's changes has
+        listed the record's key as required.
         """
         idle_key = idle_spending_key(usage_key)
         if self.read(usage_key) is not None:

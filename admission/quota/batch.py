@@ -171,10 +171,9 @@ class BatchProcessor:
         self._back_off_until.update(dict.fromkeys(lost.current, instant + BACK_OFF_SECONDS))
 
     async def _back_off(self, batch: Batch) -> None:
-        """Pauses briefly if another replica is writing the same ledgers, so that the other replica gets a
-        turn.
+        """Pauses briefly if another replica is writing the same ledgers.
 
-        The batch keeps its locks during the pause.
+        This gives the other replica a turn. The batch keeps its locks during the pause.
         """
         instant = asyncio.get_running_loop().time()
         if any(self._back_off_until.get(key, 0.0) > instant for key in batch.keys):
@@ -232,9 +231,10 @@ class BatchProcessor:
     async def _fail_faulty(
         self, batch: Batch, faults: Mapping[Waiter, Exception], snapshots: Mapping[str, Snapshot]
     ) -> bool:
-        """Fails the requests whose changes raised unexpected errors, and returns True.
+        """Fails the requests whose changes raised unexpected errors.
 
-        If the values that the batch read were outdated, it returns False instead and fails no request.
+        It first confirms that the batch has read current values. If they were outdated, it fails no request
+        and returns False. Otherwise, it returns True.
         """
         if not faults:
             return True

@@ -13,13 +13,13 @@ current day with it.
 
 **Days leave the ledger after they have ended.** The leader moves them to the history (`history.py`) just
 after midnight. Until then they stay in the ledger, and readers find them there. A late or absent leader
-therefore loses nothing, and admission never has to write history. Consecutive days without a write share one
-`Span`, so the size of the books depends on the number of days with writes, and not on the time that has
-passed.
+therefore loses nothing, and admission never has to write history. If the ledger isn't written for several
+days, those days share one `Span`. So the books only grow on days with writes, however much time passes.
 
-**Quotas with bindings keep separate books** for each namespace, because a namespace's ledger doesn't know
-which binding an object uses. These books are stored in the QuotaUsage, and their only owner is that quota.
-They duplicate some of the spending in the namespace's books, so they are never added to a total.
+**Quotas with bindings keep separate books** for each namespace. They can't use the namespace's books, because
+its ledger doesn't know which binding an object uses. The separate books are stored in the QuotaUsage, and
+their only owner is that quota. They duplicate some of the spending in the namespace's books, so they are
+never added to a total.
 
 **A day is rounded once,** when it becomes a `Day`: its amounts are rounded down from nano-milliseconds to
 nano-hours, where a nano is 10^-9 of the metric's unit. All sums in a bill are sums of those integers, so they

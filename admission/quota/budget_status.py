@@ -49,7 +49,8 @@ def budget_status(budget: QuotaBudget, spending: Spending, warn_at: int) -> Obje
 
 
 def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
-    """Returns when a stored `status.budget` will become outdated. The time is in Unix milliseconds.
+    """Returns the time at which a stored `status.budget` will become outdated. The time is in Unix
+    milliseconds.
 
     That is when the spending reaches the warning threshold or the full budget, or when the budget renews.
     Returns None if none of this will happen at the current rate. `ledger` is the header of the Quota or
@@ -69,9 +70,8 @@ def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
 
 
 def expiring_metrics(quota: QuotaView, ledger: Header, now_millis: int) -> set[str]:
-    """Returns the metrics that force a quota's clusters to expire.
-
-    These are the metrics whose budget is fully spent at `now_millis`.
+    """Returns the metrics whose budget is fully spent at `now_millis`. A spent budget forces the quota's
+    clusters to expire.
 
     The result is empty unless the quota has `whenSpent: Expire`. It is also empty if the ledger's timestamp
     is in the future. In that case, a wrong clock has charged the ledger in advance, and no cluster should be

@@ -12,9 +12,9 @@ receives the kinds as an argument (`admission.charged_kinds`), and asks them thr
 3. *What does it cost?* The answer is stored in the object's header, and is its charge from then on.
 
 Everything else is the same for all kinds (`write_rules/charged_change.py`). The engine takes the difference
-between the cost and the stored charge, checks it against every quota, and adds it to every ledger in the
-transaction that stores the object. A kind never changes a ledger. It can get a price wrong, but it cannot
-make a ledger differ from the sum of the stored charges.
+between the cost and the stored charge, checks it against every quota, and adds it to every ledger. The
+ledgers and the object are stored in one transaction. A kind never changes a ledger. It can get a price wrong,
+but it cannot make a ledger differ from the sum of the stored charges.
 
 For the same reason, a cost is never recomputed to undo or verify a charge. A deletion releases the charge in
 the header. Resync and `quotaapi verify` add up headers, and only ask a kind for an object's bindings.
@@ -43,8 +43,8 @@ class Cost:
     `header` is stored with the object. It contains the charge. If the object spends a different amount, the
     header records the difference too (`spending.py`).
 
-    The quotas must have at least `must_fit` remaining, even if the charge increases by less. If `exempt` is
-    set, the object is charged without being checked against the quotas.
+    `must_fit` is the amount that must still be free in each quota. It can be larger than the increase in the
+    charge. If `exempt` is set, the object is charged without being checked against the quotas.
     """
 
     header: Header
@@ -88,10 +88,13 @@ class ChargedKind(Protocol):
         """
 
     def prolonged(self, attributes: Attributes, obj: Object, charge: Usage, /) -> Usage:
-        """Returns the usage that an update would keep running for longer than the quotas allowed before.
+        """Returns the usage that an update prolongs.
 
-        The result is a portion of `charge`, the object's new charge. Keeping usage for longer leads to more
-        spending even if the charge doesn't increase, so the update is refused if a budget is spent.
+        Usage is *prolonged* if it would keep running for longer than the quotas allowed before the update.
+        The result is a portion of `charge`, the object's new charge.
+
+        Prolonged usage leads to more spending, even if the charge doesn't increase. So the update is refused
+        if a budget is spent.
         """
 
     def objections(

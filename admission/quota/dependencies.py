@@ -38,9 +38,9 @@ class ReferenceIndex(Protocol):
 
 
 class NamespaceResolver(Protocol):
-    """Looks up the quotas that select a namespace during an API request.
+    """Looks up the quotas that select a namespace. It is used while an API request is being handled.
 
-    The leader does this in the background, but a request in a new namespace can't wait for it.
+    The leader does the same lookup in the background, but a request in a new namespace can't wait for it.
     """
 
     async def for_write(self, namespace: str, *, creates: bool, again: bool) -> Resolution | None:

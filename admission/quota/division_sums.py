@@ -39,11 +39,11 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class DivisionSum:
-    """Compares one limit or budget of a parent quota with the amount that it has given to its children.
+    """Compares one limit or budget of a parent quota with the sum of its children's amounts.
 
     `declared` is the amount in the parent's spec. `total` is the amount that all the parent's namespaces may
-    use together, of which `granted` comes from grants. `given` is the sum of the children's totals. `period`
-    is the budget's period, or None for a limit. All amounts are in nanos (10^-9).
+    use together. `granted` is the part of `total` that comes from grants. `given` is the sum of the
+    children's totals. `period` is the budget's period, or None for a limit. All amounts are in nanos (10^-9).
     """
 
     declared: QuotaLimit

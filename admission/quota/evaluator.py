@@ -24,10 +24,10 @@ quotas that select the namespace (`selection.py`).
    until the timeout (504).
 
 **Other replicas.** When two replicas write the same ledger without pausing, each loses every second race, and
-sometimes several in a row. So after losing a race, a replica backs off for `BACK_OFF_SECONDS`: after each
-commit, it keeps the ledger locked for about as long as a commit takes. In the meantime its own requests
-accumulate, the other replica's transaction succeeds, and the watch delivers the new value before the next
-batch is evaluated. The two replicas then take turns.
+sometimes several in a row. So a replica that loses a race backs off for the next `BACK_OFF_SECONDS`. During
+that time, it pauses after each commit. The pause is about as long as a commit, and the ledger stays locked.
+During the pause, the replica's own requests accumulate, the other replica's transaction succeeds, and the
+watch delivers the new value before the next batch is evaluated. The two replicas then take turns.
 """
 
 import asyncio
@@ -169,10 +169,10 @@ class QuotaEvaluator:
     def _record_refusal(
         self, write: ObjectWrite, change: ChargedChange | None, outcome: errors.StatusError | None
     ) -> None:
-        """Adds a client's request to the refusal log if it exceeded a quota.
+        """Adds a client's request to the refusal log if the request exceeded a quota.
 
-        This is done after the batch has finished. A batch may be evaluated more than once, and would
-        otherwise record the same request several times.
+        A batch may be evaluated more than once. To record each request only once, this is done after the
+        batch has finished.
         """
         if change is None or write.attributes.dry_run or write.fencing_token is not None:
             return

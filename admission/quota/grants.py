@@ -1,7 +1,7 @@
 """Grants, which raise a quota's limits and budget beyond the values in its spec.
 
-A grant is part of a QuotaRequest's status. It takes effect once it is stored in the header of a ledger,
-namely the one that is checked against the limits. For `scope: project`, that ledger is the namespace's
+A grant is part of a QuotaRequest's status. It takes effect once it is copied into a ledger's header. It goes
+into the ledger that is checked against the limits. For `scope: project`, that ledger is the namespace's
 QuotaUsage. For `scope: shared`, it is the Quota itself. Every charge against the quota already writes or
 guards that ledger. As a result, an approval and the new limit are stored in one transaction, and admitting an
 object never requires reading a QuotaRequest.

@@ -1,5 +1,5 @@
-"""The spending history, which stores completed days after they have been moved out of a ledger's books
-(`books.py`).
+"""The spending history, which stores the spending of completed days. Each day is moved here from a ledger's
+books (`books.py`).
 
 An *account* is the name of a set of books. A namespace's own account is `{namespace}`. A quota with bindings
 keeps a separate account for each namespace, called `{namespace}/{name of the QuotaUsage}`. The history has
@@ -19,8 +19,8 @@ once existed.
 costs nothing but space in etcd.
 
 **A day moves from its ledger to the history in one transaction** (`write_rules/day_recording.py`). A reader
-reads the ledgers first and the history second. It therefore sees each day at least once, and prefers the
-history if it sees a day twice.
+reads the ledgers first and the history second. If a day moves between the two reads, the reader sees it
+twice, and uses the copy from the history. It never misses a day.
 """
 
 from collections.abc import Mapping

@@ -80,8 +80,8 @@ def set_near_limit(
     The condition is only added once usage has reached the warning threshold for the first time.
 
     `lastUpdateTime` also changes whenever a budget changes its state, even if the condition's reason stays
-    the same. Without this, nobody would notice that a budget is running out while a limit is already
-    exhausted.
+    the same. This matters if a limit is already exhausted. The reason then stays the same when a budget
+    starts to run out, so only the new timestamp draws attention to the budget.
     """
     before = find_condition(stored, NEAR_LIMIT)
     others = [other for other in status.get("conditions") or () if other.get("type") != NEAR_LIMIT]

@@ -130,8 +130,9 @@ class LedgerQueues:
         return queue is not None and queue[0] is waiter
 
     def connected(self, first: Waiter) -> list[LedgerSet]:
-        """Returns the queue of the given request, followed by all queues that share a ledger with it,
-        directly or transitively.
+        """Returns the queue of the request `first`, followed by all connected queues.
+
+        Two queues are connected if they share a ledger, either directly or through other queues.
         """
         own = first.required_keys.exclusive
         found = [own]

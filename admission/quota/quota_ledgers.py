@@ -159,8 +159,8 @@ class UsageLedger(NamespaceSpendingLedger):
 
 
 def is_left_behind(usage: Record, quota: QuotaView | None) -> bool:
-    """Returns whether a QuotaUsage was left behind by a deleted quota. This only applies to quotas that had a
-    selector.
+    """Returns whether a QuotaUsage was left behind by a deleted quota. Only a quota with a selector can leave
+    one behind.
 
     `quota` is the quota that now exists under the same name, or None.
     """

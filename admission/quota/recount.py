@@ -252,7 +252,7 @@ class Recount:
         )
 
     def _awaits_removal(self, usage: Record) -> bool:
-        """Returns whether the leader is about to remove a QuotaUsage because its quota has been deleted.
+        """Returns whether a QuotaUsage belongs to a deleted quota and is waiting for the leader to remove it.
 
         This is the case while the namespace's ledger still lists the deleted quota. The leader removes that
         entry and the QuotaUsage together.
@@ -288,7 +288,10 @@ class Recount:
 
 
 def _shows(listed: Mapping[str, str], used: Usage, view: QuotaView | None) -> bool:
-    """Returns whether the amounts in a stored `status.used` match `used`. Missing and extra metrics are ignored."""
+    """Returns whether `listed`, a stored `status.used`, shows the amounts in `used`.
+
+    A metric is only compared if it is in `listed` and the quota limits it.
+    """
     if view is None:
         return True
     right = shown(view.limits, used)

@@ -53,7 +53,7 @@ def spent_budgets(
     """Returns the budgets that refuse a request because they are fully spent.
 
     Only the metrics that increase in `asked` are checked. There is no way to know how long the new usage will
-    last, so a budget admits an increase as long as any of it remains.
+    last, so an increase is admitted as long as some budget is left.
     """
     renewal = spending.renews_at(budget.period)
     renews_at = None if renewal is None else moment_of(renewal)

@@ -9,9 +9,10 @@ the refusals of every quota that refused it.
 **The size of a record is bounded,** even though tenants choose the names of workloads and department admins
 choose the names of quotas. Only a limited number of rows can name a workload. Once those are taken, a request
 is counted in a *remainder* row, which keeps only the action and the quotas. So a flood of invented names
-can't hide a refusal from the quota's owner. If the remainder also has too many combinations of quotas, only
-the action is kept. Such a row isn't listed under any quota. It has no uid either, so a namespace that is
-created again on the same day sees its count.
+can't hide a refusal from the quota's owner. The number of remainder rows is limited too. Once those are
+taken, a request is counted in a row that keeps only the action. That row isn't listed under any quota. It
+doesn't record the namespace's uid either. So if the namespace is deleted and created again on the same day,
+the new namespace sees that row.
 
 **Records can be merged.** Each replica collects rows in memory in the same format, and adds them to the
 stored ones.
@@ -65,8 +66,8 @@ class RecordedCause:
 class Subject:
     """Identifies a row of the refusal log. Requests with the same subject are counted in the same row.
 
-    The number of rows is limited. Requests that don't get a row for their workload are counted in *remainder*
-    rows, in which `workload` is empty.
+    The number of rows is limited. If no row is left for a request's workload, the request is counted in a
+    *remainder* row. In such a row, `workload` is empty.
     """
 
     action: Action
@@ -77,7 +78,7 @@ class Subject:
     def remainder(self) -> "Subject":
         """Returns a copy of the subject that omits the workload and the metrics.
 
-        The copy is used when the log is out of rows.
+        The copy is used once all rows for individual workloads are taken.
         """
         lineages = sorted({cause.lineage for cause in self.causes})
         return replace(self, causes=tuple(map(RecordedCause, lineages)), workload="")

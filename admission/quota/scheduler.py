@@ -17,14 +17,14 @@ requests need.
 
 **Starvation.** After `STARVING_SECONDS`, a waiter blocks newer charged requests that need the same keys. This
 cannot deadlock, because their callers hold nothing that others are waiting for. Clients that update a binding
-or quota could still starve the waiter, by passing the object's lock from one to the next without a pause. So
-the waiter also queues for the lock of each object that it needs, like any other writer, and in the lock order
-(see `Transactor`).
+or quota could still starve the waiter, because the object's lock can pass from one client to the next without
+ever being free. So the waiter also queues for the locks of the objects that it needs, like any other writer.
+It takes them in the lock order (see `Transactor`).
 
 **Bounds.** At most `workers` batches run at a time. After `timeout_seconds`, a waiter that is not in a batch
 fails with a 504. A waiter that is in a batch waits for the outcome of the transaction, which has its own
-deadline, so nothing is charged after the client has been told that the request failed. The number of waiters
-is bounded by the server's limit on mutating requests in flight.
+deadline. This way, nothing is charged after the client has been told that the request failed. The number of
+waiters is bounded by the server's limit on mutating requests in flight.
 """
 
 import asyncio

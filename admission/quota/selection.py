@@ -8,9 +8,9 @@ therefore never looks at labels. Instead, it looks at the *namespace's ledger*, 
 * its books, which attribute each day's spending to those quotas and labels (`books.py`).
 
 Every charged request updates the sum, so its transaction fails if the selection has changed. The same
-transaction charges the selected quotas. The namespace's ledger has the same role as a binding together
-with the binding's ledger. The server's guarantees hold relative to this ledger, and the cost of a request
-does not depend on the number of namespaces.
+transaction charges the selected quotas. The namespace's ledger thus does two jobs: like a binding, it lists
+quotas, and like a binding's ledger, it sums charges. The server's guarantees apply to the quotas in this
+ledger. The cost of a request does not depend on the number of namespaces.
 
 **A change of the selection** moves the whole sum from the quotas that no longer apply to the ones that now
 do, in one transaction (`write_rules/namespace_change.py`). No limit can refuse this, because the objects
@@ -38,8 +38,9 @@ removes both the entry and the old QuotaUsage.
 cannot change, and both quotas have a selector, so every change to the tree also writes `SELECTORS`.
 
 **Too many quotas** would not fit into a transaction. In that case only the first `MAX_QUOTAS` are charged,
-ordered by depth and then by age, and usage in the namespace may not increase until the others are gone. This
-order ensures that a child quota cannot displace an ancestor or any top-level quota.
+ordered by depth and then by age, and the rest are left out. Usage in the namespace may not increase as long
+as any quota is left out. The order ensures that a child quota cannot displace an ancestor or any top-level
+quota.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -169,10 +170,10 @@ class Selectors:
     `marker` identifies the snapshot. It is the record under the key `SELECTORS`, which changes whenever a
     selector does.
 
-    `quotas` maps each quota to its selector, ordered by depth in the quota tree and then by age. A child's
-    selector includes the selectors of its ancestors. `detached` lists the child quotas that couldn't be
-    placed in the tree, each with the reason. They select nothing. `billing_labels` are the keys of the
-    namespace labels that are recorded for the bill.
+    `quotas` maps each quota to its selector. The quotas are ordered by their depth in the quota tree, and
+    then by age. A child's selector includes the selectors of its ancestors. `detached` lists the child quotas
+    that couldn't be placed in the tree, each with the reason. They select nothing. `billing_labels` are the
+    keys of the namespace labels that are recorded for the bill.
     """
 
     def __init__(

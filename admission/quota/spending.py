@@ -38,9 +38,9 @@ values only change on the first write of a day.
 times time. `quotaapi verify` can check this rule at every revision.
 
 **A ledger's time never goes backwards.** A write uses the later of its replica's clock and the ledger's time,
-so no time is counted twice. A replica whose clock is far ahead looks like one that was down for a long time:
-the ledgers that it writes are charged up to its time at their current rate, and then stand still until that
-time has come.
+so no time is counted twice. Suppose that a replica's clock is far ahead. The replica then acts as if it had
+been down for a long time. When it writes a ledger, it adds the spending up to its own time, at the current
+rate. That ledger spends nothing more until the real time catches up.
 
 **Spending belongs to a quota's uid and a namespace's name.** A new quota with the same name starts at zero,
 but a new namespace with the same name does not. `spending_ledgers.py` explains where the sums are kept while
@@ -198,7 +198,9 @@ class Spending:
         return Spending(self.uid, self.since, now_millis, self.used, total, before, corrected)
 
     def _renewals_until(self, now_millis: int) -> dict[Period, int]:
-        """Returns the periods that have renewed between `at` and `now_millis`, each with the time of its latest renewal."""
+        """Returns the periods that have renewed between `at` and `now_millis`. Each comes with the time of
+        its latest renewal.
+        """
         bounds = {period: _bounds(period, now_millis // DAY) for period in Period}
         return {
             period: times[0] for period, times in bounds.items() if times and times[0] > self.at

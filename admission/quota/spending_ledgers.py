@@ -3,8 +3,8 @@
 They also preserve those sums when a QuotaUsage is removed.
 
 A Quota with a total keeps its own sums. The sums for one namespace are stored in its QuotaUsage, but that
-object is deleted when nothing is in use, and must not outlive its namespace. A team must not get a fresh
-budget that way, so the sums move between three places:
+object is deleted when nothing is in use, and must not outlive its namespace. This deletion must not give a
+team a fresh budget, so the sums move between three places:
 
     QuotaUsage          while something is in use or granted
     idle record         while there is no QuotaUsage. The next QuotaUsage takes the sums back when it is stored.
@@ -13,8 +13,8 @@ budget that way, so the sums move between three places:
 Idle records are in the watch cache, because admission and AppliedQuotas need them. Retired records are not,
 so the thousands of namespaces that a CI system leaves behind use no memory. The leader turns idle records
 into retired ones (`write_rules/idle_spending.py`). A retired record is only read from etcd to change a
-selection, to store a grant or to apply a correction. No other write can involve a quota that doesn't
-currently select the namespace.
+selection, to store a grant or to apply a correction. All other writes only involve quotas that currently
+select the namespace.
 
 A `shared` quota with a selector needs none of this. Its budget applies to its total, and its namespaces keep
 their own books.

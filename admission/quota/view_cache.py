@@ -40,7 +40,7 @@ class ViewCache:
 
         `body` is the encoded quota, and `view` is its decoded form.
 
-        The new body may only differ from the previous one in its usage.
+        Only call this if the write changes nothing but the quota's usage.
         """
         self._quotas[view.key] = (body, view)
 

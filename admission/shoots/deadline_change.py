@@ -30,9 +30,9 @@ from apis.meta.values import Object
 class DeadlineChange(ExpirationChange):
     """A change that updates a shoot's budget deadlines.
 
-    A *deadline* is the time at which the shoot is deleted because a budget is spent. The change checks each
-    quota in `quotas`, and adds `deadline` if that quota's budget is spent. It also removes existing deadlines
-    that no longer apply.
+    A *deadline* is the time at which the shoot is deleted because a budget is spent. For each quota in
+    `quotas` whose budget is spent, the change adds a deadline at the time `deadline`. It also removes
+    existing deadlines that no longer apply.
 
     A deadline applies as long as the budget is spent and the shoot is charged for the budget's metric. This
     is true even if the quota no longer covers the shoot. Otherwise, a user could escape the deadline by

@@ -1,4 +1,4 @@
-"""The base class for changes that the leader makes to the expiration of a stored shoot."""
+"""The base class for changes to a stored shoot's expiration. The leader makes these changes."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping

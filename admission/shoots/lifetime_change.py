@@ -30,10 +30,10 @@ class LifetimeChange(ExpirationChange):
     The transaction fails if the quota, its grants or the shoot's binding have changed. So the change never
     applies an outdated lifetime, or the lifetime of a quota that the binding no longer refers to.
 
-    If the shoot has no expiration yet, the shortest lifetime among all of its binding's quotas is used. This
-    matters when two quotas get a lifetime at the same time. If the longer one were applied first,
-    `was_extended` would assume that a sponsor had extended the shoot, and the shorter lifetime would never be
-    applied.
+    If the shoot has no expiration yet, the change uses the shortest lifetime of all the binding's quotas.
+    This matters when two quotas get a lifetime at the same time. Suppose that the longer lifetime were
+    applied first. `was_extended` would mistake the new expiration for a deliberate extension, and the shorter
+    lifetime would never be applied.
     """
 
     def __init__(
@@ -106,8 +106,8 @@ class LifetimeChange(ExpirationChange):
 class LifetimeApplied:
     """A change that records that a shortened lifetime has been applied to all existing shoots.
 
-    It removes `work`, the record that told the leader to do this. The record is kept if the lifetime has been
-    shortened again in the meantime.
+    It removes `work`, the record that told the leader to apply the lifetime. The record is kept if the
+    lifetime has been shortened again in the meantime.
     """
 
     goes_alone = True

@@ -136,7 +136,7 @@ def on_update(
 def on_terminating_update(
     annotations: Mapping[str, str], old_annotations: Mapping[str, str]
 ) -> ExpirationDecision:
-    """Checks the expiration in an update of a shoot that is being deleted. Nobody may postpone it."""
+    """Checks an update of a terminating shoot. Nobody may postpone such a shoot's expiration."""
     before = _parsed(EXPIRATION, old_annotations, [])
     if before is None:
         return ExpirationDecision()
@@ -159,8 +159,9 @@ def with_deadlines(
     nor remove one, but they can ask to postpone one by setting a later expiration. Returns the merged
     annotations, and the deadlines that the client is trying to postpone.
 
-    If the client has changed the expiration, it must be a valid time. A new expiration that postpones no
-    deadline becomes the shoot's regular expiration, and so remains after the budget has renewed.
+    If the client has changed the expiration, it must be a valid time. If the new expiration postpones no
+    deadline, it becomes the shoot's regular expiration. That means that it still applies after the budget has
+    renewed.
     """
     deadlines = deadlines_of(old_annotations)
     given = annotations.get(EXPIRATION)
@@ -207,7 +208,7 @@ def expiration_of(shoot: Object) -> datetime | None:
 def regular_expiration_of(shoot: Object) -> datetime | None:
     """Returns the expiration that a stored shoot would have if no budget were spent.
 
-    Returns None if that annotation is missing or invalid.
+    Returns None if the shoot has no such expiration, or if the stored time is invalid.
     """
     regular = regular_expiration(annotations_of(shoot))
     return None if regular is None else _parsed(EXPIRATION, {EXPIRATION: regular}, [])

@@ -29,8 +29,8 @@ One attempt may not be enough, because a record can refer to other records that 
 
 @valueclass
 class Reviewed:
-    """The result of reviewing a request at the etcd `revision`. `judgement` is None if the shoot's charge
-    cannot be computed.
+    """The result of reviewing a request. `revision` is the etcd revision that the review is based on.
+    `judgement` is None if the shoot's charge cannot be computed.
     """
 
     revision: int

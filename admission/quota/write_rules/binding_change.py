@@ -13,8 +13,9 @@
 The sums stay exact for these reasons:
 
 * Nothing is charged through a binding while one of its quotas is missing, has a selector, or has the same
-  scope as the other (`ChargeTargets.fault`). The last two may only become apparent when the quota is created.
-  So it is correct for a new quota to start at zero.
+  scope as another of its quotas (`ChargeTargets.fault`). The last two problems can come to light when a
+  missing quota is created. Nothing was charged while the quota was missing, so it is correct for the new
+  quota to start at zero.
 * References are counted by name, even for a missing quota. So a quota is in use from the moment it is
   created, and cannot be replaced by another with the same name while a binding refers to it.
 * The author's permission to read a quota is also checked by name. It does not depend on who creates the
@@ -70,7 +71,7 @@ def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
 
 
 def _charged_quotas(balances: Balances, keys: Sequence[str]) -> list[QuotaView]:
-    """Returns the quotas that a binding can charge, out of those in `keys`.
+    """Looks up the quotas in `keys`, and returns those that a binding can charge.
 
     Missing quotas and quotas with a selector are left out.
     """

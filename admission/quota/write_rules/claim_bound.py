@@ -20,10 +20,10 @@ from apis.meta.types.quantity import NANOS
 def too_many_claims(
     added: Usage, own: Usage, accounts: Iterable[QuotaAccount], max_claims: int
 ) -> Iterator[str]:
-    """Yields a refusal message if the namespace would have more than `max_claims` claims after adding
-    `added`.
+    """Yields a refusal message if a request would give the namespace more than `max_claims` claims.
 
-    `own` is the namespace's current usage. A `max_claims` of 0 allows any number.
+    `added` is the usage that the request adds, and `own` is the namespace's current usage. A `max_claims` of
+    0 allows any number.
     """
     count = own.get(CLAIM_COUNT, 0) // NANOS
     # A QuotaReview can add many claims at once.

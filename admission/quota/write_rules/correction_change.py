@@ -1,6 +1,7 @@
 """Checks a new Correction against the day that it corrects.
 
-It also applies the Correction to the budgets of the quotas that own that day.
+A day's *owners* are the quotas that its spending is attributed to. The Correction is also applied to their
+budgets.
 
 The day's own record never changes. The bill adds the Corrections when it is read, and attributes each one to
 the owners of its day. A single transaction writes the Correction, the budgets, and a record with the sum of

@@ -35,7 +35,7 @@ _MAX_KEYS: Final = 64
 
 
 def has_ended_days(ledger: Record, now_millis: int) -> bool:
-    """Returns whether a stored ledger contains days that have ended by the time `now_millis`."""
+    """Returns whether a stored ledger contains any completed days. `now_millis` is the current time."""
     stored = ledger.header.books
     if stored is None or not ("ended" in stored or stored["at"] // DAY < now_millis // DAY):
         return False

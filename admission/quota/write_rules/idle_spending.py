@@ -37,8 +37,8 @@ def disposal_of(idle: Record, quota: QuotaView | None, selection: Selection | No
     The record is kept while it contains days that aren't in the history yet. After that, it is deleted if its
     quota is gone, and retired (moved out of the watch cache) if the quota no longer selects the namespace.
 
-    The record's key names a quota, and `quota` is the one that currently exists under that name. `selection`
-    lists the quotas that select the record's namespace.
+    The record's key contains the name of a quota. `quota` is the quota that currently has this name.
+    `selection` lists the quotas that select the record's namespace.
     """
     books = usage_books(idle.header)
     if books is not None and not books.is_empty:

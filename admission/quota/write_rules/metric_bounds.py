@@ -3,7 +3,7 @@
 Clients choose names freely, and a record must not grow until etcd refuses it. But if namespaces share a
 ledger, any one of them could use up that ledger's maximum. So these rules apply:
 
-* Each namespace has a small maximum of its own, which is an eighth of the maximum for a shared quota.
+* Each namespace has a small maximum of its own. A shared quota's maximum is eight times as large.
 * A shared quota always accepts the names that it sets a limit for.
 * Built-in names, such as `requests.cpu`, do not count. A name that is already in the ledger is never refused.
 * A name counts once for every 128 characters.
@@ -25,9 +25,9 @@ MAX_PER_QUOTA: Final = 1024
 
 
 def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount]) -> Iterator[str]:
-    """Yields a refusal message for each ledger that would have too many metric names after adding `added`.
+    """Yields a refusal message for each ledger in which a request would leave too many metric names.
 
-    `own` is the namespace's current usage.
+    `added` is the usage that the request adds, and `own` is the namespace's current usage.
     """
     grown = (name for name, nanos in added.items() if nanos > 0 and not is_fixed_name(name))
     names = without_adjustments(dict.fromkeys(grown))

@@ -1,9 +1,9 @@
 """Enforces object counts: the `count/<plural>.<group>` limits of core ResourceQuotas, and the server's own
 maximum.
 
-The count is not stored in any ledger. So deleting an object costs nothing extra, and neither does creating
-one if no count limit applies. If a limit does apply, a *marker* record is written together with the new
-object. The batch does the following:
+The count is not stored in any ledger. So deleting an object costs nothing extra. Creating one only costs
+extra if a count limit applies. In that case, a *marker* record is written together with the new object. The
+batch does the following:
 
 1. It reads the marker.
 2. It counts the stored objects with a linearizable read.
@@ -61,8 +61,8 @@ def hard_count(quota: Object, resource: Resource) -> str | None:
     """Returns a ResourceQuota's `count/...` limit for a resource, as a quantity, or None if it has no such
     limit.
 
-    It also returns None for a ResourceQuota with scopes. A ResourceQuota can do nothing but count the objects
-    of this resource, and scopes never match such objects. kube-apiserver behaves the same way.
+    It also returns None for a ResourceQuota with scopes. Scopes never match objects that a ResourceQuota can
+    only count, such as the objects of this resource. kube-apiserver behaves the same way.
     """
     spec = quota.get("spec", {})
     if spec.get("scopes") or spec.get("scopeSelector", {}).get("matchExpressions"):

@@ -15,10 +15,10 @@ in effect. Its *users* are the objects that refer to it. The object is removed a
    not keep a quota alive: the leader ends them once no binding remains.
 
 *The finalizer only tells clients why the object still exists. The actual protection is a reference count.*
-Users are counted in a ledger, in the same transactions that add and remove them. Every write that removes the
-object, or leaves it terminating without the finalizer, only succeeds if that ledger is zero. So it does not
-matter who sends the request (a person, a garbage collector, or a leader with a stale cache), or which replica
-handles it.
+Users are counted in a ledger, in the same transactions that add and remove them. Two kinds of write only
+succeed if that ledger is zero: one that removes the object, and one that leaves it terminating without the
+finalizer. So it does not matter who sends the request (a person, a garbage collector, or a leader with a
+stale cache), or which replica handles it.
 
 A quota with a selector has no users. Its namespaces don't keep it alive, and neither does a binding that
 refers to it by mistake. The quota is only terminating until the leader has ended its grants.

@@ -42,7 +42,7 @@ class LedgerDiscrepancy:
     `quota_uid` is that quota's uid, if the quota exists and the ledger is a QuotaUsage.
 
     `drift` is true if a sum is wrong. If it is false, the status merely shows outdated limits. That happens
-    if a quota's limits change and a very large number of namespaces use the quota.
+    after a change to the limits of a quota with a very large number of namespaces.
     """
 
     kind: LedgerKind

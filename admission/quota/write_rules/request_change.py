@@ -107,8 +107,9 @@ class RequestChange(ObjectChange):
         return size > max(MAX_CHILD_GRANT_BYTES, len(codec.encode(ledger.grants)))
 
     def _recurring(self, quota: QuotaView, now: datetime) -> Iterator[str]:
-        """Yields a warning if a budget grant lasts beyond the current period, and so also raises the budget
-        of later periods.
+        """Yields a warning if a budget grant lasts beyond the current period.
+
+        Such a grant also raises the budget of later periods.
         """
         if quota.budget is None or (renewal := quota.budget.period.renewal(now)) is None:
             return

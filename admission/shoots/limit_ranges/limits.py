@@ -3,8 +3,8 @@
 A worker group's *request* for a resource is its usage at autoScalerMin machines, and its *limit* is its usage
 at autoScalerMax. All comparisons are exact. For example, a ratio is checked as `limit > request * ratio`.
 
-As with quotas, an update is only checked for what it changes, so a value that is out of bounds may stay the
-same or move closer to the bound. Old and new values are compared at the same prices.
+As with quotas, only the values that an update changes are checked. So a value that is out of bounds may stay
+the same or move closer to the bound. Old and new values are compared at the same prices.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -200,8 +200,8 @@ class ShootBounds:
     stored_prices: Mapping[str, Any] | None
 
     def violations(self, shoot: Object, old: Object | None) -> Mapping[str, LimitViolation]:
-        """Returns the limits that a create or update violates. Raises TypesNotOffered if the shoot uses an
-        unavailable type.
+        """Returns the limits that a new or updated shoot violates. Raises TypesNotOffered if the shoot uses
+        an unavailable type.
         """
         usage = requests_and_limits(shoot, self.profile, self.stored_prices)
         if old is None:

@@ -71,8 +71,9 @@ def charge(
     available.
 
     Types are normally priced according to `profile`, which is None if the CloudProfile has been deleted.
-    `stored_prices` are the prices at which an existing shoot was admitted. They let the shoot keep using a
-    type that the profile has since removed or marked as not usable. A removed type keeps its stored price.
+    `stored_prices` are the prices at which an existing shoot was admitted. The profile may since have removed
+    one of the shoot's types, or marked it as not usable. The stored prices let the shoot keep using such a
+    type. A removed type keeps its stored price.
 
     With `as_admitted`, the stored prices always take precedence over the profile.
     """
@@ -88,10 +89,10 @@ def charge(
 
 
 def has_new_prices(prices: Mapping[str, Any], stored_prices: Mapping[str, Any] | None) -> bool:
-    """Returns whether the price of any of a shoot's machine or volume types has changed since the shoot was
-    charged.
+    """Returns whether any price has changed since a shoot was charged.
 
-    `prices` are the current prices, from `ShootCharge.prices`.
+    Only the shoot's own machine and volume types are compared. `prices` are the current prices, from
+    `ShootCharge.prices`.
     """
     return any(
         stored.get(name, price) != price

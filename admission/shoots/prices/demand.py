@@ -115,7 +115,7 @@ def is_reduction(new: Object, old: Object) -> bool:
 def forbidden_machine_types(
     shoot: Object, old: Object | None, allowed: Collection[str]
 ) -> list[FieldError]:
-    """Returns an error for each worker pool whose machine type is not allowed by a quota.
+    """Returns an error for each worker pool whose machine type is not in `allowed`.
 
     `allowed` is the quota's list of machine types. Only new and enlarged pools are checked. So an existing
     pool may keep its size or shrink, even if its type has since been removed from the list.
@@ -140,9 +140,9 @@ def forbidden_machine_types(
 
 
 def grown_types(shoot: Object, old: Object | None) -> set[TypeName]:
-    """Returns the machine and volume types whose usage increases when a shoot changes from `old` to `shoot`.
+    """Returns the machine and volume types of which `shoot` uses more than before.
 
-    `old` is None for a new shoot.
+    `old` is the previous version of the shoot, or None for a new shoot.
     """
     before = ({}, {}) if old is None else _totals(demand_of(old))
     fields = zip(("machineType", "volumeType"), _totals(demand_of(shoot)), before, strict=True)

@@ -38,7 +38,8 @@ def _dns1035_label(text: str) -> list[str]:
 def _prefix(rule: _Messages) -> _Messages:
     """Adapts a validation rule to name prefixes, which may end in a dash.
 
-    Like apimachinery, the adapted rule also ignores the character before the dash.
+    If a prefix ends in a dash, the adapted rule ignores both the dash and the character before it.
+    apimachinery does the same.
     """
     return lambda text: rule(f"{text[:-2]}a" if text[1:].endswith("-") else text)
 

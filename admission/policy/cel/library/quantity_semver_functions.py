@@ -41,7 +41,8 @@ def _as_integer(nanos: QuantityValue) -> int:
 class _Semver:
     """A semantic version. Instances are ordered by semver precedence.
 
-    `prerelease` contains a pair for each prerelease identifier: whether it is non-numeric, and its value.
+    `prerelease` contains an (is non-numeric, value) pair for each prerelease identifier. For example, `rc.1`
+    gives (True, "rc") and (False, 1).
     """
 
     type_name: ClassVar = "kubernetes.Semver"

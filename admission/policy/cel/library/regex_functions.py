@@ -1,8 +1,9 @@
 """Regular expression functions. They use RE2, which has the same syntax as Go and never backtracks.
 
-The number of steps in a search is at most the length of the text in bytes times the number of instructions in
-the compiled pattern. If a pattern is a string literal, it is compiled together with the CEL expression. Any
-other pattern may come from a client, so the cost of compiling it is charged to the evaluation.
+A search takes at most `n * m` steps, where `n` is the text's length in bytes and `m` is the number of
+instructions in the compiled pattern. If a pattern is a string literal, it is compiled together with the CEL
+expression. Any other pattern may come from a client, so the cost of compiling it is charged to the
+evaluation.
 """
 
 import re
