@@ -110,8 +110,8 @@ async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> l
     """Returns as much of the bill as the user may read.
 
     Normally the list contains a single bill. If the user may not read that bill, they get partial bills
-    instead. These are the bills from `read_quota_bills`, and the bill of their own namespace. Raises
-    Forbidden if they may not read the partial bills either.
+    instead: one for their own namespace, and those that `read_quota_bills` returns. Raises Forbidden if they
+    may not read the partial bills either.
     """
     try:
         return [await read_bill(asker, query, past=past)]
@@ -152,12 +152,14 @@ async def read_topmost_quotas(
     The search goes down each quota tree. If `read` succeeds for a quota, that quota's descendants are
     skipped.
 
-    The search starts above the user's own quotas, at their parents. It also starts at any quota under which
-    the user may create children. These starting points are needed for department admins, who may read the
-    usage of their department's quota but can't list that quota.
+    A department admin may read the usage of their department's quota, but can't list that quota. To find it
+    anyway, the search has two kinds of starting points:
 
-    If `divisible` is false, the search starts only from the user's own quotas. Use that when the user has asked
-    about one namespace, because an administrator may create children under every quota in the cluster.
+    * The parents of the user's own quotas. An own quota without a parent is a starting point itself.
+    * The quotas under which the user may create children. These are only used if `divisible` is true.
+
+    Set `divisible` to false if the user has asked about one namespace. Otherwise, an administrator's search
+    would start at every quota in the cluster, because they may create children under all of them.
     """
     parents = {namespace_and_name(quota): parent_of(quota) for quota in await own_quotas(asker)}
     departments = await divisible_quotas(asker) if divisible else ()

@@ -68,8 +68,10 @@ class ChargedObject:
 
     @property
     def link(self) -> str:
-        """The web UI's address for this Shoot, or for the Shoot that contains this object. It is empty if
-        there is no such Shoot.
+        """The address of a Shoot's page in the web UI.
+
+        If this object is a Shoot, that is its own page. If the object is inside a Shoot, it is that Shoot's
+        page. Otherwise the address is empty.
         """
         cluster = self.name if self.type == CLUSTER else self.shoot
         return f"/clusters/{self.namespace}/{cluster}" if cluster else ""

@@ -40,8 +40,9 @@ def why_not_enforced(quota: RawAnyQuota) -> str:
 
 
 def unenforced(quotas: Iterable[RawAnyQuota]) -> list[tuple[str, str]]:
-    """Finds the Quotas and AppliedQuotas that might not be enforced, and returns the `namespace/name` and the
-    reason for each.
+    """Returns a (`namespace/name`, reason) pair for each quota that might not be enforced.
+
+    `quotas` may contain both Quotas and AppliedQuotas.
     """
     found = (
         (quota_name_of(quota) if "quotaRef" in quota["spec"] else full_name(quota), why)

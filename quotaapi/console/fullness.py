@@ -118,9 +118,10 @@ def in_use(in_namespaces: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
 
 
 def _rank(limit: AppliedLimit) -> tuple[str, bool, int, int, int]:
-    """Returns a sort key that puts the namespace with the highest usage last.
+    """Returns a sort key for choosing which namespace to show. The namespace that sorts last is shown.
 
-    If the usage is equal, the namespace with the lowest limit comes last. The last namespace is the one that
-    is shown. So an unused quota shows its base limit, even if a grant has raised the limit in some namespace.
+    That is the namespace with the highest usage. In a tie, it is the one with the lowest limit. For example,
+    if a quota is unused, all namespaces tie. The quota's base limit is then shown, rather than a limit that a
+    grant has raised.
     """
     return limit.metric, limit.level == "over", limit.percent, limit.used_nanos, -limit.limit.nanos

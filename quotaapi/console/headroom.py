@@ -28,12 +28,13 @@ from quotaapi.console.names import quota_name_of
 
 @dataclass(frozen=True, slots=True)
 class Headroom:
-    """The quota that remains for a namespace's objects if they use one of the `bindings`.
+    """The remaining quota of a namespace, for objects that use one of the `bindings`.
 
-    If `bindings` is empty, it describes objects that use no binding. `quotas` are the AppliedQuotas that
-    apply, and `limits` contains the tightest limit for each metric. If `closed` is true, nothing can be
-    created with these bindings. Either they are being deleted, or they refer to a quota that doesn't exist
-    yet.
+    * `bindings` is empty if this is the remaining quota for objects without a binding.
+    * `quotas` are the AppliedQuotas that apply to those objects.
+    * `limits` contains the tightest limit for each metric.
+    * `closed` is true if nothing can be created with these bindings. That happens if they are being deleted,
+      or if they refer to a quota that doesn't exist yet.
     """
 
     bindings: Sequence[str]
@@ -43,8 +44,9 @@ class Headroom:
 
     @property
     def lifetime(self) -> tuple[int, str] | None:
-        """The maximum lifetime of a cluster in days and the name of the quota that sets it, or None if there
-        is no maximum.
+        """The maximum lifetime of a cluster as (days, quota name), or None if there is no maximum.
+
+        The named quota is the one that sets the maximum.
         """
         lifetimes = (
             (days, quota_name_of(quota))

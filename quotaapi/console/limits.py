@@ -317,8 +317,9 @@ def tightest_budgets(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
     The most restrictive budget is the one that runs out first. If none runs out before it renews, it is the
     one with the smallest remaining amount.
 
-    The percentage used would be misleading. A department may have used a higher percentage of its large
-    budget, while a team's own small budget is the one that stops the team.
+    Comparing the percentages spent would be misleading. For example, a department may have spent a higher
+    percentage of its large budget than a team has of its small one. The team's budget can still be the one
+    that stops the team.
     """
 
     def tightness(budget: AppliedBudget) -> tuple[datetime, int]:

@@ -33,11 +33,13 @@ LARGEST: Final = 200
 
 @dataclass(frozen=True, slots=True)
 class ObjectQuery:
-    """A query for the Shoots or claims that match `terms`, which use the field selector syntax of a
-    UsageReport.
+    """A query for Shoots or claims.
 
-    At most `limit` objects are read, and 0 means no limit. `watched` is false for objects that change too
-    often to watch. `noun` describes the objects in messages.
+    * `terms` are the conditions that an object must match. They use the syntax of a UsageReport's field
+      selector.
+    * `limit` is the maximum number of objects to read, or 0 for no limit.
+    * `watched` is false if the objects change so often that they shouldn't be watched.
+    * `noun` is the word for these objects in messages.
     """
 
     noun: str

@@ -14,8 +14,7 @@ from apis.meta.types.times import parse_rfc3339
 
 @dataclass(frozen=True, slots=True)
 class TeamLimit:
-    """A limit that covers exactly one team. All of the team's usage counts against it, and nobody else's
-    does.
+    """A limit that applies to exactly one team. It covers all of that team's usage, and no other team's.
 
     `state` is the state that the API reports, such as NearLimit.
     """

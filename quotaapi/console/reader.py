@@ -88,7 +88,8 @@ async def has_profiles(asker: Asker) -> bool:
 async def own_quotas(asker: Asker, namespace: str = "") -> list[RawQuota]:
     """Returns the Quotas in `namespace`, or an empty list if the user may not list them.
 
-    By default, it lists all namespaces if `asker.everywhere` is set, and the user's home namespace otherwise.
+    If no namespace is given, the user's home namespace is used. If `asker.everywhere` is set, the default is
+    all namespaces instead.
     """
     if not (namespace or asker.everywhere or asker.home):
         return []
@@ -125,8 +126,10 @@ async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -
 
 
 async def quota_in_report(asker: Asker, quota: QuotaKey) -> RawQuota | None:
-    """Reads a Quota from its UsageReport, for a user who may only read the report. Returns None if they may
-    not read that either.
+    """Returns the copy of a Quota that is included in its UsageReport.
+
+    This is for users who may read the report, but not the Quota itself. Returns None if the user may not read
+    the report either.
     """
     found = await reports(asker, [quota], include=OWN_QUOTA)
     return next((report[OWN_QUOTA] for report in found), None)
@@ -291,8 +294,8 @@ async def listed_bindings(asker: Asker, namespace: str = "") -> list[Object]:
 async def bindings(asker: Asker, namespace: str = "") -> list[Object]:
     """Returns the bindings that the user may see.
 
-    A user who may not list bindings still sees the ones that refer to the user's own quotas, because usage
-    reports include them.
+    If the user may not list bindings, they are taken from the usage reports of the user's own quotas. The
+    result then contains only the bindings that refer to those quotas.
     """
     if (listed := await if_allowed(listed_bindings(asker, namespace))) is not None:
         return listed

@@ -57,10 +57,11 @@ class Listing:
 class ListRead:
     """A request to list objects. A `limit` of 0 reads all of them.
 
-    The web UI's live updates normally watch the list. If `watched` is false, they refresh it periodically
-    instead. A resource that the server computes on demand can't be watched. For such a resource, set
-    `follows` to another resource, which is then watched instead. That other resource must change whenever
-    this list does.
+    To keep a page up to date, the web UI normally watches the list. Two fields change that:
+
+    * If `watched` is false, the list is refreshed periodically instead.
+    * If `follows` names another resource, that resource is watched instead. It must change whenever this list
+      does. Use this for resources that the server computes on demand, because they can't be watched.
     """
 
     visitor: Caller

@@ -110,8 +110,9 @@ async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) ->
 
 
 async def read_refusals_of_own_quotas(asker: Asker, query: RefusalQuery) -> list[Refusal]:
-    """Returns the refusals caused by the user's own quotas, newest first. Quotas that they may not read are
-    left out.
+    """Returns the refusals that the user's own quotas have caused, newest first.
+
+    A quota is skipped if the user may not read its refusals.
     """
     return _newest_first(await _answers_of_own_quotas(asker, query, {}))
 

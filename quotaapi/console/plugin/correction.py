@@ -59,8 +59,10 @@ async def create_and_show(
 
 
 def _row(metric: str, change: int, before: Bill, after: Bill | None) -> Row:
-    """Returns the table row for a correction's effect on one metric. After a dry run, `after` is None and the
-    result is predicted.
+    """Returns a table row that shows how a correction changes one metric.
+
+    `before` and `after` are the bills before and after the correction. For a dry run, `after` is None, and
+    the new amount is calculated by adding `change` to the old one.
     """
     unit = before.units.get(metric) or PlainUnit.of(metric, currency=before.currency)
     old = _total(before, metric)

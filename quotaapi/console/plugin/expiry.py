@@ -57,9 +57,9 @@ class Ending:
 async def read_endings(session: Session, only: Choice, before: datetime) -> list[Ending]:
     """Reads the clusters, claims and grants that expire before a given time.
 
-    By default, it covers the objects in the session's namespace, and the objects that count against any Quota
-    stored in that namespace. If `only` is set, it covers just the objects that count against the selected
-    quotas.
+    By default, it reads the objects in the session's namespace. If that namespace contains Quotas, it also
+    reads the objects that count against them. If `only` is set, it reads just the objects that count against
+    the selected quotas.
     """
     quotas = await chosen_quotas(session, only)
     here = None if only else await charged_here(session)

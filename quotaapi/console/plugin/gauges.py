@@ -25,8 +25,9 @@ _COLORS: Final = {"ok": "green", "near": "yellow"}
 
 @dataclass(frozen=True, slots=True)
 class Gauge:
-    """A line of output with a usage bar. `level` determines its color, and `rest` is the text at its end,
-    such as `3 left`.
+    """A line of output that contains a usage bar.
+
+    `level` determines the bar's color. `rest` is the text at the end of the line, such as `3 left`.
     """
 
     name: str

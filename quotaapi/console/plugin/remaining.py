@@ -84,7 +84,10 @@ def print_remaining(
 
 
 def _hidden_quotas(answers: Sequence[Headroom], applied: Sequence[RawAppliedQuota]) -> list[str]:
-    """Returns a sentence about the quotas whose limits are not shown, if there are any."""
+    """Returns a hint that names the quotas that were left out of the output because their limits are looser.
+
+    The result is a list with one sentence, or an empty list if no quota was left out.
+    """
     shown = {limit.quota_name for answer in answers for limit in answer.limits}
     names = ", ".join(sorted({limit.quota_name for limit in applied_limits(applied)} - shown))
     return [f"Use -o wide to also see the looser limits of {names}."] if names else []

@@ -147,7 +147,11 @@ def default_quota(terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> Qu
 
 
 def _tightest(terms: Terms, quotas: Sequence[RawAppliedQuota]) -> set[QuotaKey]:
-    """Returns the quotas that have the least headroom for at least one of the requested limits and budgets."""
+    """Returns the quotas that are the tightest for the request.
+
+    For each requested limit or budget, it finds the quota with the least headroom. The result contains all of
+    these quotas, including any that are tied.
+    """
     headroom = defaultdict[tuple[str, str], dict[QuotaKey, int]](dict)
     for limit in applied_limits(quotas):
         if limit.metric in terms.metrics:
@@ -251,8 +255,9 @@ async def deny(session: Session, name: str, *, uid: str, message: str) -> RawQuo
 
 
 async def _find(session: Session, name: str, quota: QuotaKey | None) -> Object | None:
-    """Looks up a QuotaRequest by name, either directly or, if `quota` is given, in that quota's usage report.
-    Raises KubeError.
+    """Looks up a QuotaRequest by name. Raises KubeError.
+
+    If `quota` is given, the request is taken from that quota's usage report. Otherwise it is read directly.
     """
     if quota is not None:
         asked = {"include": "requests", "project": session.namespace}

@@ -82,8 +82,9 @@ class Session:
     async def decide(
         self, name: str, decision: Object, shown: Sequence[str] = ()
     ) -> RawQuotaRequest:
-        """Stores a decision on a QuotaRequest, and prints the server's warnings, except for the ones already
-        `shown`.
+        """Approves or denies a QuotaRequest, and prints the server's warnings.
+
+        Warnings in `shown` aren't printed again.
         """
         response = await self.call("PUT", self._approval(name), decision)
         for warning in response.warnings:

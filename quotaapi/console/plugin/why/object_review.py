@@ -158,8 +158,8 @@ class _Review:
     async def _new_usage(self, new: Template, old: Template | None) -> tuple[Counter[str], bool]:
         """Computes how much the usage would grow if the template `new` replaced the template `old`.
 
-        Returns the increase and a flag. The flag is false if some metrics, such as `cost`, couldn't be
-        checked for all replicas.
+        Returns the increase, and whether that increase is complete. It is incomplete if some metrics, such as
+        `cost`, couldn't be checked for all replicas.
         """
         old_count = old.count if old else 0
         is_changed = old is not None and old.obj != new.obj
@@ -183,8 +183,9 @@ class _Review:
         refused.
 
         Set `only_replaces` if the new objects take the place of existing ones, without adding replicas. The
-        dry run counts the new object on top of the old one, so it could exceed a limit needlessly. For that
-        reason, if `only_replaces` is set, this raises only if a budget refuses the object.
+        dry run counts the new object on top of the old one, so it may exceed a limit that the real change
+        wouldn't exceed. With `only_replaces`, the error is therefore only raised if a budget refuses the
+        object.
         """
         try:
             return await self._price(template)

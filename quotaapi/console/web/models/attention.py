@@ -81,9 +81,10 @@ class Rank(IntEnum):
 class Item:
     """An issue that needs the user's attention.
 
-    `time` is an optional RFC 3339 timestamp to show after the `text`. `link` leads to the subject's detail
-    page. Only administrators can open the detail page of a quota or a Meter. `remedy` is the text and the
-    address of a link that solves the problem.
+    * `time` is an optional RFC 3339 timestamp, which is shown after `text`.
+    * `link` is the address of the subject's detail page. Only administrators can open the detail page of a
+      quota or a Meter.
+    * `remedy` is an optional link to a page where the problem can be solved, as (text, address).
     """
 
     topic: Topic
@@ -169,8 +170,8 @@ def missing_totals(
 ) -> Iterator[Item]:
     """Yields an item for each binding that bypasses the overall limit of its cloud account.
 
-    The overall limit is a quota with `scope: secret`. A binding is reported if it lacks such a quota,
-    although other bindings for the same account have one. Only the quotas in `quotas` are considered.
+    The overall limit is a quota with `scope: secret`. A binding is reported if it doesn't refer to such a
+    quota, but other bindings for the same account do. Only the quotas in `quotas` are considered.
     """
     known = set(map(full_name, quotas))
     totals = {full_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SECRET}

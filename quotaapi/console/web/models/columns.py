@@ -122,12 +122,13 @@ def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
 
 
 def largest_by(query: Mapping[str, str], key: str) -> str:
-    """Returns the metric by which the server picks the largest objects, if there are too many to read them
-    all.
+    """Chooses the metric that decides which objects are read if there are too many to read them all.
 
-    `key` identifies the table. If the user has sorted that table by a metric, that metric is returned. The
-    default is `gpu`, because few objects have GPUs. Picking by another metric could miss all of those
-    objects, and the table would lose its GPU column.
+    The server returns the objects that use the most of this metric. `key` identifies the table. If the user
+    has sorted that table by a metric, that metric is chosen.
+
+    The default is `gpu`, because few objects have GPUs. With another metric, the server might return none of
+    those objects, and the table would lose its GPU column.
     """
     column = query.get(f"{key}-sort", "").removeprefix("-")
     return canonical_metric(column.removeprefix(_PENDING)) or _GPUS.key
@@ -205,7 +206,7 @@ def main_metrics(metrics: Collection[str], restricted: Collection[str]) -> list[
 
 
 def _own_metrics(amounts: Iterable[str]) -> list[str]:
-    """Returns the metric names, excluding metrics such as `pods` that only count the object itself."""
+    """Returns the names of the metrics in `amounts`. Object counts, such as `pods`, are left out."""
     return [
         metric for metric in amounts if metric not in _COUNTS and not metric.startswith("count/")
     ]

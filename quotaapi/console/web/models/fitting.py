@@ -93,7 +93,10 @@ def needs_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> list[
 
 
 def headroom_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> Headroom:
-    """Returns a Headroom that contains only the AppliedQuotas that the reviewed cluster would count against."""
+    """Returns a Headroom for the cluster in a QuotaReview.
+
+    The Headroom contains only the AppliedQuotas that this cluster would count against.
+    """
     charged = {(quota["namespace"], quota["name"]) for quota in review.get("quotas", ())}
     return Headroom((), [quota for quota in applied if quota_of(quota) in charged], ())
 

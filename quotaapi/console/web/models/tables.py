@@ -199,8 +199,8 @@ def _sorted(rows: Sequence[T], column: TableColumn[T], *, descending: bool) -> l
 def budget_cell(use: BudgetUse, period: Period, level: str) -> Cell:
     """Returns a cell that shows how much of a budget is spent.
 
-    The column's heading assumes a monthly budget for cost. For any other kind of budget, the cell has a note
-    that describes it.
+    Most budgets limit the cost per month, and the column's heading is written for those. If this budget has
+    another metric or period, the cell says so in a note.
     """
     notes = [] if use.unit.is_money else [metric_noun(use.name, before=use.unit.name_over_time)]
     if notes or period is not Period.MONTH:

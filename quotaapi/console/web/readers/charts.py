@@ -104,9 +104,10 @@ async def of_namespace(
 ) -> HistoryPanel | None:
     """Returns the usage history of a namespace.
 
-    Returns None if the user may not read it, or if the namespace has neither quotas nor history. A quota
-    owner doesn't need permissions in the namespace. An owner who has none sees only the spending that counts
-    against one of their quotas.
+    Returns None if the user may not read it, or if the namespace has neither quotas nor history.
+
+    A quota's owner can see the history even without permissions in the namespace. In that case, the history
+    only includes the spending that counts against one of the owner's quotas.
     """
     bills = await consumers.this_month(visit, namespace)
     bills = [bill for bill in bills if not bill.quota or bill.rows or bill.in_use] or bills[:1]
@@ -220,7 +221,10 @@ def _covering(bill: Bill, applied: Sequence[RawAppliedQuota]) -> list[RawApplied
 
 
 def _lowest_levels(metric: str, applied: Sequence[RawAppliedQuota]) -> list[ChartLine]:
-    """Returns the horizontal chart lines for whichever AppliedQuota restricts a metric the most."""
+    """Returns the horizontal lines for a metric's chart.
+
+    Several AppliedQuotas may restrict the metric. Only the lines of the strictest one are returned.
+    """
     choices = []
     for quota in applied:
         spec = quota["spec"]

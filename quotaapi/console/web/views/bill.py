@@ -172,8 +172,9 @@ def _amount_column(bill: Bill, metric: str, among: Sequence[str]) -> TableColumn
 
 
 async def _chart(visit: Visit, bill: Bill, query: BillQuery, metric: str) -> Chart | None:
-    """Returns a chart of the daily spending, stacked by the table's groups. A bill by quota has no chart,
-    because quotas overlap.
+    """Returns a stacked chart of the daily spending, with one series for each group in the table.
+
+    Returns None if the bill is grouped by quota, because quotas overlap.
     """
     days = DayRange(bill.period.first, min(bill.period.last, bill.today))
     count = (days.last - days.first).days + 1

@@ -44,17 +44,19 @@ class OwnedAccounts:
 
     @property
     def spare_total(self) -> RawQuota | None:
-        """The only quota with `scope: secret` that no binding refers to yet.
+        """The quota with `scope: secret` that is presumably meant for the next account.
 
-        It is presumably meant for the next account. The result is None if there is no such quota, or if there
-        are several.
+        A quota qualifies if no binding refers to it yet. The result is None unless exactly one quota
+        qualifies.
         """
         unused = set(self.totals).difference(*map(self.totals_in, self.bindings))
         return self.totals[unused.pop()] if len(unused) == 1 else None
 
     def total_of(self, secret: str) -> RawQuota | None:
-        """Returns the quota with `scope: secret` that most of the account's bindings refer to, or None if
-        there is none.
+        """Returns the quota that limits an account's total usage, or None if there is none.
+
+        This is a quota with `scope: secret`. If the account's bindings refer to several such quotas, the most
+        common one is returned.
         """
         own = (binding for binding in self.bindings if secret_of(binding)[1] == secret)
         named = Counter(name for binding in own for name in self.totals_in(binding))

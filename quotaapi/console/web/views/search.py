@@ -65,7 +65,10 @@ async def results(visit: Visit) -> Screen:
 
 
 async def _namespaces(visit: Visit) -> list[str]:
-    """Returns the namespaces that use something, that a quota selects, or that have a binding."""
+    """Returns the names of the namespaces to search.
+
+    A namespace is included if it has any usage, is selected by a quota, or contains a binding.
+    """
     bills = await if_allowed(read_bills(visit, BillQuery(PRESENT))) or ()
     in_use = (row.name for bill in bills for row in bill.in_use)
     return sorted({*in_use, *map(own_namespace, await reader.bindings(visit))})

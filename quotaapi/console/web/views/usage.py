@@ -191,9 +191,9 @@ def _table(
 
 
 async def _endable_accounts(visit: Visit, bindings: Sequence[Object]) -> list[str]:
-    """Returns the cloud accounts for which the user may end the namespace's access.
+    """Returns the cloud accounts from which the user may disconnect this namespace.
 
-    To end the access, the user must be allowed to delete the namespace's bindings to that account.
+    That requires permission to delete the namespace's bindings to the account.
     """
     allowed: dict[str, bool] = {}
     for binding in bindings:
