@@ -35,10 +35,10 @@ class CoalescedReads(Generic[Answer]):
         self._in_flight = asyncio.Lock()
 
     async def read(self, keys: Collection[str] = ()) -> Answer:
-        """Reads `keys`, and returns the response, which may also cover other readers' keys. Raises
-        Unavailable.
+        """Reads `keys`, and returns the response. Raises Unavailable.
 
-        If the reader that sent a shared request is cancelled, another reader sends it again.
+        The response may also cover other readers' keys. One reader sends the shared request. If that reader
+        is cancelled, another reader sends the request again.
         """
         request = self._next
         request.keys.update(keys)

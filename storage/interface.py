@@ -40,13 +40,14 @@ Predicate = Callable[[Facts], bool]
 
 @dataclass(frozen=True, slots=True, eq=False)
 class HiddenIndex:
-    """Defines an index of the hidden records under `prefix`. Pass it to `Reader.by_hidden_index`.
+    """Defines an index for the hidden records whose keys start with `prefix`. Pass it to
+    `Reader.by_hidden_index`.
 
     Hidden records are internal records, such as ledgers, that API clients never see. Declare each index as a
     constant.
 
-    `values` returns the index values under which a record can be found. Those values depend on only one part
-    of the record, and `source` returns that part. `values` is called again only if that part changes.
+    `values` and `source` are functions. `values` returns a record's index values. These depend on only one
+    part of the record, and `source` returns that part. `values` is called again only if that part changes.
     `source` must be cheap, because hidden records can change thousands of times per second. Neither function
     may raise an exception.
     """

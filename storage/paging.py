@@ -8,9 +8,9 @@ records in the previous page.
 extended to the end of a long range, reading that range would take quadratic time, so requests use a closer
 end key where possible. Keys are paths, and when all keys in a page share a prefix, more keys with that prefix
 usually follow. The reader finishes that prefix before it returns to the wider range, much like a walk through
-a directory tree. Each such prefix is a *branch* of the range. etcd counts a wide range about twice per
-branch, instead of once per page. A range has at most one branch for each character that can follow its own
-prefix.
+a directory tree. Each such prefix is a *branch* of the range. As a result, etcd counts the keys of the wide
+range about twice per branch, instead of once per page. The number of branches is limited: there is at most
+one for each character that can follow the range's prefix.
 """
 
 from collections.abc import AsyncIterator, Sequence

@@ -8,9 +8,10 @@ a restore:
 2. *An older revision.* A linearizable read returns a revision below one that was seen earlier. This sign is
    short-lived. If other replicas keep writing, etcd soon passes every revision that this process has seen.
 3. *A different write ID* for the same key and revision. Each stored value contains a write ID, which includes
-   the random ID of the etcd transaction (Txn) that stored it. If two histories agree on one write, they also
-   agree on everything before it, so checking one recent write is enough. Each Txn checks the most recently
-   written key that it guards. A watch that resumes checks the last write that the cache received.
+   the random ID of the etcd transaction (Txn) that stored it. If etcd still has a write that this process has
+   seen, all earlier writes are intact too. So checking one recent write is enough. Each Txn checks one of its
+   guarded keys, namely the one that was written most recently. A watch that resumes checks the last write
+   that the cache received.
 
 In each case, the watch cache has to be reloaded. The checks for watches raise Expired, which makes the
 reflector reload it. The checks for reads and commits call `RestoreDetector.on_restore`.

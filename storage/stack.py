@@ -20,7 +20,8 @@ class CacheLimits:
     """The size limits of the watch cache.
 
     `window_events` is the number of recent events to keep per resource, and `queue_events` is the number to
-    queue per watch. `uncached_writes` is the number of writes to remember until the cache receives them.
+    queue per watch. `uncached_writes` limits the number of remembered writes. A write is remembered until the
+    cache receives it.
     """
 
     window_events: int = WINDOW_EVENTS

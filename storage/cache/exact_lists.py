@@ -77,10 +77,10 @@ class ExactLists:
 def values_before(
     events: Iterable[Event], prefix: str, version: int
 ) -> Mapping[str, Record | None]:
-    """Returns the values that are needed to undo the writes after `version`.
+    """Returns the previous value of each key that was written after `version`, but in the same etcd revision.
 
-    Only writes under `prefix` count, and only if they are in the same etcd revision as `version`. The result
-    maps each written key to its previous value, or to None if the key didn't exist.
+    Only keys under `prefix` are included. The value is None if the key didn't exist. Pass the result to
+    `undo`.
     """
     revision = revision_of(version)
     return {

@@ -2,8 +2,8 @@
 
 A watcher joins at a certain version. The cache keeps a *window* of recent events, and the ones after that
 version become the watcher's backlog. New events go into the watcher's queue. No event is missed or repeated
-between the two. That is because joining is synchronous, and so is adding new events to the window and to the
-queues (see `storage.cache.reflector`).
+between the backlog and the queue. That is because two steps never overlap, since both are synchronous. One is
+joining. The other is adding new events to the window and the queues (see `storage.cache.reflector`).
 
 An event is offered to the watchers of its resource and to the watchers of its namespace. This takes two
 lookups, no matter how many other watchers there are. Selectors are applied before the event is queued, so a
@@ -12,8 +12,9 @@ queue contains only events that its watcher will receive.
 A queue that reaches its size limit accepts no more events. `next` returns the queued events and then raises
 QueueFull. The watch can get the remaining events from the window or from etcd's history.
 
-A full queue costs just a few kilobytes, because it only references events that are also in the window. To
-keep it that way, a queue is emptied and treated as full as soon as the window drops one of its events.
+A full queue costs just a few kilobytes, because it only references events that are also in the window. That
+would no longer be true if the window dropped a queued event. In that case, the queue is emptied at once and
+treated as full.
 """
 
 import asyncio
@@ -108,10 +109,9 @@ class CacheWatcher:
         self._wake()
 
     def release(self, floor: int) -> None:
-        """Ends the watcher with QueueFull if it has an undelivered event that the cache has dropped.
+        """Ends the watcher with QueueFull if it hasn't delivered all its events up to the version `floor`.
 
-        Otherwise a slow watcher would keep such events in memory. The cache still has every event after the
-        version `floor`.
+        The cache has dropped those events, and a slow watcher must not keep them in memory.
         """
         waiting = self._backlog or self._queue
         if waiting and waiting[0].resource_version <= floor:

@@ -23,8 +23,8 @@ class ReadTimeouts:
     """The timeouts for reads that have to wait for the watch cache.
 
     `catch_up_seconds` is how long a read waits for the cache to reach etcd's current revision.
-    `future_seconds` is how long it waits for a version that etcd itself hasn't reached yet, or for the
-    initial load of the cache.
+    `future_seconds` is how long a read waits for a version that etcd itself hasn't reached yet. It also
+    limits the wait for the initial load of the cache.
     """
 
     catch_up_seconds: float = 0.1

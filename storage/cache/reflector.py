@@ -73,7 +73,7 @@ class ReflectorSettings:
 
 
 class Reflector:
-    """Updates `cache` and `fanout` with the changes in etcd, for as long as `run` is running."""
+    """Follows the changes in etcd, and passes them to `cache` and `fanout`. It only works while `run` is running."""
 
     def __init__(
         self,
@@ -90,8 +90,8 @@ class Reflector:
 
         `jitter` must return a number in [0, 1). `on_applied` is called after every revision.
 
-        `on_reloaded` is called just before the cache's contents are replaced. It should discard anything that
-        is known about earlier revisions, because etcd may have been restored since then.
+        `on_reloaded` is called just before the cache's contents are replaced. The callback should discard any
+        remembered data from earlier revisions, because etcd may have been restored since then.
         """
         self._backend = backend
         self._cache = cache

@@ -13,10 +13,11 @@ resume from as far back as etcd's compaction allows.
 the previous value of each changed key, because selectors are evaluated on both the old and the new value. It
 also includes hidden keys, because the position of a delete is its index among all events of its revision.
 
-etcd silently omits a previous value that has been compacted. As long as the client's version V hasn't been
-compacted, this can't affect an event that the client needs: the event is later than V, so its previous value
-existed at V or later. (If V is in the middle of a revision, the revision before it is needed too.) A missing
-value therefore means that V has been compacted in the meantime, and the watch ends with Expired.
+etcd silently omits a previous value that has been compacted. Suppose that the client resumes at the version
+V. Every event that it needs is later than V, so the event's previous value existed at V or later. That value
+is available as long as V hasn't been compacted. (If V is in the middle of a revision, the revision before it
+is needed too.) A missing value therefore means that V has been compacted in the meantime, and the watch ends
+with Expired.
 
 *Segments.* Events are read in segments of consecutive revisions. A segment exceeds SEGMENT_EVENTS or
 SEGMENT_BYTES by at most one revision. A client's watch doesn't keep a segment. It takes some events, and then
@@ -26,9 +27,9 @@ dropped once none has been used for CACHE_SECONDS.
 
 *Sharing.* After a server starts, all of its clients resume at once, from similar versions. Only one segment
 is read at a time, so a watch may have to wait for its turn. It then checks whether the new segment already
-contains its events. Where possible, segments start at multiples of ALIGNED_REVISIONS and end where the next
-cached segment starts, so watches at slightly different versions use the same segments. As a result, the
-history is read only once for any number of watches, and they share its events.
+contains its events. Where possible, a segment starts at a multiple of ALIGNED_REVISIONS, and ends where the
+next cached segment starts. This way, watches at slightly different versions use the same segments. As a
+result, the history is read only once for any number of watches, and they share its events.
 
 *Restores.* A reload of the watch cache means that etcd may have been restored, or that events may be missing.
 All segments are then dropped, and the watches that were using them end with Expired. A watch also ends with
@@ -93,9 +94,10 @@ class Segment:
 
 
 def start_of(version: int) -> int:
-    """Returns the etcd revision after which a watch has to read the history, in order to resume at `version`.
+    """Returns the last etcd revision that is complete at `version`.
 
-    If `version` marks the end of a revision, the result is that revision. Otherwise it is the previous one.
+    A watch that resumes at `version` has to read the history after that revision. If `version` marks the end
+    of a revision, the result is that revision. Otherwise it is the previous one.
     """
     revision = revision_of(version)
     return revision if position_of(version) == LAST_POSITION else max(revision - 1, 0)

@@ -168,7 +168,7 @@ class CacheSubscription:
                 return segment.later(self._reached), list_version(segment.until)
 
     async def _selected(self, found: Sequence[Event], end: int) -> Sequence[Event]:
-        """Returns the events in `found` that this watch should receive. Also advances `progress`.
+        """Filters `found`, and returns the events that this watch should receive. Also advances `progress`.
 
         It stops early if it reaches the limits for one call to `next`. `found` must contain all events up to
         the version `end`.

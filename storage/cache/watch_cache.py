@@ -2,9 +2,9 @@
 clock.
 
 The reflector feeds it whole revisions in order: first a list at one revision (`load`), and then the events of
-each later revision (`apply`). After each call, the cache contains the state at `revision`, and each
-resource's `Window` contains every event after a version called its *floor*. A watch that resumes at any
-version between the floor and `revision` therefore misses nothing.
+each later revision (`apply`). After each call, the cache contains the state at `revision`. Each resource also
+has a `Window`, which contains every event after a certain version. That version is called the window's
+*floor*. A watch that resumes at any version between the floor and `revision` therefore misses nothing.
 
 Objects of registered resources can be listed, indexed and watched. All other keys are *hidden*. Examples are
 ledgers, the server's own keys, and resources that only another release of the server knows. They are cached

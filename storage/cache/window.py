@@ -41,10 +41,10 @@ def event_bytes(event: Event) -> int:
 class Window:
     """The recent events of one resource, in version order.
 
-    The window keeps the latest `size` events or slightly more, unless `shrink` is called to save memory. It
-    contains every event after the version `floor`. Initially, `floor` is the version at which the cache was
-    loaded, and later it is the version of the newest dropped event. `bytes` is the estimated memory use of
-    the events.
+    The window normally keeps the latest `size` events, or slightly more. It keeps fewer if `shrink` is called
+    to save memory. It contains every event after the version `floor`. Initially, `floor` is the version at
+    which the cache was loaded, and later it is the version of the newest dropped event. `bytes` is the
+    estimated memory use of the events.
     """
 
     __slots__ = ("_event_bytes", "_events", "_size", "_slack", "_versions", "bytes", "floor")

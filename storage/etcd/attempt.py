@@ -34,8 +34,9 @@ _LONGEST_PAUSE_SECONDS = 1.0
 class Epoch:
     """A fencing key, which lets a commit queue invalidate all the etcd Txns that it has sent so far.
 
-    Every Txn from the queue requires this key to be unchanged. Writing the key begins a new *epoch*. From
-    then on, no earlier Txn can be applied, even if its request is still somewhere in the network.
+    Every Txn from the queue has a compare that requires this key to be unchanged. Writing the key begins a
+    new *epoch*. From then on, no earlier Txn can be applied, even if its request is still somewhere in the
+    network.
 
     The key doesn't exist until it is first written. It is never deleted, because Txns that expected it to be
     absent would then become valid again. This costs about 150 bytes for each queue that has ever written.
@@ -243,8 +244,8 @@ class Attempt:
         send again.
 
         * If it was applied, its transactions succeed, and the result is empty.
-        * If it wasn't, the result is all of its transactions. If `if_not_applied` is given, its result is
-          returned instead.
+        * If it wasn't, all of its transactions are returned. The caller can override this by passing the
+          function `if_not_applied`, which then computes the result.
         * If the outcome can't be determined, the transactions fail with OutcomeUnknown, and the result is
           empty.
         """
@@ -311,10 +312,10 @@ class Attempt:
         The error doesn't prove that the Txn failed. etcd also returns it for the write that filled the
         database, and that write is applied.
 
-        The error may be the response to one of two requests. Usually it is the response to the Txn itself. If
-        that response was lost, the error comes from the later request that bumps the epoch, and `outstanding`
-        is true. An outstanding Txn could still be applied later, so its outcome is unknown unless the stored
-        values show that it was applied.
+        Usually the error is the response to the Txn itself. But if that response was lost, the server has
+        tried to bump the epoch, and the error is the response to that request. `outstanding` is then true,
+        which means that the Txn could still be applied later. In that case, the outcome is unknown unless the
+        stored values show that the Txn was applied.
         """
         self._store.space_alarm.raised()
         try:

@@ -5,13 +5,12 @@ access. A loopback port would be open to every user on the machine, and mutual T
 transaction.
 
 Two files in that directory are locked with flock(2). The server locks `lock`, which keeps a second server
-out. etcd itself locks `etcd.pid`, so the process ID in that file is valid for exactly as long as the file is
-locked.
+out. etcd itself locks `etcd.pid`. The process ID in that file is valid if and only if the file is locked.
 
-On Linux, the kernel kills etcd when the server dies. etcd's standard input is a pipe, the *lifeline*, which
-only the server has open for writing. Nothing is ever written to it, so it only becomes readable when the
-server closes it or exits. With O_ASYNC, the kernel sends the reader a signal at that moment, and F_SETSIG
-makes that signal SIGKILL (see fcntl(2)).
+On Linux, the kernel kills etcd when the server dies. For this purpose, etcd's standard input is a pipe,
+called the *lifeline*. Only the server has the pipe open for writing, and it never writes anything. So the
+pipe only becomes readable when the server closes it or exits. With O_ASYNC, the kernel sends etcd a signal at
+that moment, and F_SETSIG makes that signal SIGKILL (see fcntl(2)).
 
 Other systems lack F_SETSIG, so etcd keeps running if the server is killed. The next server to use the
 directory then stops it.

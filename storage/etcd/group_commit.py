@@ -9,9 +9,10 @@ response arrives, they are sent together as one *group*. A lone transaction is s
 grow with the load.
 
 *Which transactions are merged.* `txn_merging.next_group` takes transactions in order of arrival until a size
-limit is reached. If a transaction shares a key with the group in a way that would make either of them fail,
-it waits for the next group. A group therefore succeeds if and only if each of its transactions would have
-succeeded alone, and every write gets its own position within one revision.
+limit is reached. A transaction waits for the next group if it conflicts with the current one. A conflict is a
+shared key that would make either the transaction or the group fail. A group therefore succeeds if and only if
+each of its transactions would have succeeded alone, and every write gets its own position within one
+revision.
 
 *Large values.* etcd's gateway takes ten times as long for a 500 KB value as for an ordinary Txn. Transactions
 with a large value therefore use a second queue, which has its own Txn in flight and its own epoch (see
@@ -31,9 +32,9 @@ creates it again. The original request must therefore be invalidated before the 
 
 1. The server bumps (rewrites) the *epoch*, a key that every Txn from this queue compares. After that
    revision, nothing that was sent earlier can be applied.
-2. It reads the events from just before the Txn was sent up to the new epoch. If a value contains the Txn's
-   ID, the Txn was applied. Reading the current values wouldn't be enough, because another replica may have
-   overwritten or deleted them.
+2. It reads etcd's events, starting just before the Txn was sent and ending at the new epoch. If a value
+   contains the Txn's ID, the Txn was applied. Reading the current values wouldn't be enough, because another
+   replica may have overwritten or deleted them.
 3. If the Txn was applied, its transactions succeed. Otherwise they are sent again, ahead of the queue, with a
    new ID and in the new epoch.
 4. If the first two steps fail, they are retried until the deadline, because etcd may be restarting. After the
@@ -41,8 +42,8 @@ creates it again. The original request must therefore be invalidated before the 
 
 *A duplicated Txn.* A proxy or a library may send the same request twice. The duplicate always fails its
 compares, even if the keys have been deleted in the meantime. If the Txn overwrites a value, that value's
-revision has changed. If it doesn't, the Txn also bumps the epoch, for exactly this purpose
-(`txn_merging.Group.bumps_epoch`).
+revision has changed. If the Txn overwrites no value, it also bumps the epoch, so that the epoch's revision
+has changed (`txn_merging.Group.bumps_epoch`).
 
 The server may receive only the response to the duplicate, which reports a failed compare. The values that it
 then reads contain this Txn's ID, which shows that the Txn was applied after all. If those values are

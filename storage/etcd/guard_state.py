@@ -41,9 +41,9 @@ class GuardState:
     def applied_at(self, txn_id: bytes) -> int:
         """Returns the revision at which the Txn was applied.
 
-        It looks for the Txn's ID in the current values of the epoch key and the keys that the Txn writes.
-        Returns 0 if the ID isn't found. That doesn't prove that the Txn wasn't applied, because its values
-        may have been overwritten.
+        It looks for the Txn's ID in the current value of the epoch key, and in the current values of the
+        Txn's written keys. Returns 0 if the ID isn't found. That doesn't prove that the Txn wasn't applied,
+        because its values may have been overwritten.
         """
         guards = zip(self._group.guards, self._ranges, strict=True)
         written_ranges = (response for key, response in guards if key in self._group.written)

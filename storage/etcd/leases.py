@@ -1,8 +1,9 @@
 """etcd leases, which keep a key alive for as long as its owner keeps renewing the lease.
 
 The key acts as a lock that is released automatically if its owner disappears. However, an owner that was
-paused may not have noticed that its lease has expired. Each of the owner's writes therefore requires the key
-to have the same mod_revision, so that it fails if the key is gone or belongs to somebody else.
+paused may not have noticed that its lease has expired. To be safe, each of the owner's writes requires that
+the key still has its original mod_revision. The write then fails if the key is gone or belongs to somebody
+else.
 """
 
 from apis.meta.storage.transaction import Unavailable
@@ -37,7 +38,7 @@ class EtcdLeases:
     async def holder(self, key: str) -> int:
         """Returns the mod_revision of `key`, or 0 if nobody holds the key. Raises Unavailable.
 
-        The mod_revision identifies the current holder, who received the same number from `take`.
+        The mod_revision identifies the current holder. It is the number that `take` returned to that holder.
         """
         _, found = await self._store.read([key])
         return found[key].mod_revision

@@ -80,9 +80,9 @@ async def check_external_release(client: Client) -> None:
 def find_binary(environment: Mapping[str, str], database: Path | None = None) -> Binary:
     """Returns the etcd binary named by $QUOTAAPI_ETCD, or else the most suitable one that is installed.
 
-    `database` is the database file or snapshot that etcd will open. If the file exists, the minor release of
-    etcd that wrote it is preferred, because an upgrade can't be undone. If that release is no longer
-    installed, it falls back to the next minor release. Raises EmbeddedEtcdError if there is no suitable
+    `database` is the database file or snapshot that etcd will open. An upgrade of that file can't be undone.
+    So if the file exists, this function prefers the minor release of etcd that wrote it. If that release is
+    no longer installed, the next minor release is used. Raises EmbeddedEtcdError if there is no suitable
     binary.
     """
     written_by = _written_by(database) if database else ()

@@ -43,7 +43,8 @@ class TxnLimits:
         """The maximum number of writes per Txn.
 
         Each write needs its own position in the revision (see `storage.versioner`). Two positions are
-        reserved: one for the epoch key, and one for the resourceVersions of lists.
+        reserved. One is for the epoch key (see `group_commit`), and the other is used in the resourceVersions
+        of lists.
         """
         return min(self.guards, POSITIONS - 2)
 
@@ -260,7 +261,8 @@ def next_group(queue: Sequence[Pending], limits: TxnLimits) -> tuple[Group, list
     """Takes the next group of transactions from `queue`, and returns it along with the remaining
     transactions.
 
-    Both keep their order, and a transaction never overtakes another one with which it shares a key.
+    The transactions in both results keep their order. If two transactions share a key, the later one never
+    overtakes the earlier one.
     """
     group = Group(limits)
     left: list[Pending] = []

@@ -7,9 +7,10 @@ An idle watch is silent, but so is a watch that has died in a proxy or on a part
    healthy, and the revision is reported as progress.
 2. Otherwise, either an event is on its way, or another tenant of this etcd has written something. Wait a
    fifth of the interval for the event.
-3. If nothing arrives, write a *progress key* under the prefix. A live watch must deliver this event, which
-   proves that it has delivered all earlier ones, so its revision counts as progress. If the key can't be
-   written, or its event doesn't arrive within another fifth of the interval, the watch is closed.
+3. If nothing arrives, write a *progress key* under the prefix. A live watch must deliver the event for this
+   write. That proves that the watch has delivered all earlier events, so the write's revision counts as
+   progress. If the key can't be written, or its event doesn't arrive within another fifth of the interval,
+   the watch is closed.
 
 The progress key is only written if other tenants advance the revision, so a server with a dedicated etcd
 never writes it.
@@ -18,10 +19,10 @@ A watch that starts at exactly the compacted revision silently misses the delete
 with etcd 3.4.23 and 3.5.1). To detect this, the watch reads the revision just before its start revision. It
 does so before it passes on any event. The read fails if that earlier revision has been compacted.
 
-The watch asks etcd to split large responses into fragments. Otherwise, if it starts far in the past, etcd
-sends a thousand revisions in one message, which can be a single 100 MB line of JSON after seconds of silence.
-Fragments arrive in order and may end between any two events. A revision is passed on only once it is
-complete.
+The watch asks etcd to split large responses into fragments. Without fragments, a watch that starts far in the
+past gets a thousand revisions in one message. That can mean seconds of silence, followed by a single 100 MB
+line of JSON. Fragments arrive in order and may end between any two events. A revision is passed on only once
+it is complete.
 """
 
 import asyncio
