@@ -2,8 +2,8 @@
 
 A watcher joins at a certain version. The cache keeps a *window* of recent events, and the ones after that
 version become the watcher's backlog. New events go into the watcher's queue. No event is missed or repeated
-between the backlog and the queue. That is because two steps never overlap, since both are synchronous. One is
-joining. The other is adding new events to the window and the queues (see `storage.cache.reflector`).
+between the backlog and the queue. That is because a watcher joins in one synchronous step. Likewise, new
+events are added to the window and the queues in one synchronous step (see `storage.cache.reflector`).
 
 An event is offered to the watchers of its resource and to the watchers of its namespace. This takes two
 lookups, no matter how many other watchers there are. Selectors are applied before the event is queued, so a

@@ -42,8 +42,8 @@ creates it again. The original request must therefore be invalidated before the 
 
 *A duplicated Txn.* A proxy or a library may send the same request twice. The duplicate always fails its
 compares, even if the keys have been deleted in the meantime. If the Txn overwrites a value, that value's
-revision has changed. If the Txn overwrites no value, it also bumps the epoch, so that the epoch's revision
-has changed (`txn_merging.Group.bumps_epoch`).
+revision has changed. A Txn that overwrites no value bumps the epoch instead, so the duplicate fails its
+compare on the epoch (`txn_merging.Group.bumps_epoch`).
 
 The server may receive only the response to the duplicate, which reports a failed compare. The values that it
 then reads contain this Txn's ID, which shows that the Txn was applied after all. If those values are
