@@ -73,8 +73,8 @@ async def etcd_client(
 ) -> AsyncIterator[Client]:
     """Yields a client for the etcd that the flags specify. Raises EmbeddedEtcdError or OSError.
 
-    If the flags specify an embedded etcd that isn't already running, this runs it for the duration of the
-    `with` block. A missing data directory is only created if `may_create` is set.
+    The flags may specify an embedded etcd. If that isn't running yet, it is started, and is stopped again at
+    the end of the `with` block. A missing data directory is only created if `may_create` is set.
     """
     directory = (options.data_dir / "etcd").absolute()
     tls = None

@@ -112,7 +112,9 @@ class Tree:
 
 
 async def read_trees(asker: reader.Asker, quotas: Sequence[RawQuota]) -> list[Tree]:
-    """Returns every quota tree in which one of the given Quotas is a parent or a child.
+    """Returns the quota trees that the given Quotas belong to.
+
+    A Quota belongs to a tree if it has a parent or children.
 
     Trees that the user may not read are left out. Raises KubeError.
     """

@@ -160,7 +160,7 @@ def quota_to_request(found: Iterable[Headroom]) -> str:
 
 
 def grants_of(headroom: Headroom, requests: Iterable[RawQuotaRequest]) -> list[RawQuotaRequest]:
-    """Returns the granted QuotaRequests that raise the limits in `headroom`. The grant that ends first comes first."""
+    """Returns the granted QuotaRequests that raise the limits in `headroom`. They are sorted by their end time."""
     quotas = set(map(quota_of, headroom.quotas))
     metrics = {limit.metric for limit in headroom.limits}
 

@@ -312,7 +312,7 @@ def declared_budgets(quota: RawAnyQuota, now: datetime) -> list[AppliedBudget]:
 
 
 def tightest_budgets(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
-    """Returns the most restrictive budget for each metric, with `cost` first.
+    """Returns the most restrictive budget for each metric. The result starts with the budget for `cost`.
 
     The most restrictive budget is the one that runs out first. If none runs out before it renews, it is the
     one with the smallest remaining amount.
@@ -330,7 +330,10 @@ def tightest_budgets(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
 
 
 def first_to_run_out(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
-    """Returns the budget that runs out first for each metric, with `cost` first."""
+    """Returns one budget for each metric: the one that runs out soonest.
+
+    The result starts with the budget for `cost`.
+    """
     return _first_of_each_metric(sorted(budgets, key=AppliedBudget.urgency))
 
 

@@ -97,7 +97,7 @@ async def charged(
     amounts: bool = True,
     largest_by: str = "",
 ) -> ChargedObjects:
-    """Reads the objects that count against quotas, without duplicates. Raises KubeError.
+    """Reads the objects that count against quotas. Each object is returned once. Raises KubeError.
 
     * If `quotas` are given, only the objects that count against them are returned.
     * `until` is a hint that the caller doesn't need objects that expire after that day. They may still be

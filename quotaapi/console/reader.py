@@ -207,8 +207,8 @@ async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> Namespa
     """Returns the AppliedQuotas to consider when deciding a quota request.
 
     Normally these are all AppliedQuotas in the request's namespace. If the user may not list them, the result
-    is incomplete. It then contains the quota that the request is for, and the quotas that share a binding
-    with it.
+    is incomplete. It then contains only the requested quota, and any quotas that share a binding with that
+    quota.
     """
     namespace = own_namespace(request)
     asked = quota_of(request)

@@ -3,8 +3,9 @@ deletion.
 
 The controller gives each affected shoot a deadline, and withdraws it when the budget is no longer spent. It
 uses watch cache indexes to find all spent budgets, and all shoots that have a deadline. It then compares the
-two lists. Unless both are empty, it repeats the comparison every few seconds. This is necessary because
-shoots are created and changed, and because a new budget period can begin without any write.
+two lists. As long as either list has entries, it repeats the comparison every few seconds. One reason is that
+shoots are created and changed in the meantime. Another is that a new budget period can begin without any
+write to etcd.
 
 A shoot's grace period starts when the shoot gets its deadline. So its users get the full period, even if the
 server was down when the budget ran out. The expiration controller deletes the shoot, after checking that the

@@ -4,8 +4,9 @@ status.
 The meter puts a finalizer on its claims. Otherwise, deleting a namespace would release their quota while the
 metered objects still exist. The meter cannot be relied on to remove that finalizer, because it may have
 disappeared along with its cluster. An ownerReference would not work either, because the garbage collector
-doesn't remove finalizers. A finalizer on the Meter or Shoot would have another drawback. Every write of a
-claim would become conditional on that object, and its status changes often.
+doesn't remove finalizers. A finalizer on the Meter or Shoot would have another drawback. A claim could then
+only be written if its Meter or Shoot hadn't changed in the meantime, and the status of those objects changes
+often.
 
 Each key of this controller is an `Owner`, meaning a Meter or a Shoot. A key is reconciled when the owner is
 deleted. It is also reconciled when a claim that refers to the owner is written, because the meter may not

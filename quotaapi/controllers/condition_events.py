@@ -1,10 +1,10 @@
 """Creates events in the cluster when a quota's NearLimit condition or a QuotaRequest's Granted condition
 changes.
 
-A condition changes in the same transaction as its cause. The controller immediately checks every version of
-an object that the watch delivers, so even a brief change gets an event. A new leader checks all objects. So a
-change is only missed if the condition changes twice while there is no leader. When a namespace's last charge
-is removed, its QuotaUsage may disappear too, so that change is not reported.
+A condition is updated in the same transaction as the change that caused it. The watch delivers every version
+of an object, and the controller checks each version immediately. So even a brief change gets an event. A new
+leader checks all objects. So a change is only missed if the condition changes twice while there is no leader.
+When a namespace's last charge is removed, its QuotaUsage may disappear too, so that change is not reported.
 """
 
 from collections.abc import Callable, Sequence

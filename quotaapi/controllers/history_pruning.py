@@ -3,8 +3,8 @@
 
 Bills are based on the history, and removed days are gone for good. So a leader whose clock is far ahead must
 not be able to remove all of it. Each day, the leader removes only the few oldest dates. It removes nothing at
-startup, because a wrong clock is usually corrected soon afterwards. Whichever replica is the leader at
-midnight (UTC) does the pruning, however briefly it leads.
+startup, because a wrong clock is usually corrected soon afterwards. The pruning happens at midnight (UTC). It
+is done by the replica that is the leader at that moment, even if it has only just become the leader.
 
 Retired spending records (`admission.quota.spending_ledgers`) are only removed after the history of their last
 day is gone, so they are protected from a wrong clock too.

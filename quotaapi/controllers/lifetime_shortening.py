@@ -1,8 +1,8 @@
 """Applies a quota's lifetime to existing clusters when the lifetime is added or shortened.
 
 A quota can have more shoots than fit into a transaction. So the transaction that shortens a lifetime stores a
-*work item* (`admission.quota.write_rules.quota_change`). A work item is also stored when a binding gains a
-quota with a lifetime, if the binding already has shoots.
+*work item* (`admission.quota.write_rules.quota_change`). A work item is also stored when a quota is added to
+a binding, if the quota has a lifetime and the binding already has shoots.
 
 For each work item, this controller finds the shoots that would live too long, and makes them expire earlier.
 It then removes the item. Without work items, the controller couldn't tell whether a sponsor has extended a

@@ -9,8 +9,8 @@ one sum per binding. `admission.quota.recount` explains what is compared, and in
 
 Requests continue to be charged between the recount and a repair. So a repair is only committed if its ledger
 still has the same revision. That check is enough, because any change to a sum also writes the ledger. A
-ledger that has changed is compared again. If it changes every time, it stays wrong until there is a quiet
-moment, and the metric keeps reporting it.
+ledger that has changed is compared again. A very busy ledger may change during every attempt. It then stays
+wrong until there is a quiet moment, and the metric keeps reporting it.
 """
 
 import asyncio

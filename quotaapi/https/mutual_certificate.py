@@ -21,9 +21,9 @@ def current_or_new_files(
     """Returns the files for mutual TLS (`ca.crt`, `ca.key`, `tls.crt` and `tls.key`), creating or renewing
     them as needed.
 
-    The result maps file names to PEM contents, and the certificate is valid for the DNS `names`. `found`
-    contains any existing files. They are reused if they are usable and not about to expire. Raises KeyError,
-    TypeError or ValueError if files exist but their CA is unusable.
+    The result maps file names to PEM contents. `names` are the DNS names for which the certificate must be
+    valid. `found` contains any existing files, which are reused if they are usable and not about to expire.
+    Raises KeyError, TypeError or ValueError if files exist but their CA is unusable.
     """
     authority = _authority(found) if found else pki.issue_authority(now)
     if pki.needs_renewal(authority.cert, now):

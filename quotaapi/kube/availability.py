@@ -80,7 +80,7 @@ class MonitoredKubeApi:
 def _undecided(cause: str) -> errors.StatusError:
     """Returns the 503 error that the client gets if kube-apiserver's response is unusable. Also logs `cause`.
 
-    The error is deliberately not a ClusterUnavailable. That class would make `ReviewCache` fall back to an
+    The error is deliberately not a ClusterUnavailable. If it were, `ReviewCache` would fall back to an
     expired decision.
     """
     _log.warning("kube-apiserver did not decide: %s", cause)

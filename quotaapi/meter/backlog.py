@@ -16,9 +16,9 @@ object, and the Meter's status reports both cases.
 While there is a backlog:
 
 * The Meter is not `Ready`.
-* Meters that fail closed refuse new usage of the backlog's metrics, both in the backlog's namespaces and in
-  namespaces that share a quota with them. The webhook waits briefly before it refuses, because the watch may
-  simply not have delivered a new object's claim yet.
+* Meters that fail closed refuse new usage of the metrics that the uncharged objects use. This affects the
+  namespaces of those objects, and any namespace that shares a quota with them. The webhook waits briefly
+  before it refuses, because the watch may simply not have delivered a new object's claim yet.
 * The controller charges the backlog with dedicated workers, which take the namespaces in turn. That way, a
   large backlog delays neither a small one nor the release of quota.
 

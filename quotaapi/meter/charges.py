@@ -57,8 +57,9 @@ class Charges:
     def running(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
         """Returns the amounts that an object is billed for. The result is empty unless the object is running.
 
-        If a running object can no longer be priced, it is billed at least as much as before. If pricing
-        already failed before the object started, it is billed for the amounts that it was admitted with.
+        If a running object can no longer be priced, it is billed at least as much as before. An object may
+        also become impossible to price before it starts. It is then billed for the amounts that it was
+        admitted with.
         """
         running = self._node_prices.priced(found, claim).price.spends(limited)
         if running and claim and found.problem:

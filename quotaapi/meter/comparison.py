@@ -90,8 +90,9 @@ class Comparison:
         to read the object from the cluster.
 
         `uid` comes from `Changes.take_event`, so each watch event is used only once. That matters when the
-        cluster's etcd is restored from a backup, which can bring a deleted object back. A replica that hasn't
-        noticed the restore would otherwise lower the claim again each time that another replica raises it.
+        cluster's etcd is restored from a backup, which can bring a deleted object back. One replica then
+        raises the claim again, while another may not have noticed the restore. If the second replica could
+        reuse the old event, it would keep lowering the claim.
         """
         claim = self._claims.values.get(key)
         found = self._objects.values.get(key)

@@ -18,8 +18,8 @@ from quotaapi.meter.keys import ApiResource
 class Reading(NamedTuple):
     """The result of reading an object. `obj` is None if the object doesn't exist.
 
-    `time` is the Unix time on the API server's clock. It is 0 if the server doesn't report its time, so that
-    no time-limited charge ends too early.
+    `time` is the Unix time on the API server's clock. It is 0 if the server doesn't report its time. This
+    ensures that a charge with an end time never ends too early.
     """
 
     obj: Object | None

@@ -85,7 +85,7 @@ def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
 
 
 def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: str) -> StatusError:
-    """Returns the error for a request whose owner has too many pending create requests (see `slow_start`).
+    """Returns the error for an object whose owner has too many pending create requests (see `slow_start`).
 
     `earlier` is the name of another object of the same owner. The meter admitted that object, but it was
     never stored, so something else must have refused it.

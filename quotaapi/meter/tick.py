@@ -5,8 +5,8 @@ same write, and all but one would fail. With random ticks, one replica nearly al
 others see its write before their own tick. The keys of one tick also share a batch, which is much cheaper
 than a request for each.
 
-The ticks don't depend on the events, so every event has the same average delay. A pod's start and its end are
-recorded equally late on average, and the two delays cancel out in the bill.
+The ticks don't depend on the events, so every event has the same average delay. On average, a pod's start is
+recorded just as late as its end, so the two delays cancel out in the bill.
 """
 
 import asyncio

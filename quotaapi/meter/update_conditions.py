@@ -1,5 +1,5 @@
-"""Builds the webhook's match conditions. With them, kube-apiserver only sends the meter an update if it can
-affect a price.
+"""Builds the webhook's match conditions. They ensure that kube-apiserver only calls the meter for updates
+that can affect a price.
 
 All other updates succeed even while the meter is down. That matters most during an outage, for example when a
 database fails over by relabelling its pods and changing a Service's selector, or when a controller removes a

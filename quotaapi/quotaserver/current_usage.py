@@ -95,7 +95,7 @@ class CurrentUsageReader:
     ) -> LimitedUsage:
         """Returns a quota's usage in one namespace, or its total if `namespace` is empty.
 
-        If the argument `used` is given, the result is based on it instead of on the stored usage.
+        Pass `used` to override the stored usage.
         """
         if namespace:
             key = usage_key(namespace, quota.namespace, quota.name)

@@ -2,8 +2,9 @@
 
 A restore loses the claims of the pods that were created after the backup, but the pods keep running. A meter
 refuses new pods until it has charged the running ones again (`quotaapi.meter.backlog`). However, it only
-learns of the restore when its watch expires, a few seconds later. The watch only expires once the server
-replica behind it has noticed the restore. Meanwhile, the meter's writes may go to a different replica.
+learns of the restore when its watch expires, a few seconds later. That watch is served by one of the server's
+replicas, and only expires once that replica has noticed the restore. Meanwhile, the meter's writes may go to
+a different replica.
 
 So after a replica has reloaded its cache, it refuses reservations for long enough that every watch has
 expired. It still accepts `status.observed`, which the meters use to charge existing objects. No reservation

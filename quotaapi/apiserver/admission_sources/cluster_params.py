@@ -3,9 +3,10 @@ serves.
 
 Most policies in a cluster are for other API groups, so nothing is watched until a request needs it.
 
-For each kind, the first few namespaces each get their own watch. This saves memory, because params usually
-live in a single namespace, and a cluster-wide watch might cache all of the cluster's ConfigMaps. Every watch
-uses a connection, however, so any further namespaces share one cluster-wide watch.
+The params of one kind are watched separately in each namespace, but only for the first few namespaces. This
+saves memory, because params usually live in a single namespace, and a cluster-wide watch might cache all of
+the cluster's ConfigMaps. Every watch uses a connection, however, so any further namespaces share one
+cluster-wide watch.
 """
 
 import asyncio

@@ -58,7 +58,7 @@ NO_AUTHORITIES: Final = ClusterAuthenticationInfo(Authorities(), Authorities(), 
 def parse(
     data: Mapping[str, str], before: ClusterAuthenticationInfo
 ) -> tuple[ClusterAuthenticationInfo, str]:
-    """Parses the ConfigMap's data, and returns the result along with a description of any errors.
+    """Parses the ConfigMap's data. Returns the settings, and a description of any errors.
 
     The client CAs and the front proxy's settings are parsed independently. If either part is malformed, its
     previous value is taken from `before`. If the ConfigMap has no requestheader CA, authentication by request

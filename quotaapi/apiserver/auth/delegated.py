@@ -65,9 +65,9 @@ class DelegatedAuth:
     ) -> None:
         """Sets up the authenticators and the authorizer.
 
-        `spawn` starts a task for each TokenReview or SubjectAccessReview. `trust_in_tls` is called with the
-        CAs (in DER format) that the TLS handshake should trust for client certificates. Raises OSError or
-        TokenFileError if the token file is unusable.
+        `spawn` starts a task for each TokenReview or SubjectAccessReview. `trust_in_tls` tells the TLS layer
+        which CAs to trust for client certificates. It is called with those CAs in DER format. Raises OSError
+        or TokenFileError if the token file is unusable.
         """
         self._token_file = config.token_auth_file
         self._trust_in_tls = trust_in_tls

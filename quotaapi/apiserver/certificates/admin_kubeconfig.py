@@ -58,7 +58,7 @@ class AdminAccess:
 
 
 def server_url(config: Config, port: int) -> str:
-    """Returns the server's URL, using a host name or address that its certificate is valid for."""
+    """Returns the server's URL. The host in the URL is a name or address from the server's certificate."""
     address = _LOOPBACK.get(config.bind_address, config.bind_address)
     host = _certified_host(config.tls_cert_file, address) if config.tls_cert_file else address
     return f"https://{f'[{host}]' if ':' in host else host}:{port}"

@@ -45,7 +45,8 @@ def build_sources(
     cluster: "DelegatedAuth | None",
     tasks: ClusterTasks,
 ) -> Sources:
-    """Builds the admission sources from the cluster if there is one, and otherwise from the manifest folder.
+    """Builds the sources of admission configuration. They read from the cluster or, on a stand-alone server,
+    from the manifest folder.
 
     Raises ConfigFileError if the folder is invalid.
     """

@@ -31,8 +31,8 @@ def with_http_logging(
 ) -> Handler:
     """Wraps a handler to log slow requests.
 
-    If `writes` is set, it also logs mutating requests. If `every` is set, it logs all requests. A watch is
-    logged when it ends, and never counts as slow. `monotonic` returns the time in seconds.
+    Set `writes` to log mutating requests too, or `every` to log all requests. A watch is logged when it ends,
+    and never counts as slow. `monotonic` returns the time in seconds.
     """
     next_slow_line = -math.inf
 

@@ -20,8 +20,8 @@ MAX_UNSENT_BYTES: Final = 64 * 1024 * 1024
 def with_long_responses(inner: Handler, max_unsent_bytes: int = MAX_UNSENT_BYTES) -> Handler:
     """Wraps a handler to write its long responses, and to limit the memory that they use.
 
-    A read is refused with a 429 if the responses in progress would exceed `max_unsent_bytes`. The response to
-    a mutating request is always sent, because the client needs to know the outcome.
+    A read request is refused with a 429 if the responses in progress would exceed `max_unsent_bytes`. The
+    response to a mutating request is always sent, because the client needs to know the outcome.
     """
     unsent = 0
 

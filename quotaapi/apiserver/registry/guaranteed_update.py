@@ -17,8 +17,8 @@ past steps 3 and 4. So these steps ignore usage, and compare only the rest of th
 (`Resource.stable_part`).
 
 A user could stop a controller from deleting an expired object. If the user updated the object during every
-webhook call, the deletion would keep starting over. To prevent that, a controller's request skips the
-admission plugins once they have allowed the request a few times. The request's preconditions and the final
+webhook call, the deletion would keep starting over. To prevent that, the admission plugins only have to allow
+a controller's request a few times. Later attempts skip them. The request's preconditions and the final
 admission step still apply.
 
 The record from step 1 may be stale. A commit would detect that, but a refused request never commits. So

@@ -166,7 +166,10 @@ def advance_generation(new: Object, old: Object) -> None:
 
 
 def finalizer_warnings(new: Metadata, old: Metadata | None = None) -> list[str]:
-    """Returns a warning for each new finalizer whose name isn't domain-qualified, up to MAX_ERRORS warnings."""
+    """Returns a warning for each new finalizer whose name doesn't start with a domain.
+
+    At most MAX_ERRORS warnings are returned.
+    """
     known = set(old.get("finalizers", ())) if old else set()
     warnings = (
         f"metadata.finalizers: {field_errors.go_quote(name)}: prefer a domain-qualified finalizer name "

@@ -291,8 +291,8 @@ def updated(new: Object, record: Record, committed: Committed | None) -> Written
 def removed(last: Object, record: Record) -> Written:
     """Returns the result of an update that deleted the object by removing its last finalizer.
 
-    The result contains the object's last state, with the resourceVersion from before the deletion. Only
-    watchers see the resourceVersion of the deletion itself.
+    The result contains the object's last state. Its resourceVersion is the one that the object had before the
+    deletion. Only watchers see the resourceVersion of the deletion itself.
     """
     return Written(encode_body(last), record.resource_version, record.header, removed=True)
 

@@ -36,7 +36,7 @@ _INVALID_ENTRIES: Final = (
 
 
 def draft_of(attributes: WriteAttributes) -> WriteAttributes:
-    """Returns a draft of the request for mutating webhooks. In the draft, the object looks as it would in
+    """Returns the draft that mutating webhooks get to see. In the draft, the object looks as it would in
     kube-apiserver.
 
     For example, a new object has no uid or generated name yet. The draft contains a shallow copy of the

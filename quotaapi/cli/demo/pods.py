@@ -112,7 +112,10 @@ def _node_labels(workload: Workload) -> dict[str, str]:
 
 
 def _load(job: Workload, day: datetime) -> int:
-    """Returns a job's size on a given day, in quarters of its maximum size: 2 to 4 on weekdays, and 0 on weekends."""
+    """Returns a job's size on a given day, as a number from 0 to 4, where 4 is the job's full size.
+
+    The result is at least 2 on weekdays, and 0 on weekends.
+    """
     if day.weekday() > _FRIDAY:
         return 0
     return 2 + crc32(f"{job.name}{day.toordinal() // 2}".encode()) % 3

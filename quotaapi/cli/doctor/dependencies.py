@@ -1,7 +1,8 @@
 """Finds the namespaces that quotaapi depends on, such as the one in which its etcd runs.
 
-If such a namespace is metered, an outage can become permanent. quotaapi can't work until the failed pods
-there are replaced, and the replacements are refused until quotaapi works.
+If such a namespace is metered, an outage can become permanent. Suppose that pods in that namespace fail, and
+take quotaapi down. quotaapi can't recover until those pods are replaced. But the new pods are refused for as
+long as quotaapi isn't working.
 """
 
 from urllib.parse import urlsplit

@@ -26,7 +26,9 @@ class InvalidFile(Exception):
 
 
 def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
-    """Prints how much quota each object in `object_files` would use under the Meters in `meter_file`.
+    """Prints how much quota each object would use.
+
+    The objects are read from `object_files`, and the Meters from `meter_file`.
 
     Returns the exit code, which is 1 if an object can't be priced, and 0 otherwise. If a price depends on
     another object, such as a pod's node, that object is looked up in the same files. Raises InvalidFile or

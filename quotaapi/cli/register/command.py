@@ -256,8 +256,8 @@ async def _renew(client: KubeClient, location: ServiceLocation) -> None:
 
 
 async def _check_given(client: KubeClient, location: ServiceLocation, bundle: bytes) -> None:
-    """Checks that the user's own serving certificate is signed by the CAs in `--ca-file`. Raises
-    RejectedCertificate.
+    """Checks a serving certificate that the user has provided. It must be signed by one of the CAs in
+    `--ca-file`. Raises RejectedCertificate.
 
     If the certificate isn't available yet, it only prints the requirements that the certificate must meet.
     """

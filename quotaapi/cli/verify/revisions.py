@@ -49,8 +49,8 @@ async def verify(
 ) -> RevisionRange:
     """Checks every revision in `span`, and returns the range that was actually checked.
 
-    With `with_history`, it also reads all recorded days at the last revision, which takes longer the older
-    the store is. Raises Unreadable, StorageError and Unavailable.
+    If `with_history` is set, it also reads the whole history of spending, as of the last revision. The older
+    the store is, the longer this takes. Raises Unreadable, StorageError and Unavailable.
     """
     newest = await backend.current_revision()
     last = span.last or newest

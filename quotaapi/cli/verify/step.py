@@ -26,7 +26,7 @@ _USAGE_PREFIXES: Final = (USAGES, IDLE_SPENDING, RETIRED_SPENDING)
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """The changes in one etcd revision, together with the records as they were before it.
+    """The changes in one etcd revision, together with the records from before that revision.
 
     `changes` maps each changed key to its new record, or to None if the key was deleted. The earlier records
     are in two mappings, `followed` and `history`. The verifier always keeps the `followed` records in memory.

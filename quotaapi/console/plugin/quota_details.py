@@ -42,8 +42,8 @@ async def find(session: Session, namespace: str, name: str) -> RawAnyQuota:
     If the user may not read the Quota, this returns the corresponding AppliedQuota in the session's
     namespace.
 
-    If `namespace` is empty, a Quota in the session's namespace is preferred. Failing that, exactly one of the
-    quotas that apply to the session's namespace must have this name.
+    If `namespace` is empty, a Quota in the session's namespace is preferred. If there is none, the name is
+    looked up among the quotas that apply to that namespace. Exactly one of them must match.
     """
     listed = (
         cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()

@@ -129,7 +129,7 @@ def _column_of(metric: str) -> str:
 
 
 def print_rankings(view: View, rankings: Sequence[Ranking], first: str = "") -> None:
-    """Prints the rankings as tables, with the metric `first` as the first amount column."""
+    """Prints the rankings as tables. `first` is the metric to show in the first column of amounts."""
     for number, ranking in enumerate(rankings):
         if number and view.headers:
             view.line("")

@@ -1,4 +1,4 @@
-"""Caches the lists that open browser tabs have read, until those lists change.
+"""Caches the lists that are displayed in browser tabs. A list stays cached until it changes.
 
 Each cached list has a task that finishes when the list is out of date. The task watches the list, starting at
 its resourceVersion. It finishes when the first event arrives, when the watch fails, or after a minute. The

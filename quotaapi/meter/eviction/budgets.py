@@ -59,8 +59,8 @@ async def read_spent(context: MeterContext, quota: Key) -> dict[str, Spent]:
 async def read_spent_in(context: MeterContext, quota: Key, namespace: str) -> Spent:
     """Returns a quota's spent budgets in one namespace. Raises KubeError and ClockSkew.
 
-    The result reflects every write that has completed. A usage report may not, because it comes from the
-    server's watch cache.
+    The result reflects every write that has completed. In contrast, a usage report can lag behind, because it
+    comes from the server's watch cache.
     """
     applied = await find(context.server, f"{APPLIED_QUOTAS.path(namespace)}/{usage_name(*quota)}")
     if not applied:

@@ -133,8 +133,9 @@ def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[
     The first webhook handles create requests. If an update can change the price, a second webhook handles
     updates.
 
-    Only updates need a match condition. Any condition makes kube-apiserver convert the whole object for CEL,
-    so separate webhooks avoid that work when an object is created.
+    The two are separate because only updates need a match condition. If a webhook has a condition,
+    kube-apiserver has to convert the whole object for CEL. A separate webhook saves that work for create
+    requests.
     """
     paths = [
         resource.plural,

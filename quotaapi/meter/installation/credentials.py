@@ -56,7 +56,7 @@ class WebhookSecret:
 
         The key or the certificate is only replaced if it is missing, unusable or about to expire. The new CA
         bundle includes the old CAs, because replicas keep serving the old certificate for a few seconds. The
-        new certificate includes the old host names, because replicas with different addresses would otherwise
+        new certificate includes the old host names. Otherwise, two replicas with different addresses would
         keep replacing each other's certificates.
         """
         key = self.key if len(self.key) >= _KEY_BYTES else secrets.token_bytes(_KEY_BYTES)

@@ -137,7 +137,10 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> ParsedB
 
 
 def _check_outlook(asked: ParsedBillQuery) -> None:
-    """Raises a 400 error if the `outlook` parameter is combined with parameters that rule out a forecast."""
+    """Raises a 400 error if the client asks for a forecast (`outlook`) that can't be computed.
+
+    For example, there is no forecast for a bill that is split by day.
+    """
     today = asked.now.date()
     if (asked.first, asked.last) != (today.replace(day=1), today):
         raise invalid("outlook", "true", "omitted unless from and to have their defaults")

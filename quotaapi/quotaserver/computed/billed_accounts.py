@@ -6,9 +6,9 @@ account in each namespace. That account only covers the objects that are charged
 spending is also in the namespace's account. So the additional account is only used if the bill is filtered or
 grouped by quota.
 
-A quota with bindings can be replaced by a quota with a selector, or the other way round. If the name stays
-the same, both accounts can belong to that name on the day of the change. Only the namespace's own account
-then counts.
+A quota with bindings can be replaced by a quota with a selector, or the other way round. If the new quota has
+the same name as the old one, both of a namespace's accounts can belong to that name on the day of the change.
+In that case, only the namespace's own account is counted.
 
 Each day is recorded with its *owners*: the quotas and billing labels that applied at the time. All decisions
 are based on these owners, and never on the current quotas. That is why deleting, renaming or moving a quota

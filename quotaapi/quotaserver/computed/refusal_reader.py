@@ -1,8 +1,8 @@
 """Reads the recorded refusals (`admission.quota.refusal_records`) from etcd, and filters them for the client.
 
 The rules are the same as for bills. If a user only has permission in one namespace, they see nothing about an
-earlier namespace that had the same name. A list for one quota names only that quota and its descendants, as
-they were when the request was refused.
+earlier namespace that had the same name. A list for one quota names only that quota and its descendants. A
+quota counts as a descendant if it was one at the time of the refusal.
 
 Days are read one at a time, from newest to oldest. A list for one namespace reads one key per day. Any other
 list scans the records of all namespaces that had refusals on that day.

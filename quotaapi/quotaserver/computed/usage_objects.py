@@ -63,7 +63,10 @@ async def groups(records: Sequence[Record], query: UsageQuery) -> RankedGroups:
 
 
 async def first_groups(records: Sequence[Record], grouping: ParsedGrouping) -> Object:
-    """Groups the objects, and returns the first groups as fields for a bill's `inUse`."""
+    """Groups the objects, and returns the highest-ranked groups.
+
+    The result contains the fields to add to a bill's `inUse`.
+    """
     wanted = partial(_item_within, group=grouping.within)
     ranked = await ranked_groups(records, wanted, grouping.by, grouping.sort_by)
     return ranked.first(grouping.limit)

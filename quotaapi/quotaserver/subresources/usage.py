@@ -1,8 +1,8 @@
 """Serves the `usage` subresource of Quotas and AppliedQuotas, and parses its query parameters.
 
 The subresource requires its own permission, `get` on `quotas/usage`. The permission `get` on the quota itself
-isn't enough. Users need that one in order to bind a quota, and they must not see the usage of other
-namespaces.
+isn't enough. Ordinary users have that permission, because they need it to bind a quota. They must not see the
+usage of other namespaces.
 """
 
 from contextlib import suppress

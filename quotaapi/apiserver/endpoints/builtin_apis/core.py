@@ -1,4 +1,4 @@
-"""Serves a few built-in Kubernetes APIs on a stand-alone server, because clients call them as well as our API
+"""Serves a few built-in Kubernetes APIs on a stand-alone server. Clients need these in addition to our API
 group.
 
 For example, kubectl creates access reviews. It also fetches an object's namespace if the object isn't found.

@@ -27,7 +27,10 @@ _STATUS_VERBS: Final = ("get", "patch", "update")
 
 
 def wrap(pages: Mapping[str, Handler], group: ApiGroup) -> Mapping[str, Handler]:
-    """Extends the /api and /apis handlers in `pages` to serve aggregated discovery if the Accept header asks for it."""
+    """Adds aggregated discovery to the /api and /apis handlers in `pages`.
+
+    The handlers serve that format if a request's Accept header asks for it.
+    """
     served = group.group_version
     resources = [
         _resource(resource, group.subresources_of(resource)) for resource in group.resources

@@ -1,9 +1,9 @@
 """Runs mutating requests in tasks that belong to the server rather than to the client's connection.
 
 A mutation (a create, update, patch or delete) must not be cancelled when its client disconnects. Its
-transaction may already be on its way to etcd. Other requests may also be waiting for its locks, or be part of
-the same admission batch. So the handler starts the mutation in a separate task and waits for it. A disconnect
-cancels the wait, but not the mutation.
+transaction may already be on its way to etcd. Other requests may also depend on it, because they are waiting
+for its locks or are in the same admission batch. So the handler starts the mutation in a separate task and
+waits for it. A disconnect cancels the wait, but not the mutation.
 """
 
 import asyncio

@@ -39,8 +39,8 @@ _GZIP_FORMAT: Final = 16 + zlib.MAX_WBITS
 
 
 async def write(response: web.StreamResponse, parts: Sequence[Bytes]) -> None:
-    """Writes chunks to a prepared response. Small chunks are combined, and large ones are sent without a full
-    copy.
+    """Writes chunks to a prepared response. Small chunks are combined. A large chunk is sent without copying
+    all of it at once.
 
     Raises ConnectionError if the client has disconnected.
     """

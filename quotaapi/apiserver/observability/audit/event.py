@@ -152,8 +152,8 @@ class AuditContext:
     def set_request(self, body: Body, value: Any = None) -> None:
         """Records the request body.
 
-        `value` is the decoded body. Its metadata is used to fill in any fields that are missing from
-        `objectRef`.
+        `value` is the decoded body. If the event's `objectRef` lacks a field, such as the name, that field is
+        taken from the body's metadata.
         """
         if self.keeps_request:
             self._bodies["requestObject"] = body

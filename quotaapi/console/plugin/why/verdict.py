@@ -80,7 +80,8 @@ class ObjectVerdict:
 
 
 def priced_by_meters(applied: Sequence[RawAppliedQuota]) -> list[str]:
-    """Returns the metrics that the quotas limit, but that the plugin can't compute itself.
+    """Returns the metrics that the plugin can't compute itself. A metric is only included if one of the
+    quotas limits it.
 
     These are `cost`, and custom metrics such as `example.com/licenses`. Their values come from a Meter's
     prices or expressions.

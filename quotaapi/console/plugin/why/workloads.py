@@ -39,8 +39,8 @@ def templates_of(workload: Object) -> dict[str, Template]:
 
     The keys stay the same when the workload is updated, so they can be used to match old and new templates.
 
-    A pod with a scheduling gate is only charged in full once the gate is removed. For such a pod, the result
-    is a template of the same pod without the gate.
+    A pod with a scheduling gate is only charged in full once the gate is removed. So the gate is left out of
+    the returned template.
     """
     if workload.get("kind") == "Pod" and is_gated(workload):
         return {"": Template(PODS, _instance("Pod", workload["metadata"]["name"], workload), 1)}

@@ -100,8 +100,8 @@ def budget_chart(
 ) -> BudgetChart:
     """Returns the chart for the budget's current period.
 
-    `days` contains the nanos spent on each day, or is None if they are unknown. If `days` covers only one of
-    several namespaces that share the budget, pass its name as `namespace`.
+    `days` contains the nanos spent on each day, or is None if they are unknown. Several namespaces may share
+    the budget. If `days` covers only one of them, pass that namespace's name as `namespace`.
     """
     start, end = budget.period.bounds(budget.now) or _span_without_period(budget, days or {})
     spent = budget.use.spent

@@ -102,7 +102,7 @@ def headroom_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> He
 
 
 def refusing_budgets(review: Object, headroom: Headroom) -> list[AppliedBudget]:
-    """Returns the spent budgets that a QuotaReview names as reasons for its refusal."""
+    """Returns the spent budgets that caused a QuotaReview to be denied."""
     named = {
         (shortage.quota, shortage.metric) for shortage in shortages_of(review.get("causes", ()))
     }

@@ -5,8 +5,8 @@ All data comes from daily bills. These query parameters control the chart:
 * `metric` is the metric to show.
 * `range` names a range of days that ends today. Alternatively, the period can be given in the same way as for
   the bill.
-* `under` chooses a quota. It is for users who can only see a namespace through its quotas, and who have
-  several to choose from.
+* `under` chooses a quota. Some users can only see a namespace's usage through the bill of one of its quotas.
+  They need this parameter if they may read several such bills.
 * `export=history` returns the chart's daily values as CSV.
 """
 

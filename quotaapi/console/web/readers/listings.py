@@ -31,8 +31,8 @@ async def users_of_bindings(
 
 
 def table_of_requests(visit: Visit, requests: Sequence[RawQuotaRequest]) -> Table[RawQuotaRequest]:
-    """Returns a table of QuotaRequests. By default, pending requests come first, and each group is sorted
-    newest first.
+    """Returns a table of QuotaRequests. By default, the pending requests are listed above the others. In both
+    groups, the newest request comes first.
     """
 
     def order(request: RawQuotaRequest) -> tuple[bool, str]:

@@ -67,7 +67,9 @@ async def read_departments(visit: Visit, quotas: Sequence[RawQuota]) -> dict[str
 
 
 async def shown(visit: Visit, tree: Tree) -> tuple[Tree, bool]:
-    """Returns a pair for display: the quota tree, and whether the user may create child quotas under its root."""
+    """Returns the quota tree together with a flag. The flag says whether the user may create child quotas
+    under the tree's root.
+    """
     return tree, await visit.may("divide", "quotas", *tree.root.key)
 
 

@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 
 async def results(visit: Visit) -> Screen:
-    """Shows a table for each kind of thing that matches the query parameter `q`."""
+    """Searches for the text in the query parameter `q`, and shows one table for each kind of result."""
     if not (visit.everywhere or visit.home):
         return await start.choose(visit)
     if not (words := visit.query.get("q", "").strip()):
