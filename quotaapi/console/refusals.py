@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from datetime import date, datetime
 from typing import Final, cast
 
-from apis.garden.v1beta1.bill import BY_NAMESPACE
+from apis.garden.v1beta1.bill import BY_TEAM
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal import REFUSAL
 from apis.garden.v1beta1.refusal_causes import QUOTA_EXCEEDED
@@ -37,12 +37,14 @@ class RefusalQuery:
     """The parameters of a request for refusals. Without a `period`, it covers the last seven days by the
     server's clock.
 
-    `quota` and `namespace` are optional filters. The `quota` filter includes the quota's descendants.
+    `quota`, `namespace` and `team` are optional filters. The `quota` filter includes the quota's descendants.
+    `team` is one of the teams in the bill for the same `quota` and `namespace`.
     """
 
     period: DayRange | None = None
     quota: QuotaKey | None = None
     namespace: str = ""
+    team: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,15 +119,17 @@ async def read_refusals_of_own_quotas(asker: Asker, query: RefusalQuery) -> list
     return _newest_first(await _answers_of_own_quotas(asker, query, {}))
 
 
-async def count_by_namespace(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
-    """Returns the number of refusals in each namespace that has any, as summed by the server. Raises the same
-    errors as `read_refusals`.
+async def count_by_team(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
+    """Returns the number of refusals of each team that has any, as summed by the server.
+
+    The teams depend on the query's quota and namespace, so partial responses can't be merged. Raises
+    Forbidden if the user may not make this exact query, and KubeError for other failures.
     """
     counts: dict[str, RefusalCount] = {}
-    for item in _joined(await _answers(asker, query, {"groupBy": BY_NAMESPACE})):
-        namespace = _namespace_of(item)
+    for item in await _first_allowed(asker, query, {"groupBy": BY_TEAM}):
+        team = item["team"]
         field = "warned" if item["action"] == Action.WARN else "denied"
-        counts[namespace] = replace(counts.get(namespace, RefusalCount()), **{field: item["count"]})
+        counts[team] = replace(counts.get(team, RefusalCount()), **{field: item["count"]})
     return counts
 
 
@@ -187,7 +191,7 @@ async def _answers(
     try:
         return [await _first_allowed(asker, query, extra)]
     except Forbidden:
-        if query.quota:
+        if query.quota or query.team:
             raise
         answers = await _answers_of_own_quotas(asker, query, extra)
         if asker.home and not query.namespace:
@@ -217,9 +221,11 @@ async def _first_allowed(
     namespace to the error about all namespaces.
     """
     errors = []
-    days = query.period.parameters if query.period else {}
+    common = {**(query.period.parameters if query.period else {}), "team": query.team}
     for path, scope in _places(query, asker.home):
-        given = tuple((name, value) for name, value in {**days, **scope, **extra}.items() if value)
+        given = tuple(
+            (name, value) for name, value in {**common, **scope, **extra}.items() if value
+        )
         try:
             listing = await asker.fetch(RefusalsRead(asker.visitor, path, given))
             return cast("list[RawRefusal]", listing.items)

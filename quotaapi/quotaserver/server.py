@@ -256,7 +256,7 @@ def computed_kinds(
         shoots.transactor, dependencies, views, max_object_bytes=max_object_bytes
     )
     bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
-    refusals = RefusalReader(biller.backend, biller.namespaces)
+    refusals = RefusalReader(biller)
     return {
         APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver, metered),
         BILL.plural: BillRest(biller, dependencies.clock),

@@ -145,17 +145,42 @@ def test_the_month_is_compared_with_the_previous_one(site) -> None:
     assert "12.00 EUR" in page.text("hourly")
 
 
-def test_a_refusal_is_counted_for_the_team_of_its_namespace(site) -> None:
-    too_large = a_claim("large", {GPU: "5"}, namespace="notebooks", binding=None)
-    assert site.api("POST", "namespaces/notebooks/quotaclaims", too_large).status_code == 403
+@pytest.fixture(scope="module")
+def _refusals(site: Installation) -> None:
+    """The team `leads/vision` is refused twice by its own quota, and once by its department's."""
+    limit = {"spec": {"metrics": {"requests.cpu": "1"}}}
+    site.api("PATCH", "namespaces/finance/quotas/research", limit).raise_for_status()
+    for namespace, metric in (("notebooks", GPU), ("notebooks", GPU), ("train", "requests.cpu")):
+        claim = a_claim("large", {metric: "5"}, namespace=namespace, binding=None)
+        assert site.api("POST", f"namespaces/{namespace}/quotaclaims", claim).status_code == 403
+    wait_until(
+        lambda: sum(item["count"] for item in site.api("GET", "refusals").json()["items"]) == 3
+    )
 
-    wait_until(lambda: "Refusals" in Reader(site.url, ADMIN).rows()[0])
 
-    counts = {name: row["Refusals"] for name, row in teams(Reader(site.url, ADMIN)).items()}
+@pytest.mark.usefixtures("_refusals")
+@pytest.mark.parametrize(
+    ("user", "home", "expected"),
+    [
+        (ADMIN, "", {"notebooks": "2", "train": "1"}),
+        ("operator@finance", "finance", {"notebooks": "2", "train": "1"}),
+        ("operator@leads", "leads", {"notebooks": "2"}),
+    ],
+)
+def test_the_number_of_refusals_leads_to_exactly_those_refusals(
+    site, user: str, home: str, expected: dict[str, str]
+) -> None:
+    page = Reader(site.url, site.user(user), f"/?namespace={home}")
+    number = str(sum(map(int, expected.values())))
+
+    counts = {name: row["Refusals"] for name, row in teams(page).items()}
+    page.press(number)
+
     assert {name: count for name, count in counts.items() if count != EMPTY} == {
-        "leads/vision": "1",
-        "Total": "1",
+        "leads/vision": number,
+        "Total": number,
     }
+    assert {row["Namespace"]: row["Attempts"] for row in page.rows()} == expected
 
 
 def test_the_list_of_quotas_has_children_below_their_parents_and_counts_pending_pods(site) -> None:

@@ -24,7 +24,7 @@ from tests.frontproxy.scene import kubeconfig
 from tests.ui.browser import Browser
 from tests.ui.installation import ADMIN, Installation, fetch, running_ui
 from tests.ui.reader import crawl
-from tests.waiting import until
+from tests.waiting import until, wait_until
 
 pytestmark = pytest.mark.integration
 
@@ -58,6 +58,7 @@ VIEWS = {
     "own-start": (LOCAL_ADMIN, "/?namespace=garden-trial"),
     "user-start": (USER, "/?namespace=garden-blue"),
     "requests": (ADMIN, "/requests"),
+    "refusals": (ADMIN, "/refusals?team=garden-gold"),
     "bill": (ADMIN, "/bill"),
     "quota-bill": (ADMIN, "/bill?quota=garden-trial/share"),
     "namespace-bill": (USER, "/bill?namespace=garden-blue"),
@@ -155,6 +156,9 @@ def _garden(site: Installation) -> None:
         a_meter(action="Observe", prices=[{"metric": "requests.cpu", "perHour": "0.04"}]),
         a_claim("build-4711", claimed, namespace="ci", binding=None),
     )
+    too_large = a_claim("large", {"cpu": "65"}, namespace="garden-gold", binding="trial")
+    assert site.api("POST", "namespaces/garden-gold/quotaclaims", too_large).status_code == 403
+    wait_until(lambda: site.api("GET", "refusals").json()["items"])
     site.user("view@ci")
     site.user(LOCAL_ADMIN)
     site.user(USER)

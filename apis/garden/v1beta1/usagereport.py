@@ -99,8 +99,9 @@ PARAMETERS: Final = {
         "string",
         f"Add up the objects in `{GROUPS}`, by `{WORKLOAD}`, `{CREATOR}` or `{LABEL_PREFIX}KEY`. "
         f"With `include={BILL}`, group the bill instead: by `{BY_NAMESPACE}`, `{LABEL_PREFIX}KEY`, `{BY_QUOTA}` or `{BY_TEAM}`. "
-        f"With `include={REFUSALS}`, add up the refusals by `{BY_NAMESPACE}` or `{BY_QUOTA}`.",
+        f"With `include={REFUSALS}`, add up the refusals by `{BY_NAMESPACE}`, `{BY_QUOTA}` or `{BY_TEAM}`.",
     ),
+    "team": ("string", f"Only for `include={REFUSALS}`. Return only the refusals of this team."),
     "within": ("string", WITHIN_DOC),
     "sortBy": (
         "string",

@@ -24,6 +24,7 @@ from quotaapi.console.web.views import (
     meters,
     quota_forms,
     quotas,
+    refusals,
     requests,
     search,
     start,
@@ -47,6 +48,7 @@ LIVE_VIEWS: Final[dict[str, ViewFunction]] = {
     "/usage": in_use.breakdown,
     "/bill": bill.breakdown,
     f"/clusters/{_OBJECT}": clusters.detail,
+    "/refusals": refusals.of_team,
     "/requests": requests.index,
     "/search": search.results,
 }

@@ -234,12 +234,16 @@ def _proposed_prices(given: Query) -> ProposedPrices | None:
     return ProposedPrices(meter, spec["prices"])
 
 
-def quota_parameter(given: Query) -> str:
-    """Returns the `quota` parameter as `namespace/name`, or an empty string. Raises a 400 error if it's invalid."""
-    text = query.first(given, "quota")
+def quota_parameter(given: Query, parameter: str = "quota") -> str:
+    """Returns the value of a parameter that names a quota as `namespace/name`, or an empty string. Raises a
+    400 error if it's invalid.
+    """
+    text = query.first(given, parameter)
     namespace, _, name = text.partition("/")
     if text and (dns1123_label(namespace) or dns1123_subdomain(name)):
-        raise invalid("quota", text, "the namespace and name of a quota, such as platform/research")
+        raise invalid(
+            parameter, text, "the namespace and name of a quota, such as platform/research"
+        )
     return text
 
 

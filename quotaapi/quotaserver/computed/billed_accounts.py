@@ -102,7 +102,7 @@ def _groups(
     if group_by == BY_NAMESPACE:
         return (namespace,)
     if group_by == BY_TEAM:
-        return (query.teams.of_day(namespace, quotas),)
+        return (query.teams.of_day(namespace, (quota.name for quota in quotas)),)
     if group_by == BY_QUOTA:
         return [quota.name for quota in quotas]
     return (labels.get(group_by.removeprefix(LABEL_PREFIX), ""),)

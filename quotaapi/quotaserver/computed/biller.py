@@ -42,6 +42,7 @@ from quotaapi.quotaserver.computed.billed_accounts import visible_quotas
 from quotaapi.quotaserver.computed.days_reader import DaysReader
 from quotaapi.quotaserver.computed.inside_shoots import requests_inside_shoots
 from quotaapi.quotaserver.computed.team_limits import TeamLimits, present_teams
+from quotaapi.quotaserver.computed.teams import Teams
 from quotaapi.quotaserver.computed.usage_objects import first_groups
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from storage.interface import Backend, Reader
@@ -113,6 +114,12 @@ class Biller:
         return await self._page(
             query, days, ledgers, since, [warning] if query.first < since else []
         )
+
+    async def teams(self, query: ParsedBillQuery) -> Teams:
+        """Returns the teams that the bill would have if it were grouped by team. No history is read."""
+        days = DaysReader(self.reader, self.backend, query)
+        books = await days.books(await days.ledgers())
+        return present_teams(query, _present_accounts(books), await self._quotas(query, books))
 
     def _is_inherited(self, ledgers: Sequence[Record], namespace: str, uid: str) -> bool:
         """Reports whether a namespace's ledger still belongs to an earlier namespace with the same name."""

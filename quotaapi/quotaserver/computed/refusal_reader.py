@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from admission.quota.refusal_records import DayRefusals, RecordedCause, Subject, Tally
 from apis.garden.storage_keys import refusals_key
-from apis.garden.v1beta1.bill import BY_NAMESPACE
+from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_TEAM
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal import KEPT_DAYS
 from apis.meta.encoding import codec
@@ -24,9 +24,10 @@ from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
-from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
+from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
+from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.computed.refusal_query import RefusalQuery
-from storage.interface import Backend
+from quotaapi.quotaserver.computed.teams import Teams
 from storage.paging import read_pages
 
 _RECORDS_PER_READ: Final = 50
@@ -58,11 +59,12 @@ class _Row(NamedTuple):
 class RefusalReader:
     """Reads pages of refusals. Its methods raise storage errors and StatusError."""
 
-    backend: Backend
-    namespaces: NamespaceSource
+    biller: Biller
 
     async def page(self, query: RefusalQuery) -> RefusalPage:
         """Returns a page of the refusals that match the query. The caller must have checked the user's permission."""
+        if query.team or query.group_by == BY_TEAM:
+            query = replace(query, teams=await self._teams(query))
         if query.group_by:
             return RefusalPage(await self._sums(query))
         items: list[Object] = []
@@ -76,13 +78,26 @@ class RefusalReader:
 
     async def page_within_namespace(self, query: RefusalQuery) -> RefusalPage:
         """Returns a page of refusals for a user who only has permission in `query.namespace`."""
-        namespace = await self.namespaces.live_namespace(query.namespace)
+        namespace = await self.biller.namespaces.live_namespace(query.namespace)
         if namespace is None:
             return RefusalPage(())
         created = text_at(namespace, "metadata", "creationTimestamp")
         first = max(query.first, parse_rfc3339(created).date()) if created else query.first
         uid = text_at(namespace, "metadata", "uid")
         return await self.page(replace(query, first=first, namespace_uid=uid))
+
+    async def _teams(self, query: RefusalQuery) -> Teams:
+        """Returns the teams of the bill that covers the same namespace and quota as the query."""
+        bill = ParsedBillQuery(
+            now=query.now,
+            first=query.first,
+            last=query.last,
+            group_by=BY_TEAM,
+            namespace=query.namespace,
+            quota=query.quota,
+            quota_uid=query.quota_uid,
+        )
+        return await self.biller.teams(bill)
 
     async def _sums(self, query: RefusalQuery) -> list[Object]:
         sums: dict[tuple[str, Action], Tally] = {}
@@ -105,15 +120,18 @@ class RefusalReader:
                 if (visible := _visible(query, subject)) is not None:
                     rows[visible] = tally.plus(rows.get(visible))
             for subject, tally in rows.items():
-                yield _Row(record.key.removeprefix(prefix), subject, tally)
+                row = _Row(record.key.removeprefix(prefix), subject, tally)
+                if not query.team or query.team == _team_of(query, row):
+                    yield row
 
     async def _records(self, prefix: str, namespace: str) -> AsyncIterator[Record]:
+        backend = self.biller.backend
         if namespace:
-            _, snapshots = await self.backend.read([prefix + namespace])
+            _, snapshots = await backend.read([prefix + namespace])
             if (stored := snapshots[prefix + namespace].record) is not None:
                 yield stored
             return
-        async for page in read_pages(self.backend, prefix, revision=0, max_keys=_RECORDS_PER_READ):
+        async for page in read_pages(backend, prefix, revision=0, max_keys=_RECORDS_PER_READ):
             for record in page:
                 yield record
 
@@ -146,7 +164,18 @@ def _visible(query: RefusalQuery, subject: Subject) -> Subject | None:
 def _groups(query: RefusalQuery, row: _Row) -> set[str]:
     if query.group_by == BY_NAMESPACE:
         return {row.namespace}
-    return {quota.name for cause in row.subject.causes for quota in cause.lineage}
+    if query.group_by == BY_TEAM:
+        return {_team_of(query, row)}
+    return set(_quotas_of(row))
+
+
+def _team_of(query: RefusalQuery, row: _Row) -> str:
+    return query.teams.of_day(row.namespace, _quotas_of(row))
+
+
+def _quotas_of(row: _Row) -> list[str]:
+    """Returns the names of the quotas that caused a refusal, and of their ancestors."""
+    return [quota.name for cause in row.subject.causes for quota in cause.lineage]
 
 
 def _item(day: date, row: _Row) -> Object:
@@ -172,7 +201,8 @@ def _sum_item(query: RefusalQuery, group: str, action: Action, tally: Tally) -> 
         return {"metadata": metadata | {"namespace": group}, **_tally_fields(action, tally)}
     if query.namespace:
         metadata["namespace"] = query.namespace
-    return {"metadata": metadata, "quota": group, **_tally_fields(action, tally)}
+    field = "team" if query.group_by == BY_TEAM else "quota"
+    return {"metadata": metadata, field: group, **_tally_fields(action, tally)}
 
 
 def _tally_fields(action: Action, tally: Tally) -> Object:

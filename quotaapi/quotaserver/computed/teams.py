@@ -17,13 +17,15 @@ narrowest quota in every namespace that it selects. Every other namespace is a t
 A namespace's daily spending is recorded together with the quotas that applied on that day. If one of those
 quotas forms a team, the spending belongs to that team. So a team keeps its past spending when it deletes a
 namespace or gives it away. All other spending goes to the namespace's current team.
+
+Refusals are assigned to teams in the same way. They are recorded with the quotas that caused them, so a
+refusal by a department's quota goes to the namespace's current team.
 """
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field
 
-from admission.quota.books import OwningQuota
 from admission.quota.views import QuotaView
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.values import valueclass
@@ -50,13 +52,13 @@ class Teams:
     by_name: Mapping[str, Team] = field(default_factory=dict)
     of_namespace: Mapping[str, str] = field(default_factory=dict)
 
-    def of_day(self, namespace: str, quotas: Sequence[OwningQuota]) -> str:
-        """Returns the team that is billed for a namespace's spending on one day.
+    def of_day(self, namespace: str, quotas: Iterable[str]) -> str:
+        """Returns the team that a namespace's spending or refusals on one day belong to.
 
-        `quotas` are the quotas that applied to the namespace on that day.
+        `quotas` are the names of the quotas that were recorded with them, as `namespace/name`.
         """
         present = self.of_namespace.get(namespace, namespace)
-        recorded = [quota.name for quota in quotas if quota.name in self.by_name]
+        recorded = [quota for quota in quotas if quota in self.by_name]
         return recorded[-1] if recorded and present not in recorded else present
 
 

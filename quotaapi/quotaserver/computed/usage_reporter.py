@@ -94,7 +94,7 @@ class UsageReporter:
         self._biller = biller
         self._reader: Reader = biller.reader
         self._views = biller.views
-        self._refusal_reader = RefusalReader(biller.backend, biller.namespaces)
+        self._refusal_reader = RefusalReader(biller)
         self._dependencies = dependencies
         self._resolver = resolver
 

@@ -100,7 +100,7 @@ def usage_query(given: Query, now: datetime) -> UsageQuery:
     """
     token = query.first(given, "continue")
     if query.first(given, "include") == REFUSALS:
-        refuse_unknown(given, ("include", "project", "from", "to", "groupBy"))
+        refuse_unknown(given, ("include", "project", "team", "from", "to", "groupBy"))
         whole = usage_query({"project": given.get("project", [])}, now)
         return replace(whole, include=(), refusals=refusal_query(given, now, token))
     start, *after = (token or LISTS[0]).split("/")
@@ -114,7 +114,7 @@ def usage_query(given: Query, now: datetime) -> UsageQuery:
     parts = _parts(query.first(given, "include") or default)
     bill: ParsedBillQuery | None = None
     if BILL in parts:
-        refuse_unknown(given, PARAMETERS)
+        refuse_unknown(given, [name for name in PARAMETERS if name != "team"])
         bill = bill_query(given, now, "/".join(after) if start == BILL else "")
         group_by = ""
     elif group_by and not is_grouping(group_by):

@@ -14,6 +14,7 @@ class RawExceeded(TypedDict, total=False):
 class RawRefusal(RawObject, total=False):
     date: str
     workload: str
+    team: str
     quota: str
     metric: str
     reason: str

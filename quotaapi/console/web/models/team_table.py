@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
+from urllib.parse import urlencode
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.bill_outlook import MEASURES
@@ -36,7 +37,7 @@ Such a budget always runs out eventually, so without this cutoff it would always
 
 @dataclass(frozen=True, slots=True)
 class TeamRow:
-    """One row in the table of teams. `team` is None for a namespace that only has past spending.
+    """One row in the table of teams. `team` is None for a namespace that only has past spending or refusals.
 
     `shortfall` is the time at which the team's budget runs out. It is None unless the budget is already spent
     or will be soon.
@@ -60,7 +61,7 @@ class TeamRow:
 
 
 def team_rows(bill: Bill, refusals: Mapping[str, RefusalCount]) -> list[TeamRow]:
-    """Builds the table rows from a bill that is grouped by team. `refusals` is keyed by namespace.
+    """Builds the table rows from a bill that is grouped by team. `refusals` is keyed by team.
 
     Teams whose budget is running out come first, ordered by when it runs out. The other teams follow,
     starting with the highest forecast cost.
@@ -69,14 +70,10 @@ def team_rows(bill: Bill, refusals: Mapping[str, RefusalCount]) -> list[TeamRow]
     spent = bill.outlook.spent if bill.outlook else {}
     forecasts = bill.outlook.forecasts if bill.outlook else {}
     rows = []
-    for name in sorted({*in_use, *filter(spent.get, spent), *filter(forecasts.get, forecasts)}):
+    names = {*in_use, *filter(spent.get, spent), *filter(forecasts.get, forecasts), *refusals}
+    for name in sorted(names):
         team = bill.teams.get(name)
-        namespaces = team.namespaces if team else ()
-        counts = [refusals[namespace] for namespace in namespaces if namespace in refusals]
-        refused = RefusalCount(
-            denied=sum(count.denied for count in counts),
-            warned=sum(count.warned for count in counts),
-        )
+        refused = refusals.get(name, RefusalCount())
         shortfall = _shortfall(team.budget, bill.as_of) if team and team.budget else None
         amounts = (in_use.get(name, _IDLE), spent.get(name, 0), forecasts.get(name, 0))
         rows.append(TeamRow(name, team, *amounts, refused, shortfall))
@@ -100,7 +97,7 @@ def team_columns(
         *_money_columns(bill, rows),
         budget_column(_budget_cell, bill.currency),
         TableColumn("runs-out", "Runs out", lambda row: _end_cell(row, bill.as_of), "expiry"),
-        _refusals_column(rows, link),
+        _refusals_column(bill, rows),
     ]
 
 
@@ -118,7 +115,7 @@ def _urgency(row: TeamRow) -> tuple[float, int, list[int]]:
 
 def _about(row: TeamRow) -> str:
     if row.team is None:
-        return "past spending only"
+        return "past spending only" if row.spent else ""
     count = len(row.team.namespaces)
     notes = [f"{count:,} namespaces"] if count > 1 else []
     if not row.is_quota:
@@ -215,9 +212,7 @@ def _end_cell(row: TeamRow, now: datetime) -> Cell:
     return Cell(text, level="near", label=label)
 
 
-def _refusals_column(
-    rows: Sequence[TeamRow], link: Callable[[TeamRow], str]
-) -> TableColumn[TeamRow]:
+def _refusals_column(bill: Bill, rows: Sequence[TeamRow]) -> TableColumn[TeamRow]:
     def count(row: TeamRow) -> int:
         return row.refusals.total * NANOS
 
@@ -226,6 +221,8 @@ def _refusals_column(
     def cell(row: TeamRow) -> Cell:
         warned = row.refusals.warned
         note = f"{warned:,} warned" if row.refusals.denied else "warned"
-        return replace(column.cell(row), link=f"{link(row)}#refusals", note=note if warned else "")
+        filters = {"team": row.name, "quota": bill.quota, "namespace": bill.namespace}
+        query = urlencode({name: value for name, value in filters.items() if value}, safe="/")
+        return replace(column.cell(row), link=f"/refusals?{query}", note=note if warned else "")
 
     return replace(column, cell=cell, unit="7 days")

@@ -13,7 +13,7 @@ from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bills, scope_of
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.names import full_name
-from quotaapi.console.refusals import RefusalQuery, count_by_namespace
+from quotaapi.console.refusals import RefusalQuery, count_by_team
 from quotaapi.console.web.models.month_chart import MonthChart, month_chart
 from quotaapi.console.web.models.paging import LONG_PAGE
 from quotaapi.console.web.models.tables import Table, table
@@ -47,7 +47,7 @@ async def read_teams(visit: Visit, quotas: Sequence[RawQuota]) -> TeamsOverview 
     bill = await consumers.with_present_usage(visit, consumers.chosen(visit, bills))
     scope = scope_of(bill)
     asked = RefusalQuery(quota=scope.quota, namespace=scope.namespace)
-    rows = team_rows(bill, await if_allowed(count_by_namespace(visit, asked)) or {})
+    rows = team_rows(bill, await if_allowed(count_by_team(visit, asked)) or {})
     columns = team_columns(bill, rows, partial(_link, bill, set(map(full_name, quotas))))
     shown = table("teams", columns, rows, visit.query, page_size=LONG_PAGE)
     return TeamsOverview(bill, bills, month_chart(bill), shown)

@@ -120,6 +120,37 @@ async def test_a_request_that_exceeds_several_limits_counts_once(world: World) -
     ]
 
 
+async def test_a_team_has_the_refusals_by_its_own_quota_and_by_any_other(world: World) -> None:
+    await world.delete("quotas", "finance", "audit")
+    await world.create_namespace("notebooks", "", research="yes", vision="yes")
+    await attempt(world, a_pod("fits", "speech", cpu="8"))
+    await attempt(world, a_pod("a", "vision", gpu="2"), a_pod("b", "speech", cpu="3"))
+    world.wait(hours=1)
+    await attempt(world, a_pod("c", "notebooks", cpu="3"))
+
+    sums = await listed(world, "groupBy=team")
+    of_department = await world.page(RESEARCH, {"include": "refusals", "team": VISION})
+    of_team = await world.page(VISION, {"include": "refusals", "groupBy": "team"})
+
+    assert fields(sums, "team", "count") == [(VISION, 2), ("speech", 1)]
+    assert (REFUSAL.schema.prune(sums[0]), REFUSAL.schema.validate(sums[0])) == ([], [])
+    for items in (await listed(world, f"team={VISION}"), of_department["refusals"]):
+        assert fields(items, "namespace", "quota") == [("notebooks", RESEARCH), ("vision", VISION)]
+    assert fields(of_team["refusals"], "team", "count") == [(VISION, 1)]
+    assert fields(await listed(world, "groupBy=team", within="vision"), "team") == [("vision",)]
+    assert await listed(world, "team=speech", within="vision") == []
+
+
+async def test_a_team_keeps_the_refusals_of_a_namespace_that_has_left(world: World) -> None:
+    await world.delete("quotas", "finance", "audit")
+    await world.create_namespace("notebooks", "", research="yes", vision="yes")
+    await attempt(world, a_pod("a", "notebooks", gpu="2"))
+
+    await world.create_namespace("notebooks", "", research="yes")
+
+    assert fields(await listed(world, "groupBy=team"), "team", "count") == [(VISION, 1)]
+
+
 async def test_dry_runs_and_other_errors_are_not_recorded(world: World) -> None:
     refused = a_pod("a", "vision", cpu="5")
     await attempt(world, refused, a_pod("warned", "vision", cpu="3"), dry_run=True)
@@ -211,7 +242,14 @@ async def test_a_list_covers_a_week_by_default_and_never_more_than_is_kept(world
 
 @pytest.mark.parametrize(
     "parameters",
-    ["namespace=speech", "groupBy=workload", "quota=vision", "form=2026-01-01", "from=2027-01-01"],
+    [
+        "namespace=speech",
+        "groupBy=workload",
+        "quota=vision",
+        "team=a/b/c",
+        "form=2026-01-01",
+        "from=2027-01-01",
+    ],
 )
 async def test_a_wrong_parameter_is_refused(world: World, parameters: str) -> None:
     with pytest.raises(StatusError) as raised:
