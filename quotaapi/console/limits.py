@@ -26,6 +26,7 @@ from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
+from quotaapi.console.bill_values import InUse
 from quotaapi.console.display import day_text
 from quotaapi.console.names import full_name, quota_name_of
 
@@ -121,6 +122,15 @@ class AppliedLimit(_Restriction):
         pending usage, in nanos.
         """
         return min(1, pending.get(self.metric, 0) / self.used_nanos) if self.used_nanos else 0
+
+    def running_and_pending(self, in_use: InUse | None) -> tuple[int, int]:
+        """Returns the running and the pending usage, in nanos. `in_use` is the matching row of the bill.
+
+        Without that row, all usage is reported as running.
+        """
+        if in_use is None or not (pending := in_use.pending.get(self.metric, 0)):
+            return self.used_nanos, 0
+        return in_use.running.get(self.metric, 0), pending
 
     def texts(self, *more: int) -> list[str]:
         """Formats the limit, the usage and the remaining amount in the same unit.

@@ -65,6 +65,15 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
     with installed(directory, program=clock.program()) as site:
         for team, action in TEAMS.items():
             add_team(site, team, action)
+        site.have(
+            a_quota(
+                name="each",
+                namespace="platform",
+                scope="project",
+                metrics={"cost": "50"},
+                selects={"team": "edited"},
+            )
+        )
         clock.set(datetime(2090, 12, 13, 12, tzinfo=UTC))
         for namespace, status in (("steady-a", 403), ("steady-b", 403), ("trial-a", 201)):
             pod = a_pod(namespace, "greedy", 5, 1)
@@ -127,6 +136,22 @@ def test_running_and_pending_are_shown_apart(site) -> None:
     assert "2 running, 4 pending" in namespace.text()
     assert "3 running, 4 pending" in form.hint("GPUs")
     assert "240.00" in form.hint("Budget in money")
+
+
+@pytest.mark.parametrize(("user", "home"), [(ADMIN, ""), ("operator@platform", "platform")])
+def test_the_list_of_quotas_shows_the_running_cost_and_the_pending_cost_apart(
+    site, user: str, home: str
+) -> None:
+    page = Reader(site.url, site.user(user), f"/?namespace={home}")
+
+    page.press("Quotas")
+
+    rows = {row["Quota"].split()[0]: row for row in page.rows()}
+    assert rows["platform/steady"]["GPUs"] == "3 of 8 + 4 pending"
+    for name, amounts in (("steady", "4.00 of 100.00"), ("each", "3.00 of 50.00")):
+        cell = rows[f"platform/{name}"]["Other limits"]
+        assert cell.startswith(amounts)
+        assert cell.endswith("+ 6.00 pending")
 
 
 def test_the_form_for_a_new_quota_shows_the_usage_of_the_team_that_it_selects(site) -> None:

@@ -183,13 +183,15 @@ def test_the_number_of_refusals_leads_to_exactly_those_refusals(
     assert {row["Namespace"]: row["Attempts"] for row in page.rows()} == expected
 
 
-def test_the_list_of_quotas_has_children_below_their_parents_and_counts_pending_pods(site) -> None:
+def test_the_list_of_quotas_has_children_below_their_parents_and_shows_pending_pods_apart(
+    site,
+) -> None:
     rows = Reader(site.url, ADMIN, "/quotas").rows()
 
     assert [(row["Quota"].split()[0], row["GPUs"]) for row in rows] == [
-        ("finance/research", "9 of 20"),
+        ("finance/research", "6 of 20 + 3 pending"),
         ("leads/speech", "2 of 4"),
-        ("leads/vision", "7 of 8"),
+        ("leads/vision", "4 of 8 + 3 pending"),
         ("finance/sales", "5 of 10"),
     ]
 

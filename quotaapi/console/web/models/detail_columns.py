@@ -57,9 +57,7 @@ def _limit_cell(metric: str, in_use: Mapping[str, InUse], shared: bool, row: Ful
     limit = next((candidate for candidate in row.limits if candidate.metric == metric), None)
     if limit is None:
         return Cell()
-    present = in_use.get(row.name)
-    pending = present.pending.get(metric, 0) if present else 0
-    running = present.running.get(metric, 0) if present and pending else limit.used_nanos
+    running, pending = limit.running_and_pending(in_use.get(row.name))
     hard, _, _, running_text, pending_text = limit.texts(running, pending)
     return Cell(
         running_text if shared else f"{running_text} of {hard}",

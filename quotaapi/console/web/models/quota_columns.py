@@ -1,8 +1,10 @@
-"""Defines the columns for the list of quotas. The amounts include pending pods, because those count against
-the limits too.
+"""Defines the columns for the list of quotas.
+
+The number in a cell is the running amount, and the pending amount is shown below it. The bar includes both,
+because both count against the limit.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from functools import partial
 
@@ -11,13 +13,20 @@ from apis.garden.v1beta1.bill_outlook import MEASURES
 from apis.garden.v1beta1.metric_names import counts_as
 from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
 from apis.garden.v1beta1.wire.quota import RawQuota
+from quotaapi.console.bill_values import InUse
 from quotaapi.console.fullness import Fullness
-from quotaapi.console.limits import is_shared
+from quotaapi.console.limits import AppliedLimit, is_shared
 from quotaapi.console.names import namespace_and_name
 from quotaapi.console.reader import QuotaKey
 from quotaapi.console.web.models.form_fields import selector_text
 from quotaapi.console.web.models.object_columns import enforcement
 from quotaapi.console.web.models.tables import Cell, Gauge, TableColumn, budget_cell, budget_column
+
+UsageByQuota = Mapping[tuple[str, str], InUse]
+"""The running and pending amounts, keyed by a quota's `namespace/name` and by a namespace.
+
+The namespace is "" for the total of all the quota's namespaces.
+"""
 
 
 def _name(row: Fullness) -> Cell:
@@ -32,7 +41,7 @@ def _applies_to(row: Fullness) -> str:
     return text if is_shared(row.source) else f"{text}, each separately"
 
 
-def _measure_cell(measure: str, row: Fullness) -> Cell:
+def _measure_cell(measure: str, usage: UsageByQuota, row: Fullness) -> Cell:
     limits = [limit for limit in row.limits if counts_as(limit.metric, measure)]
     if not limits:
         return Cell()
@@ -41,12 +50,37 @@ def _measure_cell(measure: str, row: Fullness) -> Cell:
     hard = unit.text(limit.limit.nanos)
     if not row.measured:
         return Cell(f"up to {hard}", Decimal(0))
+    in_use = _in_use(usage, row, limit)
+    running, pending = limit.running_and_pending(in_use)
+    note = _pending_note(limit, in_use, unit.text(pending))
+    return Cell(
+        unit.text(running), unit.number(running), note=note, gauge=_gauge(limit, in_use, hard)
+    )
+
+
+def _in_use(usage: UsageByQuota, row: Fullness, limit: AppliedLimit) -> InUse | None:
+    """Returns the part of the bill that says how much of a limit's usage is pending, or None if it's unknown."""
+    if not limit.used_nanos:
+        return None
+    total = usage.get((row.name, ""))
+    if total and not total.pending:
+        return total
+    return usage.get((row.name, limit.namespace))
+
+
+def _gauge(limit: AppliedLimit, in_use: InUse | None, hard: str) -> Gauge:
     level = limit.level if limit.used_nanos else "ok"
-    gauge = Gauge(limit.percent, level, hard)
-    return Cell(unit.text(limit.used_nanos), unit.number(limit.used_nanos), gauge=gauge)
+    return Gauge(limit.percent, level, hard, limit.pending_share(in_use.pending) if in_use else 0)
 
 
-def _other_cell(row: Fullness) -> Cell:
+def _pending_note(limit: AppliedLimit, in_use: InUse | None, pending: str) -> str:
+    if in_use is None:
+        # The user may not read the bill, which is the only source that tells running and pending apart.
+        return "running or pending" if limit.used_nanos else ""
+    return f"+ {pending} pending" if in_use.pending.get(limit.metric) else ""
+
+
+def _other_cell(usage: UsageByQuota, row: Fullness) -> Cell:
     """Returns the cell in the "Other limits" column, which covers the limits that have no column of their
     own.
 
@@ -61,11 +95,13 @@ def _other_cell(row: Fullness) -> Cell:
     if not others:
         return Cell()
     limit = max(others, key=lambda limit: limit.percent)
-    note = metric_noun(limit.name)
+    noun = metric_noun(limit.name)
     if not row.measured:
-        return Cell(f"up to {limit.hard}", Decimal(0), note=note)
-    gauge = Gauge(limit.percent, limit.level, limit.hard)
-    return Cell(limit.used, Decimal(limit.percent), note=note, gauge=gauge)
+        return Cell(f"up to {limit.hard}", Decimal(0), note=noun)
+    in_use = _in_use(usage, row, limit)
+    hard, _, _, running, pending = limit.texts(*limit.running_and_pending(in_use))
+    note = ", ".join(filter(None, (noun, _pending_note(limit, in_use, pending))))
+    return Cell(running, Decimal(limit.percent), note=note, gauge=_gauge(limit, in_use, hard))
 
 
 def _budget(row: Fullness) -> Cell:
@@ -76,13 +112,13 @@ def _budget(row: Fullness) -> Cell:
     return budget_cell(budget.use, budget.period, level)
 
 
-def _measure_column(measure: str) -> TableColumn[Fullness]:
+def _measure_column(measure: str, usage: UsageByQuota) -> TableColumn[Fullness]:
     unit = PlainUnit.of(measure).name
-    cell = partial(_measure_cell, measure)
+    cell = partial(_measure_cell, measure, usage)
     return TableColumn(measure, metric_title(measure), cell, "number", unit, style="gauged")
 
 
-def quota_columns(currency: str) -> list[TableColumn[Fullness]]:
+def quota_columns(usage: UsageByQuota, currency: str) -> list[TableColumn[Fullness]]:
     """Returns the columns of the list of quotas."""
 
     def contact(row: Fullness) -> Cell:
@@ -91,8 +127,8 @@ def quota_columns(currency: str) -> list[TableColumn[Fullness]]:
     return [
         TableColumn("name", "Quota", _name),
         TableColumn("selects", "Applies to", lambda row: Cell(_applies_to(row)), shown=False),
-        *map(_measure_column, MEASURES),
-        TableColumn("other", "Other limits", _other_cell, "number", style="gauged"),
+        *(_measure_column(measure, usage) for measure in MEASURES),
+        TableColumn("other", "Other limits", partial(_other_cell, usage), "number", style="gauged"),
         budget_column(_budget, currency),
         TableColumn("enforced", "Enforcement", lambda row: enforcement(row.source)),
         TableColumn("contact", "Contact", contact, shown=False),

@@ -7,13 +7,17 @@ from collections.abc import Iterable, Sequence
 
 from apis.garden.v1beta1.bill import BY_QUOTA, LABEL_PREFIX
 from apis.garden.v1beta1.quota import Scope
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.names import label_key, label_value
 from quotaapi.console.bill_values import Bill, InUse
-from quotaapi.console.bills import PRESENT, BillQuery, read_bill
+from quotaapi.console.bills import PRESENT, BillQuery, read_bill, read_bills
 from quotaapi.console.calls import if_readable
 from quotaapi.console.division import Tree
+from quotaapi.console.limits import is_shared
+from quotaapi.console.names import full_name, namespace_and_name
 from quotaapi.console.reader import QuotaKey
 from quotaapi.console.web.models.form_fields import parent_in
+from quotaapi.console.web.models.quota_columns import UsageByQuota
 from quotaapi.console.web.visit import Visit
 
 
@@ -21,6 +25,23 @@ async def of_quota(visit: Visit, quota: QuotaKey) -> Bill | None:
     """Returns a bill with the current usage of all of a quota's namespaces, or None if the user may not read it."""
     bill = await if_readable(read_bill(visit, BillQuery(PRESENT, quota=quota)))
     return None if bill is None or bill.namespace else bill
+
+
+async def of_quotas(visit: Visit, quotas: Sequence[RawQuota]) -> UsageByQuota:
+    """Returns the current usage of each quota. A quota is left out if the user may not read its usage.
+
+    If a quota gives each namespace its own limits, the result also has the usage of each namespace. That
+    takes an extra API request, unless nothing is pending under the quota.
+    """
+    bills = await if_readable(read_bills(visit, BillQuery(PRESENT, group_by=BY_QUOTA))) or ()
+    found = {(row.name, ""): row for bill in bills if not bill.namespace for row in bill.in_use}
+    for quota in quotas:
+        name = full_name(quota)
+        total = found.get((name, ""))
+        if total and total.pending and not is_shared(quota):
+            bill = await of_quota(visit, namespace_and_name(quota))
+            found |= {(name, row.name): row for row in bill.in_use} if bill else {}
+    return found
 
 
 async def of_trees(visit: Visit, trees: Iterable[Tree]) -> dict[str, InUse]:

@@ -14,6 +14,7 @@ from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawQuota
 from quotaapi.console import reader
+from quotaapi.console.bill_values import InUse
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.division import Tree, read_tree
 from quotaapi.console.fullness import Fullness, of_quota
@@ -22,10 +23,11 @@ from quotaapi.console.names import namespace_and_name
 from quotaapi.console.web.models.paging import LONG_PAGE
 from quotaapi.console.web.models.quota_columns import in_tree_order, quota_columns
 from quotaapi.console.web.models.tables import Table, table
+from quotaapi.console.web.readers import present_usage
 from quotaapi.console.web.visit import Screen, Visit
 
 _MAX_DEPARTMENTS: Final = 10
-"""The maximum number of departments to show, because each takes an API request. The form for a new quota
+"""The maximum number of departments to show, because each takes several API requests. The form for a new quota
 offers all of them.
 """
 
@@ -51,19 +53,29 @@ async def quota_table(visit: Visit, quotas: Sequence[RawQuota]) -> Table[Fullnes
         of_quota(quota, in_namespaces.get(namespace_and_name(quota)), now, visit.currency)
         for quota in in_tree_order(quotas)
     ]
-    return table("quotas", quota_columns(visit.currency), rows, visit.query, page_size=LONG_PAGE)
+    usage = await present_usage.of_quotas(visit, quotas) if quotas else {}
+    return table(
+        "quotas", quota_columns(usage, visit.currency), rows, visit.query, page_size=LONG_PAGE
+    )
 
 
-async def read_departments(visit: Visit, quotas: Sequence[RawQuota]) -> dict[str, Tree | None]:
-    """Returns the trees of the user's department quotas.
+async def read_departments(
+    visit: Visit, quotas: Sequence[RawQuota]
+) -> dict[str, tuple[Tree | None, InUse | None]]:
+    """Returns the tree and the current usage of each of the user's department quotas.
 
     A quota counts as a department quota if the user may create children under it, but can't list it. Such a
-    user is typically a department admin. The result maps each quota's `namespace/name` to its tree. The value
-    is None if the user may not read the tree.
+    user is typically a department admin. The result is keyed by each quota's `namespace/name`. The tree and
+    the usage are None if the user may not read them.
     """
     listed = set(map(namespace_and_name, quotas))
     keys = [key for key in await reader.divisible_quotas(visit) if key not in listed]
-    return {"/".join(key): await read_tree(visit, key) for key in keys[:_MAX_DEPARTMENTS]}
+    departments = {}
+    for key in keys[:_MAX_DEPARTMENTS]:
+        bill = await present_usage.of_quota(visit, key)
+        in_use = bill.in_use_total if bill else None
+        departments["/".join(key)] = (await read_tree(visit, key), in_use)
+    return departments
 
 
 async def shown(visit: Visit, tree: Tree) -> tuple[Tree, bool]:
