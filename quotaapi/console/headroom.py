@@ -168,7 +168,12 @@ def grants_of(headroom: Headroom, requests: Iterable[RawQuotaRequest]) -> list[R
         raised = request["status"].get("granted", {}).get("metrics")
         return not raised or not metrics.isdisjoint(map(canonical_name, raised))
 
-    found = (request for request in requests if is_granted(request) and quota_of(request) in quotas)
-    return sorted(
-        filter(counts, found), key=lambda grant: grant["status"]["granted"].get("until", "never")
-    )
+    return [
+        grant for grant in active_grants(requests) if quota_of(grant) in quotas and counts(grant)
+    ]
+
+
+def active_grants(requests: Iterable[RawQuotaRequest]) -> list[RawQuotaRequest]:
+    """Returns the QuotaRequests that are granted and still in effect, sorted by when they end."""
+    grants = filter(is_granted, requests)
+    return sorted(grants, key=lambda grant: grant["status"]["granted"].get("until", "never"))

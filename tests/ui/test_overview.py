@@ -230,6 +230,21 @@ def test_the_main_button_of_a_user_requests_more_of_the_tightest_quota(site) -> 
     assert main_links(viewer) == []
 
 
+def test_a_request_that_names_no_quota_offers_the_quotas_of_the_namespace(site) -> None:
+    several, only, none = (
+        Reader(site.url, site.user(f"edit@{name}"), f"/namespaces/{name}/ask")
+        for name in ("train", "shop", "sandbox")
+    )
+
+    assert "primary" in several.control("Request more of leads/vision").attrib["class"]
+    several.press("Request more of finance/research")
+
+    for page, quota in ((several, "finance/research"), (only, "finance/sales")):
+        assert parse_qs(urlsplit(page.url).query) == {"quota": [quota]}
+        assert page.control("Send the request").tag == "button"
+    assert (none.status, none.page.find(".//main//form")) == (200, None)
+
+
 def test_an_empty_installation_shows_which_first_steps_are_done(tmp_path) -> None:
     with installed(tmp_path) as site:
 

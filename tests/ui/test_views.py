@@ -23,7 +23,7 @@ from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_sh
 from tests.frontproxy.scene import kubeconfig
 from tests.ui.browser import Browser
 from tests.ui.installation import ADMIN, Installation, fetch, running_ui
-from tests.ui.reader import crawl
+from tests.ui.reader import Reader, crawl
 from tests.waiting import until, wait_until
 
 pytestmark = pytest.mark.integration
@@ -182,6 +182,13 @@ def test_links_lead_an_admin_to_every_view_and_none_is_left_untested(site) -> No
         for route in LIVE_VIEWS | FORM_VIEWS:
             pattern = re.sub(r"\{\w+:(.*?)\}", r"\1", route)
             assert any(re.fullmatch(pattern, urlsplit(path).path) for path in paths), route
+
+
+def test_the_details_of_a_quota_link_to_its_grants_but_not_to_pending_requests(site) -> None:
+    details = Reader(site.url, ADMIN, QUOTA).page.find(".//section[h2='Details']")
+
+    assert details is not None
+    assert [link.get("href") for link in details.iter("a")] == [GRANT]
 
 
 def test_users_are_offered_what_they_may_do_and_see_no_other_namespace(site) -> None:

@@ -19,7 +19,8 @@ from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, new_object, path_of
 from quotaapi.console.grant_effects import companions, halved, increases, more_text
-from quotaapi.console.limits import applied_budgets, applied_limits, is_shared
+from quotaapi.console.headroom import headroom_by_binding, quota_to_request
+from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable, is_shared
 from quotaapi.console.names import metric_word, quota_name_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.fitting import lacking
@@ -46,17 +47,26 @@ async def index(visit: Visit) -> Screen:
 
 
 async def ask(visit: Visit) -> Screen:
-    """Shows the form for requesting more quota, and creates the QuotaRequest when the form is submitted."""
+    """Shows the form for requesting more of the quota in the query parameter `quota`.
+
+    If that parameter is missing, the user chooses among the namespace's quotas, unless there is only one.
+    """
     await visit.require("create", "quotarequests", visit.namespace)
-    name = visit.query.get("quota", "")
-    form = visit.form
     applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", visit.namespace))
-    if (
-        quota := next(
-            (candidate for candidate in applied if quota_name_of(candidate) == name), None
-        )
-    ) is None:
-        raise ConsoleError(f"The quota {name} does not apply in {visit.namespace}.", 404)
+    if name := visit.query.get("quota", ""):
+        choices = [quota for quota in applied if quota_name_of(quota) == name]
+        if not choices:
+            raise ConsoleError(f"The quota {name} does not apply in {visit.namespace}.", 404)
+    else:
+        choices = list(filter(is_requestable, applied))
+    if len(choices) != 1:
+        suggested = quota_to_request(headroom_by_binding(applied))
+        return Screen("ask_which", choices=choices, applied=applied, suggested=suggested)
+    (quota,) = choices
+    if not name:
+        # The form must name its quota, because the namespace's quotas can change before it is sent.
+        raise web.HTTPSeeOther(visit.request.rel_url.with_query(quota=quota_name_of(quota)))
+    form = visit.form
     form.setdefault("suffix", name_suffix())
     effects = None
     if visit.posted:

@@ -17,7 +17,12 @@ from quotaapi.console.charged import ChargedObject
 from quotaapi.console.display import missing_quotas
 from quotaapi.console.division import read_trees
 from quotaapi.console.fullness import Fullness, in_use, of_namespace, of_quota
-from quotaapi.console.headroom import grants_of, headroom_by_binding, quota_to_request
+from quotaapi.console.headroom import (
+    active_grants,
+    grants_of,
+    headroom_by_binding,
+    quota_to_request,
+)
 from quotaapi.console.limits import applied_budgets, is_shared, tightest_budgets
 from quotaapi.console.names import namespace_and_name
 from quotaapi.console.object_reader import ChargedObjects
@@ -79,6 +84,7 @@ async def quota_detail(visit: Visit) -> Screen:
         bindings=None
         if bindings is None
         else table("bindings", BINDING_COLUMNS, bindings, visit.query, order="namespace"),
+        grants=active_grants(requests or ()),
         requests=None if requests is None else listings.table_of_requests(visit, requests),
         may_edit=await visit.may("patch", "quotas", visit.namespace, visit.name),
         may_delete=await visit.may("delete", "quotas", visit.namespace, visit.name),
