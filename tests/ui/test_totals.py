@@ -19,7 +19,7 @@ from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
 from tests.ui.installation import ADMIN, Installation, installed
 from tests.ui.reader import Reader, text_of
-from tests.ui.totals import comparisons, number_in, wrong_totals
+from tests.ui.totals import comparisons, number_in, remainders, wrong_totals
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
@@ -138,17 +138,21 @@ def walk(page: Reader) -> Iterator[Reader]:
 def test_every_total_is_the_sum_of_its_rows(site, user: str) -> None:
     start = Reader(site.url, site.user(user), f"/?namespace={HOMES[user]}")
     checked = set()
+    with_remainder = set()
     wrong = {}
 
     for page in walk(start):
         if any(len(comparison.parts) > 1 for comparison in comparisons(page.page)):
             checked.add(urlsplit(page.url).path)
-        if faults := wrong_totals(page.page):
+        if others := list(remainders(page)):
+            with_remainder.add(urlsplit(page.url).path)
+        if faults := wrong_totals(page.page) + [found for found in others if not found.adds_up]:
             wrong[page.url] = faults
 
     assert wrong == {}
     # The others see only one team at a time on their overview.
     assert checked >= {"/usage", "/bill"} | ({"/"} if user == ADMIN else set())
+    assert with_remainder >= ({"/", "/usage", "/bill"} if user == ADMIN else set())
 
 
 def test_the_hourly_cost_on_the_overview_is_the_total_of_the_usage_table(site) -> None:
@@ -187,7 +191,7 @@ def test_a_search_keeps_the_total_and_adds_up_the_rows_that_it_hides(site) -> No
     page = Reader(site.url, ADMIN, "/usage?usage=team-01")
 
     assert [row["GPUs"] for row in page.rows()] == ["3", str(RUNNING_PODS - 3), str(RUNNING_PODS)]
-    assert wrong_totals(page.page) == []
+    assert {comparison.adds_up for comparison in remainders(page)} == {True}
 
 
 @pytest.mark.parametrize(

@@ -1,12 +1,18 @@
-"""Finds the totals on a page of the web UI, and compares each with the sum of its rows, exactly as they are displayed."""
+"""Finds the totals on a page of the web UI, and compares each with the sum of its rows, exactly as they are displayed.
+
+The web UI computes a remainder row, such as "3 others", as the total minus the displayed rows. A table with such a row therefore
+always adds up, even if its total is wrong. `remainders` compares that row with the rows that it stands for.
+"""
 
 import re
 from collections.abc import Iterator, Sequence
+from copy import copy
 from dataclasses import dataclass
 from decimal import Decimal
+from urllib.parse import parse_qsl, urlencode, urlsplit
 from xml.etree.ElementTree import Element
 
-from tests.ui.reader import text_of
+from tests.ui.reader import Reader, text_of
 
 _NUMBER = re.compile(r"-?[0-9][0-9,]*(\.[0-9]+)?")
 _COST_IN_ALL = re.compile(r"Cost .* · ([0-9,.]+)")
@@ -66,3 +72,41 @@ def _chart_totals(page: Element) -> Iterator[Comparison]:
 
 def wrong_totals(page: Element) -> list[Comparison]:
     return [comparison for comparison in comparisons(page) if not comparison.adds_up]
+
+
+def remainders(page: Reader) -> Iterator[Comparison]:
+    """Yields each number in a row such as "3 others", with the rows that it stands for.
+
+    Those rows are read from all pages of the table, without a search. The row "All others" is skipped, because its rows
+    aren't on any page.
+    """
+    remainder = page.page.find(".//tr[@class='remainder']")
+    if remainder is None or not _NUMBER.match(text_of(remainder[0])):
+        return
+    *shown, others, total = page.rows()
+    hidden = list(_rows_of_all_pages(page))
+    for row in shown:
+        hidden.remove(row)
+    name, *titles = others
+    yield Comparison("number of others", number_in(others[name]), [Decimal(1)] * len(hidden))
+    for title in titles:
+        if total[title]:
+            parts = [number_in(row[title]) for row in hidden]
+            yield Comparison(f"others in column {title}", number_in(others[title]), parts)
+
+
+def _rows_of_all_pages(page: Reader) -> Iterator[dict[str, str]]:
+    search = page.page.find(".//main//input[@type='search']")
+    assert search is not None, page.url
+    key = search.attrib["name"]
+    address = urlsplit(page.url)
+    query = dict(parse_qsl(address.query, keep_blank_values=True)) | {key: "", f"{key}-page": "1"}
+    other = copy(page)
+    other.open(f"{address.path}?{urlencode(query)}")
+    while True:
+        body = other.page.find(".//table[@class='sortable']/tbody")
+        assert body is not None, other.url
+        yield from other.rows()[: len(body)]
+        if other.page.find(".//nav[@class='pages']/a[2][@aria-disabled='false']") is None:
+            return
+        other.press("Next")
