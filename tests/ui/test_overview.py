@@ -140,7 +140,7 @@ def test_the_totals_and_the_headlines_are_the_sums_of_the_rows(site, query: str)
 def test_the_month_is_compared_with_the_previous_one(site) -> None:
     page = Reader(site.url, ADMIN)
 
-    assert f"{12 * 24 * 30:,}.00 EUR" in page.text("previous")
+    assert f"{12 * 24 * 30:,}.00 EUR" in page.text("month")
     assert "3%" in page.text("forecast")
     assert "12.00 EUR" in page.text("hourly")
 

@@ -27,7 +27,6 @@ from quotaapi.console.bills import PRESENT, BillQuery, read_bill
 from quotaapi.console.calls import ConsoleError, WriteUnconfirmed, if_allowed, if_readable
 from quotaapi.console.display import (
     amounts_words,
-    day_text,
     relative_time,
     visible,
     why_not_enforced,
@@ -177,7 +176,6 @@ _TEMPLATES.filters.update(
     budgets=lambda quotas, now: tightest_budgets(applied_budgets(quotas, now)),
     budget_unit=unit_suffix,
     canonical_name=canonical_name,
-    day=day_text,
     declared_budgets=declared_budgets,
     approver_command=approver_command,
     highest_usage=highest_usage,

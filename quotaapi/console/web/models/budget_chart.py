@@ -12,11 +12,12 @@ only the spending of the user's namespace. Today's point and the forecast still 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
+from itertools import pairwise
 from typing import Final
 
 from quotaapi.console.display import day_text
 from quotaapi.console.limits import AppliedBudget
-from quotaapi.console.web.models.drawing import ticks_up_to
+from quotaapi.console.web.models.plot import Plot, Point, Shape, Tooltip, YAxis, level_line
 
 _DAY: Final = timedelta(days=1)
 _HOUR: Final = timedelta(hours=1)
@@ -24,8 +25,8 @@ _X_LABELS: Final = 4
 _MAX_FORECAST_FACTOR: Final = 2
 """Limits how far a forecast can stretch the y axis. A higher forecast is cut off, so that the rest stays readable."""
 
-Point = tuple[datetime, int]
-"""A point in the chart: a time, and the amount spent up to that time, in nanos."""
+Spending = tuple[datetime, int]
+"""A time, and the amount spent up to that time, in nanos."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,66 +34,81 @@ class BudgetChart:
     """The chart of a budget from `start` to `end`.
 
     `spending` ends at the current time, and is empty if the user may not read the bill. If `namespace` is
-    set, `spending` is only that namespace's share. `ticks` are the values on the y axis, in nanos. Positions
-    are percentages of the width and the height, measured from the top left corner.
+    set, `spending` is only that namespace's share.
     """
 
     budget: AppliedBudget
     start: datetime
     end: datetime
-    spending: Sequence[Point]
+    spending: Sequence[Spending]
     namespace: str
-    ticks: Sequence[int]
 
     @property
-    def present(self) -> Point:
-        return self.budget.now, self.budget.use.spent
+    def outlook(self) -> str:
+        """The level that colours the forecast: `ok`, `near` or `over`."""
+        if self.budget.use.is_exhausted:
+            return "over"
+        return "near" if self.budget.falls_short else "ok"
 
     @property
-    def forecast(self) -> Sequence[Point]:
-        """The two end points of the forecast line.
-
-        The line continues at the current rate until it reaches the edge of the chart.
-        """
-        now, spent = self.present
-        top = self.ticks[-1]
-        if (last := self.budget.spent_by(self.end)) <= top:
-            return self.present, (self.end, last)
-        return self.present, (now + _HOUR * ((top - spent) / self.budget.use.rate), top)
-
-    @property
-    def runs_out(self) -> Point | None:
-        """The point at which the forecast reaches the budget, if that is inside the chart."""
+    def plot(self) -> Plot:
         use = self.budget.use
-        if use.is_exhausted or use.runs_out is None or use.runs_out > self.end:
-            return None
-        return use.runs_out, use.hard
+        present = self._point(self.budget.now, use.spent)
+        hard = self._point(self.end, use.hard)
+        last = self._point(self.end, self.budget.spent_by(self.end))
+        line = [self._point(*spending) for spending in self.spending]
+        highest = max(point.amount for point in (present, hard, *line))
+        highest = max(highest, min(last.amount, _MAX_FORECAST_FACTOR * highest))
+        axis = YAxis.up_to(highest, is_money=use.unit.is_money)
+        spent = f"Spent in {self.namespace}" if self.namespace else "Spent"
+        forecast = f"Forecast{' for all namespaces' if self.namespace else ''} at the current rate"
+        ahead = f"ahead {self.outlook}"
+        shapes = [
+            Shape("area", "series-1", line, spent),
+            Shape("line", ahead, (present, _cut_off(present, last, axis.top)), forecast),
+            level_line("reference", hard.amount, "Budget"),
+            Shape("dots", "series-1", [present]),
+        ]
+        if not use.is_exhausted and use.runs_out and use.runs_out <= self.end:
+            shapes.append(Shape("dots", ahead, [self._point(use.runs_out, use.hard)]))
+        drawn = [shape for shape in shapes if shape.points]
+        return Plot(axis, drawn, self._x_labels(), self._tooltips())
 
-    def x(self, moment: datetime) -> float:
-        return round(100 * (moment - self.start) / (self.end - self.start), 2)
+    def _x(self, moment: datetime) -> float:
+        return (moment - self.start) / (self.end - self.start)
 
-    def y(self, nanos: int) -> float:
-        return round(100 - 100 * nanos / self.ticks[-1], 2)
+    def _point(self, moment: datetime, nanos: int) -> Point:
+        return Point(self._x(moment), nanos / self.budget.use.unit.nanos)
 
-    def path(self, points: Sequence[Point]) -> str:
-        """Formats points for the `points` attribute of an SVG polyline."""
-        return " ".join(f"{self.x(moment)},{self.y(nanos)}" for moment, nanos in points)
+    def _tooltips(self) -> list[Tooltip]:
+        now = self.budget.now
+        tooltips = []
+        for (start, _), (end, nanos) in pairwise(self.spending):
+            when = "So far" if end == now else f"By the end of {day_text(start, now)}"
+            text = f"{when}: {self.budget.use.unit.text(nanos)}{self.budget.unit}"
+            tooltips.append(Tooltip(self._x(start), self._x(end), [text]))
+        return tooltips
 
-    def x_labels(self) -> dict[float, str]:
+    def _x_labels(self) -> dict[float, str]:
         """Returns the labels of the x axis, keyed by position. There are few enough to fit on a phone's screen."""
         days = (self.end - self.start).days
         if days <= 1:
             hours = (self.start + _HOUR * hour for hour in range(4, 24, 4))
-            return {self.x(moment): f"{moment:%H:%M}" for moment in hours}
+            return {self._x(moment): f"{moment:%H:%M}" for moment in hours}
         if days <= 7:
             noons = (self.start + _DAY * (day + 0.5) for day in range(days))
-            return {self.x(moment): f"{moment:%a}" for moment in noons}
+            return {self._x(moment): f"{moment:%a}" for moment in noons}
         offsets = ((2 * number + 1) * days // (2 * _X_LABELS) for number in range(_X_LABELS))
         noons = (self.start + _DAY * (offset + 0.5) for offset in offsets)
-        return {self.x(moment): day_text(moment, moment) for moment in noons}
+        return {self._x(moment): day_text(moment, moment) for moment in noons}
 
-    def tick_text(self, nanos: int) -> str:
-        return self.budget.use.unit.text(nanos).removesuffix(".00")
+
+def _cut_off(start: Point, end: Point, top: float) -> Point:
+    """Returns the point at which a rising line leaves the chart, or `end` if the line stays below `top`."""
+    if end.amount <= top:
+        return end
+    fraction = (top - start.amount) / (end.amount - start.amount)
+    return Point(start.x + fraction * (end.x - start.x), top)
 
 
 def budget_chart(
@@ -111,14 +127,10 @@ def budget_chart(
     spending = (
         [] if days is None else _line(days, start, (budget.now, share if namespace else spent))
     )
-    highest = max([budget.use.hard, spent, *(nanos for _, nanos in spending)])
-    highest = max(highest, min(budget.spent_by(end), _MAX_FORECAST_FACTOR * highest))
-    unit = budget.use.unit.nanos
-    ticks = [round(tick * unit) for tick in ticks_up_to(highest / unit)]
-    return BudgetChart(budget, start, end, spending, namespace, ticks)
+    return BudgetChart(budget, start, end, spending, namespace)
 
 
-def _line(days: Mapping[date, int], start: datetime, last: Point) -> list[Point]:
+def _line(days: Mapping[date, int], start: datetime, last: Spending) -> list[Spending]:
     """Returns a point for each midnight since `start`, and then `last`."""
     points = [last]
     moment = _midnight(last[0].date())

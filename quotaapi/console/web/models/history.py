@@ -18,7 +18,15 @@ from apis.meta.types.quantity import NANOS
 from quotaapi.console.bill_values import Amounts, Bill
 from quotaapi.console.display import day_text
 from quotaapi.console.periods import DayRange
-from quotaapi.console.web.models.drawing import Drawing, draw, sparkline
+from quotaapi.console.web.models.plot import (
+    Plot,
+    Point,
+    Shape,
+    level_line,
+    period_plot,
+    period_points,
+    sparkline,
+)
 
 RANGES: Final = {"week": 7, "month": 30, "year": 364}
 """The number of days in each of the predefined ranges, all of which end today."""
@@ -128,8 +136,27 @@ class Chart:
     remark: str
 
     @property
-    def drawing(self) -> Drawing:
-        return draw([*self.series.values()], [*self.levels.values()], stacked=self.stacked)
+    def plot(self) -> Plot:
+        shapes = []
+        points: list[Point] = []
+        for number, (name, values) in enumerate(self.series.items(), 1):
+            points = period_points(values, below=points if self.stacked else ())
+            shapes.append(
+                Shape("columns" if self.stacked else "line", f"series-{number}", points, name)
+            )
+        rate = f"{self.currency} a {'day' if self.step == 1 else 'week'}"
+        for number, (name, value) in enumerate(self.levels.items(), 1):
+            text = f"{name}: {self.text(value)}{rate if self.metric == COST else ''}"
+            shapes.append(level_line(f"level-{number}", value, text))
+        columns = self.columns.items()
+        tooltips = [
+            [
+                self.period(index),
+                *(f"{name}: {self.text(values[index])}" for name, values in columns),
+            ]
+            for index in range(len(self.periods))
+        ]
+        return period_plot(shapes, self._x_labels(), tooltips, is_money=self.metric == COST)
 
     @property
     def caption(self) -> str:
@@ -177,7 +204,7 @@ class Chart:
         text = f"{'Week from' if self.step > 1 else format(day, '%a')} {day_text(day, self.periods[-1])}"
         return f"{text}, {self.remark}" if self.remark and day == self.periods[-1] else text
 
-    def x_labels(self) -> dict[int, str]:
+    def _x_labels(self) -> dict[int, str]:
         """Returns the labels of the x axis, keyed by the index of their period. There are few enough to fit
         on a phone's screen.
         """
@@ -193,7 +220,7 @@ class Chart:
 
     def text(self, value: float) -> str:
         unit = PlainUnit.of(self.metric, in_bytes=self.is_size)
-        if 0.001 <= value < 1 and not unit.is_money:  # axis ticks can need three decimals
+        if 0.001 <= value < 1 and not unit.is_money:  # small averages need three decimals
             return f"{round(value, 3):g}"
         return unit.text(round(value * unit.nanos))
 

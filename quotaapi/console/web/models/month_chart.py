@@ -3,20 +3,20 @@
 The chart shows the daily cost of this month and of the previous month. It also shows a forecast for the rest
 of this month.
 
-Positions are percentages of the plot, measured from its left and top edges. Amounts are in nanos of the
-currency.
+Amounts are in nanos of the currency.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
 
+from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.outlook_values import Outlook
 from quotaapi.console.periods import HOURS_PER_MONTH, DayRange
-from quotaapi.console.web.models.drawing import ticks_up_to
+from quotaapi.console.web.models.plot import Plot, Shape, period_plot, period_points
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,15 +37,14 @@ class ChartDay:
 class MonthChart:
     """The data for the chart of a month's cost.
 
-    `hourly` is the hourly cost of everything that is running now. `ticks` are the y axis values, evenly
-    spaced from 0 upwards.
+    `hourly` is the hourly cost of everything that is running now.
     """
 
     spent: int
     hourly: int
     outlook: Outlook
     days: Sequence[ChartDay]
-    ticks: Sequence[int]
+    currency: str
 
     @property
     def previous_month(self) -> date:
@@ -73,25 +72,33 @@ class MonthChart:
         return round(100 * (self.outlook.forecast - previous) / previous) if previous > 0 else None
 
     @property
-    def previous_line(self) -> str:
-        """The points of the previous month's line, for an SVG polyline."""
-        return " ".join(
-            f"{self.x(index + 0.5)},{self.y(day.previous)}"
-            for index, day in enumerate(self.days)
-            if day.previous is not None
-        )
+    def plot(self) -> Plot:
+        spent = period_points([day.spent / NANOS for day in self.days])
+        to_come = period_points([day.to_come / NANOS for day in self.days], below=spent)
+        shapes = [
+            Shape("columns", "series-1", spent, "Cost per day"),
+            Shape("columns", "series-1 faint", to_come, "Forecast at the current rate"),
+        ]
+        if total := self.outlook.previous_total:
+            points = period_points([(day.previous or 0) / NANOS for day in self.days])
+            name = f"{self.previous_month:%B}: {self._money(total)}"
+            shapes.append(Shape("line", "reference", points[: self.previous_month.day], name))
+        days = [day.date for day in self.days]
+        labels = {index: f"{day.day} {day:%b}" for index, day in enumerate(days) if index % 7 == 0}
+        return period_plot(shapes, labels, list(map(self._tooltip, self.days)), is_money=True)
 
-    def x(self, days: float) -> float:
-        return round(100 * days / len(self.days), 2)
+    def _tooltip(self, day: ChartDay) -> list[str]:
+        lines = [f"{day.date:%a} {day.date.day} {day.date:%b}"]
+        if day.spent or not day.to_come:
+            lines.append(f"Spent: {self._money(day.spent)}")
+        if day.to_come:
+            lines.append(f"Still to come: {self._money(day.to_come)}")
+        if self.outlook.previous_total and day.previous is not None:
+            lines.append(f"{day.date.day} {self.previous_month:%B}: {self._money(day.previous)}")
+        return lines
 
-    def y(self, nanos: int) -> float:
-        return round(100 - self.height(nanos), 2)
-
-    def height(self, nanos: int) -> float:
-        return round(100 * max(nanos, 0) / self.ticks[-1], 2)
-
-    def tick_text(self, nanos: int) -> str:
-        return f"{nanos / NANOS:,.{2 if self.ticks[1] % NANOS else 0}f}"
+    def _money(self, nanos: int) -> str:
+        return f"{PlainUnit.of(COST).text(nanos)} {self.currency}".rstrip()
 
 
 def month_chart(bill: Bill) -> MonthChart | None:
@@ -110,12 +117,10 @@ def month_chart(bill: Bill) -> MonthChart | None:
         spent = bill.days.get(day, {}).get(COST, 0)
         to_come = outlook.remaining_days.get(day, 0)
         days.append(ChartDay(day, spent, to_come, previous if index < before.last.day else None))
-    highest = max(max(day.spent + day.to_come, day.previous or 0) for day in days)
-    ticks = ticks_up_to(max(highest / NANOS, 0.05))
     return MonthChart(
         spent=bill.total.rounded_cost if bill.total else 0,
         hourly=bill.in_use_total.running.get(COST, 0) if bill.in_use_total else 0,
         outlook=outlook,
         days=days,
-        ticks=[round(tick * NANOS) for tick in ticks],
+        currency=bill.currency,
     )

@@ -37,10 +37,11 @@ def test_the_lines_climb_from_zero_and_stay_inside_the_chart(
 
     chart = budget_chart(budget, None if days is None else by_day, namespace)
 
-    for moment, nanos in (*chart.spending, *chart.forecast, (chart.end, hard)):
-        assert 0 <= chart.x(moment) <= 100
-        assert 0 <= chart.y(nanos) <= 100
-    assert all(0 <= position <= 100 for position in chart.x_labels())
+    plot = chart.plot
+    for point in (point for shape in plot.shapes for point in shape.points):
+        assert 0 <= round(point.x, 4) <= 1
+        assert 0 <= point.amount <= plot.axis.top
+    assert all(0 <= position <= 1 for position in plot.labels)
     if days is not None:
         moments, heights = zip(*chart.spending, strict=True)
         assert (list(moments), list(heights)) == (sorted(moments), sorted(heights))

@@ -2,7 +2,6 @@
 
 from datetime import UTC, datetime
 from typing import cast
-from xml.etree.ElementTree import fromstring
 
 import pytest
 
@@ -10,8 +9,7 @@ from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.values import Object
 from quotaapi.console.bill_values import parse_bill
 from quotaapi.console.limits import applied_budgets, tightest_budgets
-from quotaapi.console.web.models.drawing import draw
-from quotaapi.console.web.models.history import History, chart
+from quotaapi.console.web.models.history import ChartLine, History, chart
 
 NOW = datetime(2026, 12, 20, 6, tzinfo=UTC)
 
@@ -58,13 +56,11 @@ def test_small_namespaces_become_one_series_and_today_is_not_lower(shared, name,
 
 
 def test_columns_are_stacked_on_the_scale_of_the_limit() -> None:
-    drawing = draw([[10, 0], [30, 50]], [100], stacked=True)
+    plot = chart(history(1, 3), "cpu", [ChartLine("Limit", 10 * 10**9)], shared=True).plot
 
-    heights = [
-        [float(element.attrib["height"]) for element in fromstring(svg)] for svg in drawing.series
-    ]
-    assert drawing.ticks[-1] == 100
-    assert heights == [[100, 0], [400, 500]]
+    firsts = [(shape.kind, shape.points[0].base, shape.points[0].amount) for shape in plot.shapes]
+    assert firsts == [("columns", 0, 3), ("columns", 3, 4), ("line", 0, 10)]
+    assert plot.axis.top == 10
 
 
 @pytest.mark.parametrize(
