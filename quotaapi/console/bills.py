@@ -90,7 +90,7 @@ async def read_bill(asker: Asker, query: BillQuery, *, past: bool = False) -> Bi
     Setting `past` allows the web UI to cache the response for as long as possible. Raises Forbidden if none
     of the user's permissions covers the query, and KubeError for other failures.
     """
-    return await _first_allowed(asker, query, {}, past)
+    return await _first_allowed(asker, query, {}, past, home=asker.home)
 
 
 async def later_pages(asker: Asker, query: BillQuery, first: Bill) -> AsyncIterator[Bill]:
@@ -102,7 +102,9 @@ async def later_pages(asker: Asker, query: BillQuery, first: Bill) -> AsyncItera
     query = replace(query, quota=scope.quota, namespace=scope.namespace)
     page = first
     while page.next_page:
-        page = await _first_allowed(asker, query, {"continue": page.next_page}, past=True)
+        page = await _first_allowed(
+            asker, query, {"continue": page.next_page}, past=True, home=asker.home
+        )
         yield page
 
 
@@ -139,7 +141,7 @@ async def read_quota_bills(
     """
     return await read_topmost_quotas(
         asker,
-        lambda quota: read_bill(asker, replace(query, quota=quota), past=past),
+        lambda quota: _first_allowed(asker, replace(query, quota=quota), {}, past, home=""),
         divisible=divisible,
     )
 
@@ -150,7 +152,7 @@ async def read_topmost_quotas(
     """Calls `read` for the top-most quotas that the user may read, and returns the results.
 
     The search goes down each quota tree. If `read` succeeds for a quota, that quota's descendants are
-    skipped.
+    skipped. So `read` must fail if the user may only read their own namespace's share of the quota.
 
     A department admin may read the usage of their department's quota, but can't list that quota. To find it
     anyway, the search has two kinds of starting points:
@@ -176,15 +178,20 @@ async def read_topmost_quotas(
     return answers
 
 
-async def _first_allowed(asker: Asker, query: BillQuery, extra: dict[str, str], past: bool) -> Bill:
+async def _first_allowed(
+    asker: Asker, query: BillQuery, extra: dict[str, str], past: bool, *, home: str
+) -> Bill:
     """Tries each endpoint that can answer the query, and returns the first bill that the user is allowed to
     read.
+
+    If the user may not read the quota's usage, they get the share of the namespace `home` instead. Pass an
+    empty `home` to prevent that.
 
     If all endpoints are forbidden, this raises Forbidden. It prefers the error about the requested quota or
     namespace to the error about the whole bill.
     """
     refusals = []
-    for path, scope, namespace in _places(query, asker.home):
+    for path, scope, namespace in _places(query, home):
         parameters = _common_parameters(query) | scope | extra
         given = tuple((name, value) for name, value in parameters.items() if value)
         try:

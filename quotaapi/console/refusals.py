@@ -126,7 +126,7 @@ async def count_by_team(asker: Asker, query: RefusalQuery) -> dict[str, RefusalC
     Forbidden if the user may not make this exact query, and KubeError for other failures.
     """
     counts: dict[str, RefusalCount] = {}
-    for item in await _first_allowed(asker, query, {"groupBy": BY_TEAM}):
+    for item in await _first_allowed(asker, query, {"groupBy": BY_TEAM}, home=asker.home):
         team = item["team"]
         field = "warned" if item["action"] == Action.WARN else "denied"
         counts[team] = replace(counts.get(team, RefusalCount()), **{field: item["count"]})
@@ -189,14 +189,16 @@ async def _answers(
     These cover their own quotas and their own namespace. Raises Forbidden if they may not read those either.
     """
     try:
-        return [await _first_allowed(asker, query, extra)]
+        return [await _first_allowed(asker, query, extra, home=asker.home)]
     except Forbidden:
         if query.quota or query.team:
             raise
         answers = await _answers_of_own_quotas(asker, query, extra)
         if asker.home and not query.namespace:
             at_home = replace(query, namespace=asker.home)
-            if (own := await if_allowed(_first_allowed(asker, at_home, extra))) is not None:
+            if (
+                own := await if_allowed(_first_allowed(asker, at_home, extra, home=""))
+            ) is not None:
                 answers.append(own)
         if not answers:
             raise
@@ -207,22 +209,25 @@ async def _answers_of_own_quotas(
     asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
 ) -> list[list[RawRefusal]]:
     return await read_topmost_quotas(
-        asker, lambda quota: _first_allowed(asker, replace(query, quota=quota), extra)
+        asker, lambda quota: _first_allowed(asker, replace(query, quota=quota), extra, home="")
     )
 
 
 async def _first_allowed(
-    asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
+    asker: Asker, query: RefusalQuery, extra: Mapping[str, str], *, home: str
 ) -> list[RawRefusal]:
     """Tries each endpoint that can answer the query, and returns the first list of refusals that the user is
     allowed to read.
+
+    If the user may not read the quota's usage, they get its refusals in the namespace `home` instead.
+    Pass an empty `home` to prevent that.
 
     If all endpoints are forbidden, this raises Forbidden. It prefers the error about the requested quota or
     namespace to the error about all namespaces.
     """
     errors = []
     common = {**(query.period.parameters if query.period else {}), "team": query.team}
-    for path, scope in _places(query, asker.home):
+    for path, scope in _places(query, home):
         given = tuple(
             (name, value) for name, value in {**common, **scope, **extra}.items() if value
         )
