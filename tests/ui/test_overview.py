@@ -170,7 +170,7 @@ def _refusals(site: Installation) -> None:
 def test_the_number_of_refusals_leads_to_exactly_those_refusals(
     site, user: str, home: str, expected: dict[str, str]
 ) -> None:
-    page = Reader(site.url, site.user(user), f"/?namespace={home}")
+    page = Reader(site.url, site.user(user), f"/?namespace={home}&under=leads/vision")
     number = str(sum(map(int, expected.values())))
 
     counts = {name: row["Refusals"] for name, row in teams(page).items()}

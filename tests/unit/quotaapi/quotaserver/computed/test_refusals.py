@@ -123,6 +123,7 @@ async def test_a_request_that_exceeds_several_limits_counts_once(world: World) -
 async def test_a_team_has_the_refusals_by_its_own_quota_and_by_any_other(world: World) -> None:
     await world.delete("quotas", "finance", "audit")
     await world.create_namespace("notebooks", "", research="yes", vision="yes")
+    await world.follow("vision", "notebooks")
     await attempt(world, a_pod("fits", "speech", cpu="8"))
     await attempt(world, a_pod("a", "vision", gpu="2"), a_pod("b", "speech", cpu="3"))
     world.wait(hours=1)
@@ -144,9 +145,10 @@ async def test_a_team_has_the_refusals_by_its_own_quota_and_by_any_other(world: 
 async def test_a_team_keeps_the_refusals_of_a_namespace_that_has_left(world: World) -> None:
     await world.delete("quotas", "finance", "audit")
     await world.create_namespace("notebooks", "", research="yes", vision="yes")
+    await world.follow("vision", "notebooks", "speech")
     await attempt(world, a_pod("a", "notebooks", gpu="2"))
 
-    await world.create_namespace("notebooks", "", research="yes")
+    await world.relabel("notebooks", research="yes")
 
     assert fields(await listed(world, "groupBy=team"), "team", "count") == [(VISION, 1)]
 
