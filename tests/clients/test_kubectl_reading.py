@@ -144,8 +144,8 @@ def test_get_watch_prints_changes(kubectl, namespace) -> None:
         kubectl.output("delete", "squota", "team")
         gone = lines.next()
 
-    assert header.split()[:3] == ["EVENT", "NAME", "SCOPE"]
-    assert first.split()[:3] == ["ADDED", "team", "secret"]
+    assert header.split()[:3] == ["EVENT", "NAME", "HIGHEST"]
+    assert first.split()[:2] == ["ADDED", "team"]
     assert changed.split()[:2] == ["MODIFIED", "team"]
     assert "0/7 CPUs" in changed
     assert gone.split()[:2] == ["DELETED", "team"]

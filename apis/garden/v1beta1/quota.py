@@ -399,6 +399,7 @@ QUOTA = Resource(
         Column(
             "Scope",
             text_cell("spec", "scope"),
+            priority=1,
             description="How the limits are shared among namespaces.",
         ),
         HIGHEST_USAGE_COLUMN,

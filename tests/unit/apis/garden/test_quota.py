@@ -156,6 +156,15 @@ def test_a_secret_quota_shows_what_is_used_of_each_metric() -> None:
     }
 
 
+def test_kubectl_get_in_all_namespaces_fits_a_long_name_and_a_large_budget_in_80_columns() -> None:
+    widest = {"Highest Usage": "266387.50/520000.00 EUR", "Enforced": "Unknown", "Age": "365d"}
+    shown = [column.name for column in QUOTA.columns if not column.priority]
+
+    cells = [max(name, widest.get(name, ""), key=len) for name in shown]
+
+    assert len("   ".join(["engineering", "team-observability", *cells])) <= 80
+
+
 def test_a_shared_quota_shows_its_limits_with_what_was_granted() -> None:
     quota = a_quota(scope="shared", metrics={"pods": "2"})
     quota["status"] = {"used": {"pods": "3"}, "hard": {"pods": "4"}}

@@ -45,8 +45,10 @@ def test_a_table_has_the_shape_that_kube_apiserver_gives() -> None:
     assert found["columnDefinitions"][0] == recorded["columnDefinitions"][0]
     assert found["rows"][0].keys() == recorded["rows"][0].keys()
     definitions = {d["name"]: d for d in found["columnDefinitions"]}
+    own_choices = {"description": "", "priority": 0}
     for column in recorded["columnDefinitions"]:
-        assert definitions[column["name"]] | {"description": ""} == column | {"description": ""}
+        assert definitions[column["name"]].keys() == column.keys()
+        assert definitions[column["name"]] | own_choices == column | own_choices
 
 
 def test_a_row_has_a_cell_per_column() -> None:
