@@ -24,7 +24,7 @@ from tests.ui.totals import comparisons, number_in, remainders, wrong_totals
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 GPU = "requests.nvidia.com/gpu"
-NAMESPACES = [f"team-{number:02}" for number in range(LONG_PAGE + 3)]
+NAMESPACES = [f"team-{number:02}" for number in range(LONG_PAGE + 8)]
 RUNNING = {
     "cost": "1.0041",
     GPU: "1",
