@@ -10,9 +10,8 @@ the refusals of every quota that refused it.
 choose the names of quotas. Only a limited number of rows can name a workload. Once those are taken, a request
 is counted in a *remainder* row, which keeps only the action and the quotas. So a flood of invented names
 can't hide a refusal from the quota's owner. The number of remainder rows is limited too. Once those are
-taken, a request is counted in a row that keeps only the action. That row isn't listed under any quota. It
-doesn't record the namespace's uid either. So if the namespace is deleted and created again on the same day,
-the new namespace sees that row.
+taken, a request is counted in a row that keeps only the action and the namespace's uid. That row isn't listed
+under any quota. A namespace can be created again and again, so even those rows are limited (`SEVERAL_UIDS`).
 
 **Records can be merged.** Each replica collects rows in memory in the same format, and adds them to the
 stored ones.
@@ -41,6 +40,16 @@ MAX_CAUSES: Final = 8
 
 MAX_REMAINDER_ROWS: Final = 10
 """The maximum number of remainder rows that name quotas."""
+
+MAX_ROWS_WITHOUT_QUOTAS: Final = 6
+"""The maximum number of further remainder rows, which only name the action and the namespace's uid."""
+
+SEVERAL_UIDS: Final = "several"
+"""Replaces the namespace's uid once all other rows are taken.
+
+It matches no namespace, so only users with cluster-wide permission see the row. An empty uid wouldn't do,
+because it means that the uid is unknown, and matches every namespace of that name.
+"""
 
 
 class QuotaIdentity(NamedTuple):
@@ -126,7 +135,9 @@ class DayRefusals:
         if subject.workload and not self._fits(subject, MAX_WORKLOAD_ROWS):
             subject = subject.remainder()
         if not subject.workload and not self._fits(subject, MAX_REMAINDER_ROWS):
-            subject = Subject(subject.action)
+            subject = Subject(subject.action, subject.namespace_uid)
+            if not self._fits(subject, MAX_REMAINDER_ROWS + MAX_ROWS_WITHOUT_QUOTAS):
+                subject = Subject(subject.action, SEVERAL_UIDS)
         self.rows[subject] = tally.plus(self.rows.get(subject))
 
     def merge(self, other: "DayRefusals") -> None:

@@ -8,6 +8,8 @@ from hypothesis import strategies as st
 
 from admission.quota.refusal_records import (
     MAX_REMAINDER_ROWS,
+    MAX_ROWS_WITHOUT_QUOTAS,
+    SEVERAL_UIDS,
     DayRefusals,
     QuotaIdentity,
     RecordedCause,
@@ -21,14 +23,20 @@ from apis.meta.storage.record import Record
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
 
-def a_subject(action: Action, quota: int, workload: int) -> Subject:
+def a_subject(action: Action, quota: int, workload: int, uid: str) -> Subject:
     lineage = (QuotaIdentity("platform/all", "0"), QuotaIdentity(f"leads/team-{quota}", "1"))
     return Subject(
-        action, "uid", (RecordedCause(lineage, "cpu", "QuotaExceeded"),), f"Job/{workload}"
+        action, uid, (RecordedCause(lineage, "cpu", "QuotaExceeded"),), f"Job/{workload}"
     )
 
 
-SUBJECTS = st.builds(a_subject, st.sampled_from(Action), st.integers(0, 15), st.integers(0, 5))
+SUBJECTS = st.builds(
+    a_subject,
+    st.sampled_from(Action),
+    st.integers(0, 15),
+    st.integers(0, 5),
+    st.sampled_from("abcde"),
+)
 
 
 @given(st.lists(st.lists(SUBJECTS, min_size=15, max_size=50), max_size=4))
@@ -51,4 +59,17 @@ def test_a_record_counts_every_request_in_a_bounded_number_of_rows(
         counted[subject.action] += tally.requests
     assert counted == Counter(subject.action for subjects in rounds for subject in subjects)
     assert sum(bool(subject.workload) for subject in rows) <= MAX_WORKLOAD_ROWS
-    assert sum(not subject.workload for subject in rows) <= MAX_REMAINDER_ROWS + len(Action)
+    max_remainder = MAX_REMAINDER_ROWS + MAX_ROWS_WITHOUT_QUOTAS + len(Action)
+    assert sum(not subject.workload for subject in rows) <= max_remainder
+
+
+def test_a_recreated_namespace_never_shares_a_row_with_its_predecessor() -> None:
+    refusals = DayRefusals()
+    for uid in "abcdefgh":
+        for quota in range(50):
+            refusals.add(a_subject(Action.DENY, quota, 0, uid), Tally(1, NOON))
+
+    counted = Counter[str]()
+    for subject, tally in refusals.rows.items():
+        counted[subject.namespace_uid] += tally.requests
+    assert counted == dict.fromkeys("abcdef", 50) | {SEVERAL_UIDS: 100}
