@@ -5,8 +5,9 @@ started on it would "repair" every ledger whose objects haven't arrived yet. So 
 whose value is deliberately not a valid record. A server that finds an unreadable value doesn't become ready
 and changes nothing. The marker is removed only after the last record has been written.
 
-The marker contains an ID that identifies the data. If a load is interrupted, it is safe to run it again with
-the same data, because it writes the same records to the same keys.
+The marker contains an ID that identifies the data, and the number of records that have been written. Each
+transaction updates that number, so an interrupted load can continue where it stopped. Starting from the
+beginning would be correct too, but etcd keeps overwritten values, and a large import could then fill it.
 
 At the end, etcd's history is compacted. Otherwise a watch or a verification could read the inconsistent
 revisions.
@@ -14,6 +15,7 @@ revisions.
 
 import secrets
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Final
 
 from apis.meta.storage.keys import INTERNAL
@@ -43,33 +45,50 @@ async def load(store: EtcdStore, data: Iterable[Record], data_id: str) -> int:
     """Writes the records in the given order, and returns the first revision at which the store is complete.
 
     Apart from internal keys, the store must either be empty or contain an interrupted load with the same
-    `data_id`. Raises CannotLoad, StorageError or TransactionError.
+    `data_id`, which stands for the same records in the same order. Raises CannotLoad, StorageError or TransactionError.
     """
-    marker = f"importing {data_id}".encode()
-    await _begin(store, marker)
-    is_ours = {"key": _key(store, MARKER), "target": "VALUE", "value": _text(marker)}
-    for batch in _batches(data):
+    written = await _begin(store, data_id)
+    for batch in _batches(islice(data, written, None)):
         txn_id = secrets.token_hex(8).encode()
         puts = [
             _put(store, key, records.write_id(position, txn_id) + rest)
             for position, (key, rest) in enumerate(batch)
         ]
-        await _commit(store, is_ours, puts)
-    await _commit(store, is_ours, [{"request_delete_range": {"key": _key(store, MARKER)}}])
+        puts.append(_put(store, MARKER, _marker(data_id, written + len(batch))))
+        await _commit(store, _has_marker(store, data_id, written), puts)
+        written += len(batch)
+    remove_marker = {"request_delete_range": {"key": _key(store, MARKER)}}
+    await _commit(store, _has_marker(store, data_id, written), [remove_marker])
     revision = await store.write_progress_key()
     await store.compact(revision)
     return revision
 
 
-async def _begin(store: EtcdStore, marker: bytes) -> None:
+def _marker(data_id: str, written: int) -> bytes:
+    return f"importing {data_id} {written}".encode()
+
+
+def _has_marker(store: EtcdStore, data_id: str, written: int) -> wire.Message:
+    """Returns an etcd comparison that fails if another load has changed the marker."""
+    return {
+        "key": _key(store, MARKER),
+        "target": "VALUE",
+        "value": _text(_marker(data_id, written)),
+    }
+
+
+async def _begin(store: EtcdStore, data_id: str) -> int:
+    """Starts or resumes a load, and returns the number of records that are already stored."""
     found = await _range(store, {"key": _key(store, MARKER)})
     if found.get("kvs"):
-        if wire.value_of(found["kvs"][0]) != marker:
+        marker = wire.value_of(found["kvs"][0])
+        written = marker.rpartition(b" ")[2]
+        if not written.isdigit() or marker != _marker(data_id, int(written)):
             raise CannotLoad(
-                "it contains an unfinished import of another file. "
-                "Import that file again, or start with a new etcd"
+                "it contains an unfinished import of another file, or by another release. "
+                "Run that import again, or start with a new etcd"
             )
-        return
+        return int(written)
     start = store.prefix
     end = wire.range_end(start)
     internal = store.full_key(INTERNAL)
@@ -88,7 +107,8 @@ async def _begin(store: EtcdStore, marker: bytes) -> None:
         "result": "LESS",
         "mod_revision": str(wire.revision_of(found) + 1),
     }
-    await _commit(store, is_unchanged, [_put(store, MARKER, marker)])
+    await _commit(store, is_unchanged, [_put(store, MARKER, _marker(data_id, 0))])
+    return 0
 
 
 def _batches(data: Iterable[Record]) -> Iterator[list[tuple[str, bytes]]]:

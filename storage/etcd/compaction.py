@@ -34,6 +34,14 @@ _log = logging.getLogger(__name__)
 Commit = Callable[[Transaction], Awaitable[Committed]]
 
 
+async def postpone_compaction(store: EtcdStore) -> None:
+    """Keeps all replicas from compacting for one more interval. Raises TransactionError.
+
+    To the replicas, the write looks as if one of them had just compacted.
+    """
+    await store.put(COMPACTION_KEY, b"{}")
+
+
 class Compaction:
     """Compacts etcd periodically, in coordination with the other replicas. `run` runs for the server's lifetime."""
 

@@ -6,11 +6,11 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
 from typing import IO, Final
 
-from apis.meta.storage.transaction import TransactionError
+from apis.meta.storage.transaction import NoSpace, TransactionError
 from quotaapi.cli.etcd_flags import add_etcd_flags, add_prefix_flag, check_etcd_flags, etcd_client
 from quotaapi.cli.parser import CommandParser
 from quotaapi.cli.transfer.export_file import InvalidExport, check_export
@@ -21,7 +21,7 @@ from storage.etcd.bulk_load import CannotLoad
 from storage.etcd.releases import EmbeddedEtcdError
 from storage.etcd.snapshot import SnapshotError, complete_file
 from storage.etcd.store import EtcdStore
-from storage.interface import StorageError
+from storage.interface import Expired, StorageError
 
 _STANDARD_STREAM: Final = "-"
 
@@ -44,20 +44,41 @@ def run(command: str, arguments: Sequence[str]) -> int:
     """Runs `export` or `import`, and returns the exit code."""
     parser = CommandParser(f"quotaapi {command}", description=_DESCRIPTIONS[command])
     parser.add_argument("file", metavar="FILE", help=_FILE_HELP[command])
+    if command == "import":
+        parser.add_argument(
+            "--check-only", action="store_true",
+            help="only check that the file is complete and undamaged, without connecting to etcd",
+        )  # fmt: skip
     add_etcd_flags(parser)
     add_prefix_flag(parser)
     options = parser.parse_args(arguments)
     check_etcd_flags(parser, options)
     try:
-        return asyncio.run(_export(options) if command == "export" else _import(options))
+        if command == "export":
+            return asyncio.run(_export(options))
+        return _check(options.file) if options.check_only else asyncio.run(_import(options))
     except InvalidExport as error:
         problem = f"cannot import {options.file}: {error}. Nothing was changed."
     except _STORE_FAILURES as error:
-        problem = f"cannot use {_store_name(options)}: {error}"
+        problem = f"cannot use {_store_name(options)}: {error}{_next_step(command, error)}"
     except _FAILURES as error:
         problem = str(error)
     print(f"quotaapi {command}: {problem}", file=sys.stderr)
     return 2
+
+
+def _next_step(command: str, error: Exception) -> str:
+    """Returns the advice to append to an error from etcd. It is empty if the error has its own."""
+    if isinstance(error, Expired):
+        return (
+            ". etcd's history was compacted before the export finished. Write to a faster "
+            "destination, or restore a snapshot with `quotaapi restore` and export that"
+        )
+    if isinstance(error, NoSpace):
+        return ". Start again with a new etcd that has a larger quota"
+    if isinstance(error, TransactionError):
+        return f". When etcd is available, run the same {command} again"
+    return ""
 
 
 async def _export(options: argparse.Namespace) -> int:
@@ -71,6 +92,13 @@ async def _export(options: argparse.Namespace) -> int:
         ):
             count = await export_store(store, file)
     print(f"exported {count:,} records", file=sys.stderr)
+    return 0
+
+
+def _check(name: str) -> int:
+    with _opened(name) as file:
+        summary = check_export(file)
+    print(f"the export is complete and undamaged: {summary.records:,} records")
     return 0
 
 
@@ -101,15 +129,21 @@ async def _verify(store: EtcdStore, revision: int) -> int:
         return 1
 
 
+def _opened(name: str) -> AbstractContextManager[IO[bytes]]:
+    return nullcontext(sys.stdin.buffer) if name == _STANDARD_STREAM else open(name, "rb")
+
+
 @contextmanager
 def _seekable(name: str) -> Iterator[IO[bytes]]:
     """Opens the input so that it can be read twice: once to check it, and once to import it."""
-    with nullcontext(sys.stdin.buffer) if name == _STANDARD_STREAM else open(name, "rb") as file:
+    with _opened(name) as file:
         if file.seekable():
+            file.seek(0)
             yield file
             return
         with tempfile.TemporaryFile() as copy:
             shutil.copyfileobj(file, copy)
+            copy.seek(0)
             yield copy
 
 

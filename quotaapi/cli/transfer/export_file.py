@@ -66,50 +66,61 @@ class ExportWriter:
 
 
 def check_export(file: IO[bytes]) -> Summary:
-    """Validates a whole export file, including its checksum, and returns its summary. Raises InvalidExport."""
+    """Validates a whole export, including its checksum, and returns its summary. Raises InvalidExport.
+
+    It reads from the file's current position, so the file may be a pipe.
+    """
     digest = hashlib.sha256()
     lines = _lines(file)
     _, line, first = next(lines, (1, b"", {}))
+    if not line:
+        raise _damaged("it is empty")
     _check_first_line(first)
     digest.update(line)
+    previous_key = ""
     for number, line, fields in lines:
         if "sha256" in fields:
             summary = Summary(number - 2, digest.hexdigest())
-            if fields != summary._asdict() or next(lines, None):
-                raise InvalidExport("its checksum doesn't match, so it was modified or damaged")
+            if fields != summary._asdict():
+                raise _damaged("its checksum doesn't match, so it was modified or damaged")
+            if next(lines, None):
+                raise _damaged(f"it continues after line {number}, which ends the export")
             return summary
-        _record(number, fields)
+        key = _record(number, fields).key
+        if key <= previous_key:
+            raise _damaged(f"line {number} is repeated or out of order")
+        previous_key = key
         digest.update(line)
-    raise InvalidExport("its last line is missing, so the export or the copy didn't finish")
+    raise _damaged("its last line is missing, so the export or the copy didn't finish")
 
 
 def read_records(file: IO[bytes]) -> Iterator[Record]:
     """Yields the records of an export that has passed `check_export`. Their revisions are 0."""
+    file.seek(0)
     for number, _, fields in _lines(file):
         if "key" in fields:
             yield _record(number, fields)
 
 
 def _lines(file: IO[bytes]) -> Iterator[tuple[int, bytes, Object]]:
-    """Yields the number, the bytes and the decoded content of each line, from the start of the file."""
-    file.seek(0)
+    """Yields the number, the bytes and the decoded content of each line."""
     for number, line in enumerate(iter(lambda: file.readline(_MAX_LINE_BYTES), b""), 1):
         try:
             fields = wire.decode(line)
         except ValueError:
             fields = None
         if not isinstance(fields, dict):
-            if number == 1:
-                return
-            raise InvalidExport(f"line {number} is damaged or incomplete")
+            if number > 1:
+                raise _damaged(f"line {number} is damaged or incomplete")
+            fields = {}  # `_check_first_line` explains that this is another type of file.
         yield number, line, fields
 
 
 def _check_first_line(fields: Object) -> None:
     if fields.get("kind") != _KIND:
         raise InvalidExport(
-            "it wasn't created by `quotaapi export`. If it is compressed, decompress it first. "
-            "If it is an etcd snapshot, use `quotaapi restore`"
+            "its first line isn't that of a file from `quotaapi export`. If the file is compressed, "
+            "decompress it first. If it is an etcd snapshot, use `quotaapi restore`"
         )
     if fields.get("format") != FORMAT:
         raise InvalidExport(
@@ -123,4 +134,8 @@ def _record(number: int, fields: Object) -> Record:
         case {"key": str(key), "header": dict(header), "value": dict(value)}:
             if key and header.keys() <= set(HEADER_FIELDS):
                 return Record(key, 0, 0, wire.encode(value), Header(**header))
-    raise InvalidExport(f"line {number} is not a valid record")
+    raise _damaged(f"line {number} is not a valid record")
+
+
+def _damaged(problem: str) -> InvalidExport:
+    return InvalidExport(f"{problem}. Copy the file again from its source, or create a new export")

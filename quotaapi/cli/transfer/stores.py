@@ -1,16 +1,25 @@
 """Copies records between a store and an export file."""
 
-from collections.abc import Iterable, Iterator
-from typing import IO
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from typing import IO, Final
 
 from apis.garden.storage_keys import PENDING_LIFETIMES, SELECTORS
 from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import TransactionError
+from quotaapi import __version__
 from quotaapi.cli.transfer.export_file import ExportWriter, Summary, read_records
 from quotaapi.controllers import leader_election
 from storage.etcd import bulk_load
+from storage.etcd.compaction import postpone_compaction
 from storage.etcd.store import EtcdStore
 from storage.paging import read_pages
+
+_POSTPONE_EVERY_SECONDS: Final = 10
+MAX_POSTPONE_SECONDS: Final = 20 * 60
+"""How long an export may keep the servers from compacting. There is a limit because etcd grows in the meantime."""
 
 
 class EmptyStore(Exception):
@@ -22,18 +31,27 @@ def is_exported(key: str) -> bool:
     return not key.startswith(INTERNAL) or key == SELECTORS or key.startswith(PENDING_LIFETIMES)
 
 
-async def export_store(store: EtcdStore, file: IO[bytes]) -> int:
-    """Writes all data in a store to a file, and returns the number of records. All records are read at the
-    same revision.
+async def export_store(
+    store: EtcdStore, file: IO[bytes], monotonic: Callable[[], float] = time.monotonic
+) -> int:
+    """Writes all data in a store to a file, and returns the number of records.
 
-    Raises EmptyStore, StorageError, Unavailable and OSError. After an error, the file lacks its last line,
-    and can't be imported.
+    All records are read at the same revision, so a long export postpones the servers' compaction. If the
+    revision is compacted anyway, this raises Expired. It also raises EmptyStore, StorageError, Unavailable and
+    OSError. After an error, the file lacks its last line, and can't be imported.
     """
     writer = ExportWriter(file)
+    started = monotonic()
+    postponed = started
     async for page in read_pages(store, "", revision=await store.current_revision()):
         for record in page:
             if is_exported(record.key):
                 writer.add(record)
+        if postponed + _POSTPONE_EVERY_SECONDS <= monotonic() <= started + MAX_POSTPONE_SECONDS:
+            postponed = monotonic()
+            # An etcd that is full or read-only refuses the write, but it must still be possible to export it.
+            with suppress(TransactionError):
+                await postpone_compaction(store)
     if not writer.records:
         raise EmptyStore(
             "it contains no data. Check that --etcd-prefix is the same as the server's"
@@ -50,7 +68,9 @@ async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> i
     _, found = await store.read([leader_election.KEY])
     if found[leader_election.KEY].record is not None:
         raise bulk_load.CannotLoad("a server is using it. Stop all servers, and try again")
-    return await bulk_load.load(store, _work_items_last(read_records(file)), summary.sha256)
+    # An interrupted load resumes by counting records, and another release might write them in another order.
+    data_id = f"{summary.sha256} with {__version__}"
+    return await bulk_load.load(store, _work_items_last(read_records(file)), data_id)
 
 
 def _work_items_last(records: Iterable[Record]) -> Iterator[Record]:

@@ -1,19 +1,22 @@
 """`quotaapi export` and `quotaapi import`, against a real etcd."""
 
 import asyncio
+import gzip
 import os
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import nullcontext
 from datetime import UTC, datetime
 from io import BytesIO
-from itertools import islice
+from itertools import count, islice
 from pathlib import Path
 from unittest.mock import patch
 
 import aiohttp
 import pytest
 
+from apis.garden.storage_keys import LEDGERS
 from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Unavailable
 from quotaapi.__main__ import main
@@ -21,15 +24,18 @@ from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.server import serve_demo
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.cli.transfer import command as transfer
+from quotaapi.cli.transfer import stores
 from quotaapi.cli.transfer.export_file import ExportWriter, check_export, read_records
 from storage.etcd import bulk_load
+from storage.etcd.compaction import Compaction
 from storage.etcd.records import FORMAT
-from storage.interface import UnreadableRecord
+from storage.interface import Expired, RawPage, UnreadableRecord
+from tests.contract.stacks import etcd_stack
 from tests.documented import example
 from tests.formats.samples import DIRECTORY, dump_store, read_answers
 from tests.harness.api import Api
 from tests.harness.backend import open_backend
-from tests.harness.etcd import assert_exact
+from tests.harness.etcd import assert_exact, current_revision
 from tests.harness.server import ROOT, ServerProcess
 from tests.harness.set_clock import SetClock
 from tests.waiting import until
@@ -91,12 +97,26 @@ async def test_the_demos_company_is_the_same_after_an_import(
     assert_exact(own_etcd_url, "--history")
 
 
+def with_lines(data: bytes, *numbers: int) -> bytes:
+    """Replaces lines 5 and 6, counted from 0, with the given lines."""
+    lines = data.splitlines(keepends=True)
+    lines[5:7] = [lines[number] for number in numbers]
+    return b"".join(lines)
+
+
 DAMAGES: dict[str, Callable[[bytes], bytes]] = {
     "empty": lambda _data: b"",
     "another type of file": lambda _data: bytes(range(256)) * 100,
     "cut within a line": lambda data: data[: len(data) // 2],
     "cut after a line": lambda data: b"".join(data.splitlines(keepends=True)[:-1]),
-    "a line is missing": lambda data: data.replace(data.splitlines(keepends=True)[5], b""),
+    "a line is missing": lambda data: with_lines(data, 6),
+    "a line is repeated": lambda data: with_lines(data, 5, 5, 6),
+    "two lines are swapped": lambda data: with_lines(data, 6, 5),
+    "a key is repeated under a valid checksum": lambda data: export_of(
+        [next(read_records(BytesIO(data)))] * 2
+    ),
+    "compressed": gzip.compress,
+    "copied through a terminal": lambda data: data.replace(b"\n", b"\r\n"),
     "an amount is changed": lambda data: data.replace(b'"9000"', b'"9999"'),
     "two exports in one": lambda data: data + data,
     "a later format": lambda data: data.replace(b'"format":%d' % FORMAT, b'"format":99'),
@@ -109,7 +129,37 @@ async def test_a_damaged_file_changes_nothing(tmp_path: Path, own_etcd_url: str)
         file.write_bytes(damage(SAMPLE.read_bytes()))
 
         assert await run("import", file, own_etcd_url) == 2, name
+        assert await run("import", file, own_etcd_url, "--check-only") == 2, name
         assert await dump_store(own_etcd_url) == b"", name
+
+    assert await run("import", SAMPLE, own_etcd_url, "--check-only") == 0
+    assert await dump_store(own_etcd_url) == b""
+
+
+@pytest.mark.parametrize("is_too_slow", [False, True])
+async def test_an_export_postpones_compaction_for_a_limited_time(
+    own_etcd_url: str, is_too_slow: bool
+) -> None:
+    assert await run("import", SAMPLE, own_etcd_url) == 0
+    file = BytesIO()
+    instants = count(step=stores.MAX_POSTPONE_SECONDS + 1 if is_too_slow else 60)
+    async with etcd_stack(own_etcd_url) as stack, open_backend([own_etcd_url]) as store:
+        compaction = Compaction(stack.store, stack.commits.commit)
+        await compaction.compact_if_due()
+        read_range = store.range
+
+        async def read_after_an_interval(*arguments, **options) -> RawPage:
+            await compaction.compact_if_due()
+            return await read_range(*arguments, **options)
+
+        with (
+            patch.object(store, "range", read_after_an_interval),
+            pytest.raises(Expired) if is_too_slow else nullcontext(),
+        ):
+            await stores.export_store(store, file, lambda: next(instants))
+
+    if not is_too_slow:
+        assert file.getvalue() == SAMPLE.read_bytes()
 
 
 async def test_a_store_with_data_is_left_alone(own_etcd_url: str, capsys) -> None:
@@ -160,18 +210,22 @@ async def test_an_interrupted_import_is_unreadable_until_it_is_run_again(
     file.write_bytes(export_of(records))
     summary = check_export(BytesIO(file.read_bytes()))
 
-    def interrupted() -> Iterator[Record]:
-        yield from islice(records, 150)
+    def interrupted(_file: object) -> Iterator[Record]:
+        yield from islice(records, len(records) - 10)
         raise InterruptedError
 
     async with open_backend([own_etcd_url]) as store:
-        with pytest.raises(InterruptedError):
-            await bulk_load.load(store, interrupted(), summary.sha256)
+        with patch.object(stores, "read_records", interrupted), pytest.raises(InterruptedError):
+            await stores.import_store(store, BytesIO(), summary)
         with pytest.raises(UnreadableRecord, match=bulk_load.MARKER):
             await store.range("")
 
     assert await run("import", SAMPLE, own_etcd_url) == 2
+    interrupted_at = current_revision(own_etcd_url)
     assert await run("import", file, own_etcd_url) == 0
+    async with open_backend([own_etcd_url]) as store:
+        first, *_ = (await store.range(LEDGERS, limit=1)).records
+    assert first.mod_revision <= interrupted_at, "the first record was written again"
     assert await run("export", tmp_path / "again.jsonl", own_etcd_url) == 0
     assert (tmp_path / "again.jsonl").read_bytes() == file.read_bytes()
 
