@@ -8,21 +8,15 @@ from pathlib import Path
 import orjson
 import pytest
 
-from apis.garden import storage_keys
-from apis.garden.v1beta1.register import RESOURCES
-from apis.meta.storage.record import HEADER_FIELDS
 from quotaapi.__main__ import main
-from storage.etcd.records import FORMAT
 from tests.builders import a_claim
-from tests.formats.make_sample import GPU, NAMESPACES
 from tests.formats.samples import (
-    DIRECTORY,
     NOW,
     fill_store,
     read_answers,
     sample_folders,
-    stored_pairs,
 )
+from tests.formats.story import GPU, NAMESPACES
 from tests.harness.etcd import assert_exact, current_revision, running_etcd
 from tests.harness.set_clock import SetClock
 from tests.harness.timed_installation import timed_installation
@@ -71,22 +65,3 @@ async def test_a_sample_gives_the_same_answers_and_can_be_changed(
             assert (await api.delete("QuotaClaim", "vision", "train")).status == 200
 
         assert_exact(etcd.endpoint, "--history", "--from-revision", str(loaded))
-
-
-def test_the_sample_of_the_current_format_has_every_kind_of_record() -> None:
-    """If this fails, the format has grown. Give it a new number, and create a sample for it."""
-    pairs = stored_pairs(DIRECTORY / f"format-{FORMAT}")
-    stored_kinds = [kind for kind in RESOURCES if "watch" in kind.verbs]
-    prefixes = [storage_keys.resource_prefix(kind.plural) for kind in stored_kinds]
-    prefixes += [
-        value
-        for name, value in vars(storage_keys).items()
-        if name.isupper() and isinstance(value, str) and value.startswith((".", "~"))
-    ]
-    prefixes.remove(storage_keys.PENDING_LIFETIMES)  # These records exist only for a moment.
-    headers = [orjson.loads(value.partition("\n")[0]) for _, value in pairs]
-
-    for prefix in prefixes:
-        assert any(key.startswith(f"/registry/{prefix}") for key, _ in pairs), prefix
-    for field in HEADER_FIELDS:
-        assert any(field in header for header in headers), field

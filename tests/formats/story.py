@@ -1,0 +1,194 @@
+"""The API requests that fill a sample store.
+
+A sample should contain every kind of record, with all of its optional fields. Extend the story whenever you add
+one.
+"""
+
+import asyncio
+from datetime import UTC, datetime, timedelta
+
+from apis.garden.v1beta1.refusal import MAX_WORKLOAD_ROWS
+from quotaapi.kube.keys import Key
+from quotaapi.meter.claim_format import RESERVATIONS, claim_name, reservations_annotation
+from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.rule import AdmittedRequest, Version
+from tests import builders
+from tests.formats.samples import NOW
+from tests.harness.api import Api, Object
+from tests.harness.etcd import current_revision
+from tests.harness.set_clock import SetClock
+from tests.harness.timed_installation import TimedInstallation
+
+GPU = "requests.nvidia.com/gpu"
+NAMESPACES: dict[str, dict[str, str]] = {
+    "platform": {},
+    "vision": {"team": "vision", "department": "research"},
+    "speech": {"team": "speech", "department": "research"},
+    "moved": {"team": "speech"},
+    "garden-dev": {"cost-center": "42"},
+    "ahead": {},
+}
+"""The namespaces at the end of the story, with their labels."""
+
+START = datetime(2025, 12, 15, tzinfo=UTC)
+_EARLIER_RUNS = (START, datetime(2026, 5, 15, tzinfo=UTC), datetime(2026, 10, 15, tzinfo=UTC))
+"""Spending on these days makes the sums of all budget periods differ, so that mixing up two of them shows."""
+
+_QUIET_SECONDS = 5
+"""This is longer than the pauses of all background tasks that the story relies on."""
+
+
+def _quota(name: str, scope: str, period: str, **fields: object) -> Object:
+    quota = builders.a_quota(name=name, scope=scope, metrics={GPU: "8", "cpu": "50"})
+    quota["spec"] |= {"budget": {"period": period, "metrics": {"cost": "9000"}}, **fields}
+    return quota
+
+
+def _gpu_claim(namespace: str, gpus: int, name: str = "train") -> Object:
+    amounts = {GPU: str(gpus), "cost": str(2 * gpus)}
+    return builders.a_claim(name, amounts, namespace=namespace, binding=None)
+
+
+async def _have_quotas(api: Api) -> None:
+    research = {"matchLabels": {"department": "research"}}
+    vision = {"matchLabels": {"team": "vision"}}
+    department = _quota("research", "shared", "Quarter", namespaceSelector=research)
+    department["metadata"]["namespace"] = "platform"
+    parent = {"namespace": "platform", "name": "research"}
+    once = _quota("once", "shared", "Once", namespaceSelector=vision)
+    once["spec"]["budget"] |= {"metrics": {GPU: "5000"}, "whenSpent": "Evict", "gracePeriod": "2h"}
+    per_namespace = _quota("per-namespace", "project", "Week", namespaceSelector=research)
+    per_namespace["spec"] |= {"action": "Warn", "metrics": {GPU: "3"}}
+    await api.have(
+        builders.a_meter("pods", action="Deny", prices=[{"metric": GPU, "perHour": "2"}]),
+        department,
+        _quota("vision", "shared", "Year", namespaceSelector=vision, parentRef=parent),
+        _quota("daily", "shared", "Day", namespaceSelector=vision),
+        _quota("deleted", "shared", "Month", namespaceSelector=vision),
+        once,
+        per_namespace,
+    )
+
+
+async def _have_shoots(api: Api) -> None:
+    limit = {"type": "Shoot", "max": {"cpu": "100"}}
+    trial = _quota("trial", "project", "Once", clusterLifetimeDays=30)
+    # The trial's Shoot spends this during the last day of the story.
+    trial["spec"]["budget"] |= {"metrics": {"cpu": "180"}, "whenSpent": "Expire"}
+    unpriced = [builders.a_worker(volume="io1")]
+    await api.have(
+        builders.a_priced_profile(small="0.5", gp2="0.001"),
+        _quota("account", "secret", "Month", clusterLifetimeDays=60),
+        trial,
+        builders.a_binding(quotas=["account"]),
+        builders.a_binding(kind="SecretBinding", name="plain", quotas=["trial"]),
+        builders.a_binding(kind="PrivateSecretBinding", name="own"),
+        builders.an_object(
+            "ShootLimitRange", name="sizes", namespace="garden-dev", spec={"limits": [limit]}
+        ),
+        builders.a_shoot(machines=2),
+        builders.a_shoot("trial", binding="plain", binding_kind="SecretBinding", workers=unpriced),
+    )
+
+
+async def _have_metered_claims(api: Api) -> None:
+    """Creates the claims of a running pod, and of a pod that has only reserved its quota."""
+    shoot = (await api.get("Shoot", "garden-dev", "shoot")).body
+    amounts = {"requests.cpu": "500m", "cost": "20m"}
+    names = {}
+    for pod in ("running", "reserved"):
+        names[pod] = claim_name("east", ApiResource("", "v1", "pods"), Key("shop", pod))
+        claim = builders.a_metered_claim(names[pod], shoot=shoot)
+        claim["spec"]["metrics"] = amounts
+        claim["spec"]["objectRef"] |= {"namespace": "shop", "name": pod, "uid": pod}
+        claim["spec"]["objectRef"] |= {"workload": "Deployment/web", "labels": {"app": "web"}}
+        if pod == "reserved":
+            request = AdmittedRequest("5f0c", Version(pod, "4711"), {"requests.cpu": 500_000_000})
+            claim["metadata"]["annotations"] = {RESERVATIONS: reservations_annotation((request,))}
+        await api.have(claim)
+    status = {
+        "observed": amounts,
+        "running": amounts | {"cost": "30m"},
+        "node": {"podUID": "running", "labels": [{"key": "spot", "value": "no"}, {"key": "gpu"}]},
+        "eviction": {"quota": "garden-trial/once", "metric": GPU, "time": "2026-12-03T00:00:00Z"},
+    }
+    path = f"{names['running']}/status"
+    assert (await api.patch("QuotaClaim", "garden-dev", path, {"status": status})).status == 200
+
+
+async def _have_requests(api: Api) -> None:
+    until = "2027-01-31T00:00:00Z"
+    more = {GPU: "2"}
+    decisions = {
+        "Grant": [
+            builders.a_request(namespace="vision", quota="vision", metrics=more, until=until),
+            builders.a_request(
+                name="budget", namespace="vision", quota="per-namespace", budget={"cost": "100"}
+            ),
+            builders.a_request(name="days", quota="trial", days=5),
+        ],
+        "Deny": [builders.a_request(name="denied", namespace="vision", quota="once", metrics=more)],
+    }
+    await api.have(builders.a_request(name="open", namespace="vision", quota="daily", metrics=more))
+    for decision, requests in decisions.items():
+        await api.have(*requests)
+        for request in requests:
+            path = "namespaces/{namespace}/quotarequests/{name}/approval"
+            body = {"decision": decision, "message": "As discussed."}
+            answer = await api.request("PATCH", path.format(**request["metadata"]), body)
+            assert answer.status == 200, answer
+
+
+async def _have_refusals(api: Api) -> None:
+    assert (await api.create(_gpu_claim("vision", 99, "too-large"))).status == 403
+    for number in range(MAX_WORKLOAD_ROWS + 1):
+        assert (await api.create(_gpu_claim("speech", 99, f"job-{number}"))).status == 403
+
+
+async def _wait_for_controllers(etcd_url: str) -> None:
+    """Waits until nothing has been written for a while. The story doesn't run in tests, so it may be slow."""
+    previous = None
+    while previous != (revision := current_revision(etcd_url)):
+        previous = revision
+        await asyncio.sleep(_QUIET_SECONDS)
+
+
+async def tell_story(installation: TimedInstallation, clock: SetClock) -> None:
+    """Fills the store, from `START` until `NOW`. The second server's clock must be several days ahead."""
+    api, api_ahead = installation.apis
+
+    async def move_to(moment: datetime) -> None:
+        await _wait_for_controllers(installation.etcd_url)
+        clock.set(moment)
+
+    installation.cluster.secrets.add(("garden-dev", "account"))
+    installation.label("moved", NAMESPACES["speech"])
+    installation.label("deleted", NAMESPACES["speech"])
+    await _have_quotas(api)
+    for moment in _EARLIER_RUNS:
+        clock.set(moment)
+        await api.have(_gpu_claim("vision", 1))
+        clock.set(moment + timedelta(hours=1))
+        assert (await api.delete("QuotaClaim", "vision", "train")).status == 200
+
+    await move_to(NOW - timedelta(days=4))
+    await _have_shoots(api)
+    await _have_metered_claims(api)
+    short_lived = ("speech", "moved", "deleted")
+    await api.have(_gpu_claim("vision", 4), *(_gpu_claim(name, 1) for name in short_lived))
+    await _have_requests(api)
+
+    await move_to(NOW - timedelta(days=1))
+    for namespace in short_lived:
+        assert (await api.delete("QuotaClaim", namespace, "train")).status == 200
+    installation.label("moved", NAMESPACES["moved"])
+    installation.cluster.remove_namespace("deleted")
+    assert (await api.delete("Quota", "garden-trial", "deleted")).status == 200
+    await api.have(builders.a_correction("credit", "vision", "2026-11-30", {"cost": "-10"}))
+    await _have_refusals(api)
+
+    # Completed days normally leave a ledger at once. They stay if they were completed by a clock that is ahead.
+    await move_to(NOW)
+    await api.have(_gpu_claim("ahead", 1))
+    await api_ahead.have(_gpu_claim("ahead", 1, "later"))
+    await _wait_for_controllers(installation.etcd_url)

@@ -1,0 +1,160 @@
+"""The current code still writes the format whose number it uses.
+
+`test_samples.py` shows that old records can be read. But a release must also write only what earlier releases of
+the same format can read. So these tests decode the current sample, and encode it again.
+
+If one of them fails, don't regenerate the sample. Follow the steps in docs/reference/compatibility.md.
+"""
+
+from collections.abc import Iterator
+from io import BytesIO
+
+import pytest
+
+from admission.quota import usage
+from admission.quota.charge_targets import usage_key
+from admission.quota.grants import grant_of
+from admission.quota.history import books_of, encode_day, encode_usage_books, read_day
+from admission.quota.refusal_records import DayRefusals
+from admission.quota.selection import Selection
+from admission.quota.spending import spending_of
+from admission.shoots import budget_expiration
+from admission.shoots.prices import charges
+from apis.garden import storage_keys
+from apis.garden.storage_keys import object_key, resource_prefix
+from apis.garden.v1beta1.budget import WhenSpent
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.quota import Scope
+from apis.garden.v1beta1.register import RESOURCES
+from apis.meta.storage.record import HEADER_FIELDS, Record
+from apis.meta.unstructured import text_at
+from quotaapi.cli.transfer.export_file import ExportWriter
+from quotaapi.cli.transfer.stores import is_exported
+from quotaapi.kube.keys import Key
+from quotaapi.meter import claim_format
+from quotaapi.meter.keys import ApiResource
+from storage.etcd import records
+from tests.formats.samples import DIRECTORY, stored_pairs
+
+SAMPLE = DIRECTORY / f"format-{records.FORMAT}"
+VALUES = {key.removeprefix("/registry/"): value.encode() for key, value in stored_pairs(SAMPLE)}
+RECORDS = {key: records.decode(key, 1, value) for key, value in VALUES.items()}
+
+
+def under(prefix: str) -> Iterator[Record]:
+    return (record for key, record in RECORDS.items() if key.startswith(prefix))
+
+
+def test_the_sample_has_every_kind_of_record() -> None:
+    stored_kinds = [kind for kind in RESOURCES if "watch" in kind.verbs]
+    prefixes = [resource_prefix(kind.plural) for kind in stored_kinds]
+    prefixes += [
+        value
+        for name, value in vars(storage_keys).items()
+        if name.isupper() and isinstance(value, str) and value.startswith((".", "~"))
+    ]
+    prefixes.remove(storage_keys.PENDING_LIFETIMES)  # These records exist only for a moment.
+
+    for prefix in prefixes:
+        assert any(under(prefix)), prefix
+    for field in HEADER_FIELDS:
+        assert any(field in record.header.to_fields() for record in RECORDS.values()), field
+
+
+@pytest.mark.parametrize(
+    "text",
+    ['"before":', '"corrected":', '"ended":', '"owners":', '"budget":', '"+cost"', '"-cost"'],
+)
+def test_the_sample_has_the_optional_parts_of_headers(text: str) -> None:
+    assert any(text.encode() in value.partition(b"\n")[0] for value in VALUES.values())
+
+
+def test_values_and_the_export_are_encoded_as_in_the_sample() -> None:
+    file = BytesIO()
+    writer = ExportWriter(file)
+    for key, record in RECORDS.items():
+        write_id = records.write_id(record.position, records.txn_id_of(VALUES[key]))
+        assert write_id + records.rest(record.header, record.body) == VALUES[key]
+        if is_exported(key):
+            writer.add(record)
+    writer.finish()
+
+    assert file.getvalue() == (SAMPLE / "export.jsonl").read_bytes()
+
+
+def test_sums_are_encoded_as_in_the_sample() -> None:
+    for record in RECORDS.values():
+        header = record.header
+        if header.count and header.charge:
+            assert usage.encode(usage.decode(header.charge)) == header.charge
+        if spending := spending_of(header):
+            assert spending.encode() == header.spending
+        if books := books_of(record):
+            is_namespace = record.key.startswith(storage_keys.NAMESPACE_LEDGERS)
+            assert (books.encode() if is_namespace else encode_usage_books(books)) == header.books
+        for request, grant in (header.grants or {}).items():
+            assert grant_of(RECORDS[resource_prefix("quotarequests") + request].object()) == grant
+
+
+def test_internal_records_are_encoded_as_in_the_sample() -> None:
+    for record in under(storage_keys.NAMESPACE_LEDGERS):
+        assert Selection.of_record(record).body == record.body
+    for record in under(storage_keys.DAYS):
+        assert encode_day(read_day(record)) == record.body
+    for record in under(storage_keys.REFUSALS):
+        assert DayRefusals.of_record(record).encode() == record.body
+
+
+def test_shoots_are_charged_and_annotated_as_in_the_sample() -> None:
+    (profile,) = under(resource_prefix("cloudprofiles"))
+    deadline_counts = []
+    for record in under(resource_prefix("shoots")):
+        shoot = record.object()
+        assert charges.charge(shoot, profile).prices == record.header.prices
+        annotations = budget_expiration.annotations_of(shoot)
+        regular = budget_expiration.regular_expiration(annotations)
+        deadlines = budget_expiration.deadlines_of(annotations)
+        assert budget_expiration.with_expiration(annotations, regular, deadlines) == annotations
+        deadline_counts.append(len(deadlines))
+
+    assert deadline_counts == [0, 1]
+
+
+def test_the_meter_names_and_annotates_claims_as_in_the_sample() -> None:
+    reservation_counts = []
+    for record in under(resource_prefix("quotaclaims", "garden-dev")):
+        claim = record.object()
+        ref = claim["spec"]["objectRef"]
+        resource = ApiResource("", "v1", ref["resource"])
+        name = claim_format.claim_name(ref["cluster"], resource, Key(ref["namespace"], ref["name"]))
+        assert name == claim["metadata"]["name"]
+        requests = claim_format.parse_claim(claim).state.requests
+        stored = text_at(claim, "metadata", "annotations", claim_format.RESERVATIONS)
+        assert claim_format.reservations_annotation(requests) == (stored or None)
+        reservation_counts.append(len(requests))
+
+    assert reservation_counts == [1, 0]
+
+
+def test_keys_that_are_rarely_read_keep_their_form() -> None:
+    quota = object_key("quotas", "a", "b")
+    binding = object_key("secretbindings", "c", "d")
+    moved = usage_key("moved", "garden-trial", "per-namespace")
+
+    assert storage_keys.retired_spending_key(moved) in RECORDS
+    assert storage_keys.pending_lifetime_key(quota, binding) == (
+        ".internal/lifetimes/a/b/secretbindings/c/d"
+    )
+    assert usage_key("c", "a", "b" * 253) == (
+        "garden.sapcloud.io/quotausages/c/"
+        "e4ddebd68cc41fcb80bd4a5d7147a93c13b7dfabf2af658d07c5fbb8b724f12c.a." + "b" * 186
+    )
+
+
+def test_stored_objects_have_no_new_enum_values() -> None:
+    """An earlier release would fail on a new value. The order of the periods is the order of their stored sums."""
+    assert list(Period) == ["Day", "Week", "Month", "Quarter", "Year", "Once"]
+    assert set(Scope) == {"project", "secret", "shared"}
+    assert set(Action) == {"Deny", "Warn"}
+    assert set(WhenSpent) == {"Refuse", "Expire", "Evict"}
