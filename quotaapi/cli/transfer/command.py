@@ -21,7 +21,7 @@ from storage.etcd.bulk_load import CannotLoad
 from storage.etcd.releases import EmbeddedEtcdError
 from storage.etcd.snapshot import SnapshotError, complete_file
 from storage.etcd.store import EtcdStore
-from storage.interface import Expired, StorageError
+from storage.interface import Expired, StorageError, UnreadableRecord
 
 _STANDARD_STREAM: Final = "-"
 
@@ -73,6 +73,11 @@ def _next_step(command: str, error: Exception) -> str:
         return (
             ". etcd's history was compacted before the export finished. Write to a faster "
             "destination, or restore a snapshot with `quotaapi restore` and export that"
+        )
+    if isinstance(error, UnreadableRecord):
+        return (
+            ". If an import was interrupted, finish it first. Otherwise, check --etcd-prefix, "
+            "and use the release that wrote the data"
         )
     if isinstance(error, NoSpace):
         return ". Start again with a new etcd that has a larger quota"
