@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.meter import METER, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
+    EARLIER_WRITES,
     EMERGENCY_SWITCH,
     MAX_UNPRICED,
     MAX_UNPRICED_MESSAGE,
@@ -187,7 +188,7 @@ class Reporter:
                 "the webhook is active, but API requests that started earlier can still complete "
                 f"for up to {self._settings.reservation_seconds:g} s"
             )
-            return Readiness(False, "EarlierWrites", why)
+            return Readiness(False, EARLIER_WRITES, why)
         keys = inventory.changes.unsettled() if self._uncharged is None else self._uncharged
         self._uncharged = list(filter(self._is_uncharged, keys))
         return _CHARGING if self._uncharged else ready

@@ -27,6 +27,9 @@ OBSERVING: Final = "Observing"
 with `--observe`, which overrides the Meter's action.
 """
 
+EARLIER_WRITES: Final = "EarlierWrites"
+"""The `Ready` reason for a cluster whose webhook is active, while API requests that started earlier can still complete."""
+
 EMERGENCY_SWITCH: Final = "EmergencySwitch"
 """The `Ready` reason for a cluster that is not ready because an administrator has turned on its emergency switch."""
 

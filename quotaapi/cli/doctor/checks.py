@@ -5,9 +5,14 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from apis.garden.v1beta1.common import QUOTA_ONLY_WARNS, some_names
+from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition, some_names
 from apis.garden.v1beta1.meter import OBSERVE
-from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION, ready_condition
+from apis.garden.v1beta1.meter_status import (
+    EARLIER_WRITES,
+    EMERGENCY_ANNOTATION,
+    clusters_of,
+    ready_condition,
+)
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, find_condition, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -116,7 +121,13 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
     for meter in state.meters:
         name = meter["metadata"]["name"]
         ready = ready_condition(meter.get("status"))
-        if ready.get("status") != "True":
+        if _is_taking_effect(meter):
+            problem = f"The Meter {name} was just created or changed, and is still taking effect."
+            remedy = (
+                f"Wait for it with `kubectl wait --for=condition=Ready meter/{name} --timeout=2m`."
+            )
+            yield Finding(Severity.WARNING, "MeterTakingEffect", problem, remedy)
+        elif ready.get("status") != "True":
             remedy = f"See `kubectl describe meter {name}`."
             if _restricts_clients(state.network_policy):
                 remedy += " If the webhook isn't being called, check that meter.clients includes kube-apiserver."
@@ -169,20 +180,22 @@ def check_deletion_policy(state: ClusterState) -> Iterator[Finding]:
 
 
 def check_quotas(state: ClusterState) -> Iterator[Finding]:
-    names = []
+    """Yields one finding for each reason why quotas aren't enforced, with the server's advice for the first quota."""
+    by_reason: dict[str, dict[str, str]] = {}
     for quota in state.quotas:
-        enforced = find_condition(dict_at(quota, "status"), "Enforced") or {}
-        is_in_doubt = enforced.get("status") in ("False", "Unknown")
-        if is_in_doubt and enforced.get("reason") != QUOTA_ONLY_WARNS:
-            names.append(f"{text_at(quota, 'metadata', 'namespace')}/{quota['metadata']['name']}")
-    if names:
-        remedy = "The condition Enforced in `kubectl describe squota -n NAMESPACE NAME` gives the reason."
-        yield Finding(
-            Severity.WARNING,
-            "NotEnforced",
-            f"These quotas may not be enforced: {some_names(names)}.",
-            remedy,
-        )
+        enforced = enforced_condition(quota)
+        reason = text_at(enforced, "reason")
+        is_in_doubt = text_at(enforced, "status") in ("False", "Unknown")
+        if is_in_doubt and reason not in (QUOTA_ONLY_WARNS, NO_LIMITS):
+            name = f"{text_at(quota, 'metadata', 'namespace')}/{quota['metadata']['name']}"
+            by_reason.setdefault(reason, {})[name] = text_at(enforced, "message")
+    for messages in by_reason.values():
+        names = sorted(messages)
+        problem = f"These quotas may not be enforced: {some_names(names)}."
+        remedy = f"For {names[0]}, {messages[names[0]]}."
+        if len(names) > 1:
+            remedy += " For the others, see `kubectl describe squota -n NAMESPACE NAME`."
+        yield Finding(Severity.WARNING, "NotEnforced", problem, remedy)
 
 
 CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
@@ -199,6 +212,13 @@ CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
 
 NEED_THE_API: Final = (check_meters, check_deletion_policy, check_quotas)
 """These checks can't find anything while the API is unavailable."""
+
+
+def _is_taking_effect(meter: Object) -> bool:
+    """Returns whether a Meter's webhook works, and the Meter only waits for older API requests to end."""
+    conditions = [ready_condition(cluster) for cluster in clusters_of(meter)]
+    reasons = {ready.get("reason") for ready in conditions if ready.get("status") != "True"}
+    return reasons == {EARLIER_WRITES}
 
 
 def _selects(owner: ReadOnlyObject, labels: Mapping[str, str]) -> bool:

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from apis.garden.v1beta1.common import QUOTA_ONLY_WARNS
-from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION
+from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS
+from apis.garden.v1beta1.meter_status import EARLIER_WRITES, EMERGENCY_ANNOTATION
 from apis.meta.values import Object
-from quotaapi.cli.doctor.checks import CHECKS
+from quotaapi.cli.doctor.checks import CHECKS, check_quotas
 from quotaapi.cli.doctor.state import ClusterState
 from tests.builders import a_meter, a_quota
 
@@ -18,6 +18,12 @@ METERED: Object = {"namespaceSelector": {"matchLabels": LABEL}}
 
 def status(kind: str, value: str, reason: str = "Reason") -> Object:
     return {"status": {"conditions": [{"type": kind, "status": value, "reason": reason}]}}
+
+
+def unready_meter(*reasons: str) -> Object:
+    """Returns a Meter that has one cluster for each reason."""
+    clusters = [status("Ready", "False", reason)["status"] for reason in reasons]
+    return PRICED | {"status": status("Ready", "False")["status"] | {"clusters": clusters}}
 
 
 def webhook(namespace: str, policy: str = "Fail", group: str = "", **fields: object) -> Object:
@@ -78,6 +84,8 @@ CIRCULAR = ["CircularDependency"]
         ({"ready_meters": 0}, ["MeterDown"]),
         ({"meters": []}, ["NoMeters"]),
         ({"meters": [PRICED | status("Ready", "False")]}, ["MeterNotReady"]),
+        ({"meters": [unready_meter(EARLIER_WRITES)]}, ["MeterTakingEffect"]),
+        ({"meters": [unready_meter(EARLIER_WRITES, "WebhookNotInForce")]}, ["MeterNotReady"]),
         ({"namespaces": {"quotaapi": LABEL}, "server_deployment": None}, ["NoNamespaces"]),
         ({"network_policy": None}, ["OpenToAll"]),
         ({"network_policy": {"spec": {"ingress": [{"ports": []}]}}}, ["OpenToAll"]),
@@ -114,9 +122,25 @@ CIRCULAR = ["CircularDependency"]
         ),
         ({"quotas": [a_quota() | status("Enforced", "False")]}, ["NotEnforced"]),
         ({"quotas": [a_quota() | status("Enforced", "Unknown")]}, ["NotEnforced"]),
+        ({"quotas": [a_quota() | status("Enforced", "False", NO_LIMITS)]}, []),
     ],
 )
 def test_each_problem_is_found(change: dict[str, Any], reasons: list[str]) -> None:
     state = replace(SOUND, **change)
 
     assert [finding.reason for check in CHECKS.values() for finding in check(state)] == reasons
+
+
+def test_unenforced_quotas_are_grouped_by_reason_and_come_with_the_servers_advice() -> None:
+    quotas = []
+    for name, reason in (("a", "NoMeter"), ("b", "NotSelected"), ("c", "NoMeter")):
+        enforced = status("Enforced", "False", reason)
+        enforced["status"]["conditions"][0]["message"] = f"advice for {name}"
+        quotas.append({"metadata": {"namespace": "x", "name": name}, **enforced})
+
+    first, second = check_quotas(replace(SOUND, quotas=quotas))
+
+    assert "x/a" in first.problem
+    assert "x/c" in first.problem
+    assert "advice for a" in first.remedy
+    assert "advice for b" in second.remedy
