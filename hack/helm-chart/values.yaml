@@ -200,6 +200,8 @@ ui:
   enabled: false
   # The URL at which users open the web UI, such as `https://quota.example.com`. It must use HTTPS and have no path. The default is for `kubectl port-forward`.
   url: http://localhost:8080
+  # The port on which the web UI listens in its pod. The Service `quotaapi-ui` always has port 80.
+  port: 8080
   # Number of replicas.
   replicas: 2
   # Resource requests and limits of each replica.

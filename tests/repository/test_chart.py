@@ -139,6 +139,17 @@ def test_the_web_ui_has_no_rights_and_is_reached_through_its_proxy_if_it_has_one
     assert spec["Ingress"]["rules"][0]["host"] == "quota.example.com"
 
 
+@pytest.mark.parametrize("proxy", [{}, {"issuer": "https://i", "image": "p"}])
+def test_the_port_of_the_web_ui_changes_everywhere(proxy: Object) -> None:
+    ui = {**EVERYTHING["ui"], "oauth2Proxy": proxy}
+    default = helm({"ui": ui}, "--show-only=templates/ui.yaml").stdout
+
+    changed = helm({"ui": {**ui, "port": 9090}}, "--show-only=templates/ui.yaml").stdout
+
+    assert "--listen=[::]:9090" in changed
+    assert changed == default.replace("8080", "9090")
+
+
 def test_only_the_given_clients_reach_the_meter() -> None:
     clients = [{"ipBlock": {"cidr": "10.1.0.0/28"}}]
 
@@ -253,6 +264,10 @@ def test_servers_and_verification_use_the_given_etcd() -> None:
         ({**TRIAL, "ui": {"url": "http://quota.example.com"}}, "ui.url"),
         ({**TRIAL, "image": {"repository": "registry:5000/quotaapi:1"}}, "must not have a tag"),
         ({**TRIAL, "meter": {"clients": [{"cidr": "10.0.0.0/28"}]}}, "cidr.* not allowed"),
+        (
+            {"ui": {"enabled": True, "port": 4180, "oauth2Proxy": {"issuer": "i", "image": "p"}}},
+            "ui.port must not be 4180",
+        ),
         ({"jobs": {"volumes": []}}, "jobs.*volumes.* not allowed"),
     ],
 )

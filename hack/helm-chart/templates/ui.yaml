@@ -1,7 +1,11 @@
 {{- if .Values.ui.enabled }}
 {{- $url := trimSuffix "/" .Values.ui.url }}
 {{- $proxy := .Values.ui.oauth2Proxy }}
-{{- $port := empty $proxy.issuer | ternary 8080 4180 }}
+{{- $uiPort := int .Values.ui.port }}
+{{- if and $proxy.issuer (eq $uiPort 4180) }}
+{{- fail "ui.port must not be 4180, because oauth2-proxy listens on that port in the same pod" }}
+{{- end }}
+{{- $port := empty $proxy.issuer | ternary $uiPort 4180 }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -29,7 +33,7 @@ spec:
         {{- include "quotaapi.image" $ | nindent 8 }}
         args:
         - ui
-        - --listen=[::]:8080
+        - --listen=[::]:{{ $uiPort }}
         - --origin={{ $url }}
         - --server=https://kubernetes.default.svc
         - --certificate-authority=/cluster/ca.crt
@@ -39,7 +43,7 @@ spec:
         readinessProbe:
           httpGet:
             path: /healthz
-            port: 8080
+            port: {{ $uiPort }}
           periodSeconds: 3
           timeoutSeconds: 5
         lifecycle:
@@ -60,7 +64,7 @@ spec:
         args:
         # In Go programs, this includes IPv6.
         - --http-address=0.0.0.0:4180
-        - --upstream=http://127.0.0.1:8080
+        - --upstream=http://127.0.0.1:{{ $uiPort }}
         - --redirect-url={{ $url }}/oauth2/callback
         - --provider=oidc
         - --oidc-issuer-url={{ $proxy.issuer }}
