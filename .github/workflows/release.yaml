@@ -9,7 +9,22 @@ permissions:
   contents: read
 
 jobs:
+  # The tests take a long time, so a missing setting is reported first.
+  settings:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    steps:
+    - name: Check that there is a registry
+      env:
+        REGISTRY: ${{ vars.IMAGE_REGISTRY }}
+      run: |
+        if [ -z "$REGISTRY" ]; then
+          echo "::error::Set the repository variable IMAGE_REGISTRY to your registry's host. See RELEASING.md."
+          exit 1
+        fi
+
   test:
+    needs: settings
     uses: ./.github/workflows/test.yaml
 
   publish:
@@ -24,16 +39,15 @@ jobs:
       env:
         REGISTRY: ${{ vars.IMAGE_REGISTRY }}
       run: |
-        if [ -z "$REGISTRY" ]; then
-          echo "::error::Set the repository variable IMAGE_REGISTRY to your registry's host. See RELEASING.md."
-          exit 1
-        fi
         echo "IMAGE=$REGISTRY/${GITHUB_REPOSITORY,,}" >>"$GITHUB_ENV"
         echo "VERSION=${GITHUB_REF_NAME#v}" >>"$GITHUB_ENV"
     - uses: actions/checkout@v4
       with:
         persist-credentials: false
     - uses: azure/setup-helm@v4
+      with:
+        # The version that .ci/run tests.
+        version: v4.2.0
     - name: Build the files
       run: hack/release --image "$IMAGE" --tag "$GITHUB_REF_NAME"
 
