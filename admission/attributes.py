@@ -25,8 +25,8 @@ class OperationOptions(Protocol):
 class FieldOwners:
     """Computes the managedFields for an object that is being created or updated.
 
-    Fields that a webhook sets must have no owner. So if a webhook changes the object, the managedFields are
-    saved in `final`. They are not computed again after that.
+    Fields that a mutating webhook sets must have no owner. So the managedFields are computed before the
+    webhook's change is applied, and saved in `final`. From then on, the saved value is used.
     """
 
     compute: Callable[[Object], list[Object]]
@@ -48,11 +48,12 @@ class _Common:
       sent only once, because plugins may run several times for one request.
     * `defaulted` lists the fields that admission filled in. It maps each field's path to the source of the
       value, so that a refusal does not blame the client for that value.
-    * `relied_on` records what plugins read from other objects without holding a lock. Each plugin chooses its
-      own dictionary key. The final admission step compares these values with the stored state.
+    * `relied_on` passes information from a plugin to the later admission steps, under a key that the plugin
+      chooses. For example, a plugin records what it has read from another object without a lock. The final
+      step can then check that this is still true.
     * `sent` is a shallow copy of the client's object. It is taken before the server overwrites the fields
       that it controls. Only mutating webhooks see the copy.
-    * `owners` is None if the request leaves managedFields unchanged.
+    * `owners` computes the object's managedFields. It is None if the request leaves managedFields unchanged.
     * `options` is None if the operation was not requested by a client.
     """
 

@@ -74,8 +74,8 @@ class Chain:
     async def validate(self, attributes: Attributes) -> None:
         """Runs the validating plugins on `attributes.obj`. Raises StatusError if one refuses the request.
 
-        A delete has no new object, so callers don't call `mutate` for it. In that case, this method calls
-        `mutate` first.
+        For a delete, this method first calls `mutate` to run the plugins in `before_delete`. Callers skip
+        `mutate` for a delete, because there is no new object to change.
         """
         if attributes.obj is None and self.before_delete:
             await self.mutate(attributes)

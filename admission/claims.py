@@ -1,11 +1,12 @@
-"""Charges QuotaClaims against quotas (`admission.quota.charged_kind`), so that any HTTP client can get exact
-quotas.
+"""Charges QuotaClaims against quotas. Any HTTP client can enforce exact quotas by creating claims.
 
-A Shoot's cost has to be computed. A claim states its own cost, so this module reads no other objects. The
-quota engine does the rest: batching, charging all quotas or none, refusals, warnings, grants and resync.
+A claim states its own cost, so this module reads no other objects. It only tells the quota engine how much to
+charge (`admission.quota.charged_kind`). The engine checks the quotas and updates their *ledgers*, which are
+the stored sums of the charges.
 
-**Requests and facts.** `spec.metrics` is a request, and may be refused. `status.observed` is a fact, and
-refusing it would only make `used` wrong. For each metric, the charge is the larger of the two:
+**Requested and observed usage.** `spec.metrics` is the usage that a client asks for, and a quota can refuse
+it. `status.observed` is usage that already exists. It is never refused, because that would only make the
+quota's `used` wrong. For each metric, the charge is the larger of the two:
 
     operation                                 the charge    checked against limits
     create, or spec increases past observed   increases     yes
@@ -15,14 +16,17 @@ refusing it would only make `used` wrong. For each metric, the charge is the lar
     a meter declares an increase              unchanged     only against budgets (`claim_increase`)
     anything else                             unchanged     no; no ledger is locked or written
 
-So the client that reports actual usage never has to coordinate with the client that asks for quota. Each
-writes its own field.
+A meter *declares an increase* with an annotation, for example when a new pod takes over the claim of an
+earlier pod with the same name.
 
-**Reporting facts needs a separate permission,** the verb `update` on `quotaclaims/status`
+The client that reports actual usage never has to coordinate with the client that asks for quota. Each writes
+its own field.
+
+**Reporting observed usage needs a separate permission,** the verb `update` on `quotaclaims/status`
 (`admission.plugins.claim_rights`). A client with this permission is called an *observer*. It must always be
-possible to record a fact, but a claim cannot be created with a status. So an observer may always create a
-claim that asks for nothing, and then write its status. This works even if the namespace or the binding is
-being deleted, or the number of claims is at its limit.
+possible to record observed usage, but a claim cannot be created with a status. So an observer may always
+create a claim that asks for nothing, and then write its status. This works even if the claim's namespace or
+binding is being deleted, or the number of claims is at its limit.
 
 Some claims represent objects in a cluster. The same permission protects these claims, because deleting one
 would release quota that is still in use.
@@ -32,9 +36,9 @@ cluster spends `status.running` instead. That field is empty until an observer h
 field `spec.objectRef.cluster` tells the two types of claim apart, and only observers can set it. A status
 field wouldn't work for this, because a new claim has no status.
 
-**Clients can choose any metric name, and ledgers add up all of them,** so that a limit can be added without a
-recount. A claim has at most 32 names, and `admission.quota.write_rules.metric_bounds` limits the number in a
-ledger.
+**Clients can choose any metric name.** Ledgers add up every metric, even one without a limit. So a limit can
+be added later without recounting the claims. A claim has at most 32 metric names, and
+`admission.quota.write_rules.metric_bounds` limits the number of names in a ledger.
 
 **Expiration** is an ordinary delete by the leader (`quotaapi.controllers.claim_expiration`). A claim is
 charged until it is gone, so exact accounting does not depend on any clock.

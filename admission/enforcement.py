@@ -4,18 +4,20 @@ Only quotas with a selector have this condition.
 
 A quota can only refuse usage that is submitted to it. For pods and other objects in a cluster, that is the
 job of a Meter. So for each metric in the quota, this module finds the Meters that can charge it. Each of
-those Meters has to exist, be ready, deny requests, and cover the quota's namespaces. Programs may claim any
-metric name, so it is usually fine if no Meter is known to charge a metric. The exceptions are names that are
-clearly meant for objects in a cluster, such as `cpu`, `nvidia.com/gpu` and `secrets` (see `correction_of`).
+those Meters has to exist, be ready, deny requests, and cover the quota's namespaces.
 
-The stored condition, the AppliedQuota and the warnings on a create or update all come from `judge`. They
-differ only in the namespaces that they pass, and a verdict never mentions any other namespace. A verdict also
-quotes nothing from a Meter's status. That status can name objects in any namespace, and whoever reads the
-verdict may not be allowed to read Meters.
+It is usually fine if no Meter charges a metric, because other programs can create claims for any metric. It
+is only reported as a problem if the name is clearly meant for objects in a cluster, such as `cpu`,
+`nvidia.com/gpu` or `secrets`.
 
-A Meter stops being `Ready` after each edit and while it has a backlog. To keep `Enforced` from flapping, a
-Meter only counts as unready after `UNREADY_GRACE_PERIOD`. A Meter that has never been ready doesn't get the
-benefit of the doubt: the status is Unknown until the grace period is over.
+`judge` computes a *verdict*: the condition's status, reason and message. The verdict is used for the Quota,
+for its AppliedQuotas, and for the warnings on a create or update. Each caller passes the namespaces to check,
+and the verdict mentions no others. It also never repeats text from a Meter's status. That text can name
+objects in any namespace, and the verdict's reader might not be allowed to read Meters.
+
+A Meter stops being `Ready` after each edit and while it is still creating the claims for existing objects. To
+keep `Enforced` from flapping, a Meter only counts as unready after `UNREADY_GRACE_PERIOD`. If a Meter has
+never been ready, the condition is Unknown during the grace period.
 """
 
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
@@ -128,9 +130,9 @@ class Metering:
     `meters` contains the Meters by name. `has_profiles` is true if a CloudProfile exists, which means that
     Shoots can be charged too.
 
-    `ignored` is a function that returns the metrics that the meter ignores. The meter ignores some metrics if
-    child quotas name too many (`admission.meter_pricing.limited_metrics`). The function has to read all
-    quotas, so it is only called when necessary.
+    To keep stored records small, the meter ignores some metrics if child quotas name too many different ones.
+    `ignored` is a function that returns those metrics. It has to read all quotas, so it is only called when
+    necessary.
     """
 
     meters: Mapping[str, MeterState]
@@ -192,7 +194,8 @@ def why_unenforced(
     """Explains why the Meters might not enforce a quota's limit or budget for `metric`.
 
     `metric` must be a canonical name. Returns an empty string if the Meters do enforce the limit or budget.
-    The quota's own action isn't considered. `namespaces` has the same meaning as in `judge`.
+    The quota's `spec.action` isn't considered. `namespaces` contains the Namespaces to check, by name, or is
+    None if they are currently unknown.
     """
     if (selector := selector_of(quota)) is None:
         # Such a quota applies through bindings, so only the meters inside Shoots charge it.
@@ -258,9 +261,10 @@ def _of_eviction(
     namespaces: Mapping[str, Object] | None,
     metering: Metering,
 ) -> Iterator[Verdict]:
-    """Yields the problems that keep the meter from carrying out `whenSpent: Evict`.
+    """Yields the problems that keep the meter from evicting pods for a quota with `whenSpent: Evict`.
 
-    `charging` contains the Meters that the caller has already checked. Their problems aren't reported again.
+    Eviction needs a working Meter named `pods`. If that Meter is in `charging`, the caller has already
+    checked it, and only the permission to evict is checked here.
     """
     if declared_when_spent(quota) is not WhenSpent.EVICT:
         return

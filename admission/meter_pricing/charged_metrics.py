@@ -45,9 +45,9 @@ def _is_pod_resource(metric: str) -> bool:
 class ChargedMetrics:
     """The set of canonical metrics that a Meter can charge. Use the `in` operator to test for one.
 
-    Names that the Meter's expressions compute at run time are not included. `named` contains the names that
-    appear literally in the spec. It also contains `cost` if the Meter's prices can apply to any of the
-    charged metrics.
+    `named` contains the metric names that are written in the Meter's expressions, and `cost` if the Meter's
+    prices can apply. The set also includes the standard metrics of the Meter's resource, such as
+    `requests.cpu` for the Meter `pods`. It doesn't include other names that an expression builds at run time.
     """
 
     meter: str

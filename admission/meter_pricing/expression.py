@@ -41,8 +41,8 @@ class Unpriceable(Exception):
     object's author.
 
     If one of the Meter's expressions failed, `field` is its path and `expression` is its text. Otherwise both
-    are empty. `read` contains the keys of the referenced objects that were looked up. A change to one of
-    those objects may fix the problem.
+    are empty. `read` identifies the other objects that the expressions looked up through the Meter's
+    `spec.references`. A change to one of those objects may fix the problem.
     """
 
     def __init__(

@@ -2,8 +2,8 @@
 
 The additions are quantity arithmetic, `podResources` and `fail`.
 
-All of these additions are errors in a Kubernetes admission policy. So they can't change the meaning of an
-expression that already works in a policy.
+A Kubernetes admission policy rejects all of these. So an expression that works in a policy has the same
+meaning in a Meter.
 """
 
 import operator

@@ -1,4 +1,4 @@
-"""Identifiers for the resources and objects that a Meter's references read."""
+"""Identifies the resources and objects that a Meter looks up through its `spec.references`."""
 
 from typing import NamedTuple
 

@@ -1,19 +1,23 @@
 """Finds the metrics that have a limit or a budget in some quota, and decides which of them the meter charges.
 
-Tenants can invent names for extended resources, so the meter only charges the ones that a quota names. But
-quotas can't be fully trusted either, because department admins write them too. Every charged name adds a sum
-to the ledgers, and those ledgers are stored whenever a claim is written. The server's own limits on metric
-names don't help, because an object that already exists is always charged. Without a limit here, a department
-could grow its ledgers until etcd refuses those writes, and its pods would then spend nothing.
+Each metric that the meter charges adds an entry to the *ledgers*, the records in which the server sums up
+usage. Tenants can invent names for extended resources, so the meter only charges such a resource if a quota
+names it.
 
-So the number of names is limited. Only administrators can create a top-level quota with a selector, so all
-names in such a quota are accepted. Its descendants can add more names, up to a maximum that they share. All
-other quotas select no namespace, so their names are ignored.
+But department admins can write child quotas, and could name any number of metrics. The ledgers would then
+grow until etcd refuses to store them. No claim could be updated, so the department's pods would spend
+nothing. The server's own maximum for metric names doesn't prevent this, because it doesn't apply to objects
+that already exist.
 
-The children of a top-level quota may be departments with different admins. So if there are too many names,
-each department gets an equal share of the maximum for the quotas below it. A department can also use any part
-of the maximum that the others don't need. But it can't displace a name that is within another department's
-share.
+So the meter limits the names that it takes from quotas:
+
+* It accepts all names in a top-level quota with a selector, because only administrators can create one.
+* The descendants of such a quota can add more names, up to a maximum that they share.
+* It ignores the names in all other quotas, because those select no namespace.
+
+The children of a top-level quota can be departments with different admins. If there are too many names, each
+department gets an equal share of the maximum for the quotas below it. A department can exceed its share only
+as far as the others don't need theirs.
 
 The server applies the same rule. If the meter ignores one of a quota's limits, the server doesn't report that
 quota as enforced.
@@ -127,10 +131,11 @@ def _branch(top: Key, children: Mapping[tuple[str, str], list[Key]]) -> Iterator
 
 
 def _added(root: Quota, branches: Iterable[Sequence[Quota]]) -> set[str]:
-    """Returns the metric names that the `branches` add to their top-level quota, `root`.
+    """Returns the metrics that the descendants of the top-level quota `root` add to its own metrics.
 
-    `_ranked` gives each name a rank. Names are accepted in that order until the maximum is reached, and the
-    rest are left out. Built-in names are always included.
+    Each of the `branches` is a child of `root`, followed by that child's descendants. Names are accepted in
+    the order that `_ranked` gives them, as long as they fit into the maximum. Built-in names are always
+    accepted.
     """
     built_in: set[str] = set()
     added: set[str] = set()
@@ -147,11 +152,12 @@ def _added(root: Quota, branches: Iterable[Sequence[Quota]]) -> set[str]:
 
 
 def _ranked(branch: Sequence[Quota], known: Iterable[str]) -> Iterator[tuple[int, str]]:
-    """Yields a (rank, name) pair for each metric that a branch adds to the `known` ones.
+    """Yields a (rank, name) pair for each metric in a branch that isn't already in `known`.
 
-    A lower rank is better. The names in the branch's first quota have the rank 0. After that, the rank is a
-    running total of characters: it says how much of the maximum the branch has used, including the current
-    name.
+    A branch is a child of a top-level quota, followed by that child's descendants. Names with a lower rank
+    are accepted first. The child's own names have the rank 0. In its descendants, each further name increases
+    the rank by its length, or by a minimum length if it is short. So a branch with many names can't crowd out
+    a branch with few.
     """
     seen = set(known)
     rank = 0

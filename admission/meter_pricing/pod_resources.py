@@ -205,8 +205,8 @@ def _of_containers(spec: Object, of_container: Callable[[Object, bool], _Resourc
 def _is_resize_infeasible(status: Object, generation: int) -> bool:
     """Returns whether the kubelet has rejected the pod's latest resize as infeasible.
 
-    A rejection of an earlier resize is ignored. Kubernetes doesn't ignore it, and so lets the next resize
-    bypass the quota.
+    The status can still show the rejection of an earlier resize, and this function ignores that. Core
+    ResourceQuota differs here: it treats the new resize as rejected too, so that resize bypasses the quota.
     """
     for condition in status.get("conditions") or ():
         if condition.get("type") == "PodResizePending":

@@ -7,7 +7,7 @@ without asking any cluster. Two things can be missing, and the estimate warns ab
 * A claim records only the node labels that the current prices use. If the new prices use another label, the
   pod is counted at the highest price that is still possible.
 * A claim records a custom metric only while a quota or a price names it. So if such a metric gets a price for
-  the first time, its usage may be missing from the estimate.
+  the first time, its usage might be missing from the estimate.
 """
 
 from collections.abc import Iterator, Sequence

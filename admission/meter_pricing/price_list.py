@@ -1,8 +1,8 @@
 """Computes the `cost` metric from a Meter's `spec.prices`.
 
 Each metric is priced by the first entry whose `nodeLabels` match the node. An unscheduled pod has no node
-yet, and could run on any node that its nodeSelector allows. Each metric gets the highest price among those
-nodes. This way, the pod's cost can't rise above a limit when the pod is scheduled.
+yet, and could run on any node that its nodeSelector allows. Until the pod is scheduled, each metric gets the
+highest price among those nodes. This way, the pod's cost can't rise above a limit when the pod is scheduled.
 """
 
 from collections.abc import Mapping

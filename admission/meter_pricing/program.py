@@ -37,10 +37,11 @@ class Program:
     """The compiled expressions of a Meter's spec, which must already match the schema.
 
     * `errors` lists the fields that fail to compile. If there are any, no object can be priced.
-    * `resources` contains the resources that the references read.
+    * `resources` contains the Kubernetes resources whose objects `spec.references` looks up.
     * `written_metrics` contains the metric names that appear as literals in the Meter. Tenants can't have
       invented these names.
-    * `calls_pod_resources` is true if an expression uses the whole result of `podResources`.
+    * `calls_pod_resources` is true if an expression uses the whole result of `podResources`, rather than
+      looking up a single metric in it.
     * `paths` contains the fields of the object that the expressions read. A path also covers all fields below
       it.
     """

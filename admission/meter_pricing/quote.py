@@ -1,9 +1,9 @@
 """Defines how the meter tells `kubectl quota why` how much an object would be charged.
 
-Users cannot compute this themselves, because they may not read Meters. A warning is the only thing that a
-webhook can return for an admitted request. So the meter adds a warning to any dry run whose field manager is
-`kubectl-quota`. The warning has a fixed format. Its quantities are exact and canonical, as in
-`apis.garden.v1beta1.refusal_causes`:
+Users cannot compute this themselves, because they aren't allowed to read Meters. A warning is the only thing
+that a webhook can return for an admitted request. So the meter adds a warning to any dry run whose field
+manager is `kubectl-quota`. The warning has a fixed format. Its quantities are not rounded, and are in
+canonical form:
 
     charged: cost=40m,count/pods=1,pods=1,requests.cpu=1
 

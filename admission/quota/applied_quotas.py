@@ -63,8 +63,12 @@ class AppliedQuotas:
     def add(self, record: Record) -> None:
         """Adds one of the namespace's stored records as input for the AppliedQuotas.
 
-        The record can be a binding, a QuotaUsage, the namespace's ledger, or an idle spending record (the
-        spending of a removed QuotaUsage).
+        The record is one of these:
+
+        * A binding, which refers to quotas.
+        * The namespace's ledger, which lists the quotas that select the namespace.
+        * A QuotaUsage, which contains the namespace's usage of one quota.
+        * An idle spending record, which keeps the spending of a removed QuotaUsage.
         """
         if record.key.startswith(NAMESPACE_LEDGERS):
             self.selection = self._views.selection(record)
@@ -113,11 +117,10 @@ def stored_account(
     views: ViewCache,
     dependencies: Dependencies,
 ) -> QuotaAccount:
-    """Returns a namespace's account with a quota. The account consists of the quota and the ledgers for the
-    namespace's charges.
+    """Returns a quota together with its current usage and spending, as they apply to one namespace.
 
     `usages` maps storage keys to records. It contains the namespace's QuotaUsage if there is one. Otherwise,
-    it may contain an *idle record*, which keeps the spending of a removed QuotaUsage.
+    it can contain an *idle record*, which keeps the spending of a removed QuotaUsage.
     """
     view = views.quota(quota)
     target = charge_target(view, namespace)
@@ -139,7 +142,11 @@ def applied_spec(quota: Object) -> Object:
 
 
 def _object(account: QuotaAccount, quota: Object, status: Object) -> Object:
-    """Builds an AppliedQuota. It has the name of the QuotaUsage, and the creationTimestamp of the quota."""
+    """Builds the AppliedQuota that shows `quota` in one namespace.
+
+    Like a QuotaUsage, it is named `<quota namespace>.<quota name>`. Its creationTimestamp is copied from the
+    quota.
+    """
     _, namespace, name = split_object_key(account.usage.key)
     created = quota["metadata"].get("creationTimestamp")
     return {

@@ -1,9 +1,10 @@
 """Tracks the running balances of one admission batch, and turns them into an etcd transaction.
 
-The balances start from the latest values of all keys that the batch has locked. The changes are checked one
-after another. An admitted change is added to the balances, so the next check includes it. At the end, each
-modified ledger is written once, together with the objects. Every key that was read for a decision is
-*guarded*: the transaction fails if the key has been written since.
+A *ledger* is a stored running sum of charges, such as the usage of a quota. A *balance* is the batch's
+in-memory copy of a ledger, and starts at the latest stored value. The changes are checked one after another.
+An admitted change is added to the balances, so the next check includes it. At the end, each modified ledger
+is written once, together with the objects. Every key that was read for a decision is *guarded*: the
+transaction fails if the key has been written since.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -38,10 +39,10 @@ AnyLedger = TypeVar("AnyLedger", bound=Ledger)
 
 @valueclass
 class QuotaAccount:
-    """A quota, together with the ledgers that record one namespace's charges against it.
+    """A quota, together with its usage and spending, as they apply to one namespace.
 
-    `usage` is the ledger for this namespace. `total` is the ledger for all namespaces, and is None for a
-    quota with `scope: project`.
+    `usage` is the ledger (the running sum of charges) for this namespace. `total` is the ledger for all
+    namespaces together. It is None for a quota with `scope: project`, which limits each namespace separately.
     """
 
     quota: QuotaView
@@ -55,7 +56,11 @@ class QuotaAccount:
 
     @property
     def limited(self) -> QuotaLedger | UsageLedger:
-        """The ledger that is checked against the quota's limits and budget. It also stores the quota's grants."""
+        """The ledger that the quota's limits and budget apply to: `total` if there is one, and otherwise
+        `usage`.
+
+        It also stores the grants, which are the extra amounts from approved QuotaRequests.
+        """
         return self.total or self.usage
 
     @property
@@ -101,15 +106,17 @@ class QuotaAccount:
     def refuse(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
         """Returns the limits and budgets that don't allow the usage to increase by `asked`.
 
-        `prolonged` is existing usage that the request would keep for longer. A spent budget refuses that too.
-        If the quota's action is `Warn`, the result is always empty.
+        `prolonged` is existing usage that would last longer, for example because the request postpones a
+        Shoot's expiration. A spent budget refuses that too. If the quota's `spec.action` is `Warn`, the
+        result is always empty.
         """
         return self._shortages(asked, prolonged) if self.quota.action is Action.DENY else []
 
     def tolerate(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
-        """Returns the limits and budgets that the request exceeds, if the quota's action is `Warn`.
+        """Like `refuse`, but for a quota whose `spec.action` is `Warn`.
 
-        The arguments are the same as for `refuse`. If the action is `Deny`, the result is always empty.
+        Returns the limits and budgets that the request exceeds, although the quota admits it. If
+        `spec.action` is `Deny`, the result is always empty.
         """
         return self._shortages(asked, prolonged) if self.quota.action is Action.WARN else []
 
@@ -159,7 +166,8 @@ class Balances:
     """The running balances of all ledgers that one admission batch reads and modifies.
 
     `snapshots` must contain the stored value of every key that the batch's changes depend on. For each
-    QuotaUsage, it must also contain the key of the idle spending record (see `idle_spending_keys`).
+    QuotaUsage, it must also contain the key under which the spending is kept while that QuotaUsage doesn't
+    exist. `idle_spending_keys` returns those keys.
     """
 
     def __init__(
@@ -207,8 +215,9 @@ class Balances:
         return QuotaAccount(quota, usage, total, self.dependencies.currency)
 
     def accounts(self, bindings: Iterable[str]) -> list[QuotaAccount]:
-        """Returns an account for each quota that the bindings refer to. Raises InconsistentRecord if a
-        binding is missing.
+        """Returns the quotas that the `bindings` refer to, each with its current usage.
+
+        `bindings` are storage keys. Raises InconsistentRecord if a binding is missing.
         """
         return [account for key in bindings for account in self._open_binding(key)[1]]
 
@@ -277,7 +286,8 @@ class Balances:
     def stray_usage(self, key: str) -> NamespaceSpendingLedger:
         """Returns the ledger of a QuotaUsage whose quota no longer exists.
 
-        Writing this ledger removes the QuotaUsage, but keeps its daily spending.
+        When the batch stores this ledger, the QuotaUsage is deleted. Its daily spending moves to a separate
+        record.
         """
         return self._ledger(
             NamespaceSpendingLedger, key, self._spare_spending(key), None, self.now_millis
@@ -287,9 +297,9 @@ class Balances:
         """Returns the record that keeps the spending of a removed QuotaUsage, or None if there is no such
         record.
 
-        This is either an *idle* record, which is in the watch cache, or a *retired* one, which is only in
-        etcd (see `spending_ledgers.py`). A retired record is only found if one of the batch's changes has
-        listed the record's key as required.
+        It first looks for an *idle* record, which is in the watch cache. If there is none, it looks for a
+        *retired* record, which is only in etcd. The batch only reads a retired record if one of its changes
+        has asked for that key in `required_keys`.
         """
         idle_key = idle_spending_key(usage_key)
         if self.read(usage_key) is not None:

@@ -1,4 +1,7 @@
-"""Evaluates and commits one batch of admission requests, following steps 1 to 4 in `evaluator.py`."""
+"""Checks one batch of API requests against the quotas, and commits the admitted ones in one transaction.
+
+`evaluator.py` gives an overview of the steps.
+"""
 
 import asyncio
 import itertools
@@ -60,10 +63,11 @@ _CONFLICTS = metrics.counter(
 class Batch:
     """A group of waiting requests that are checked against the quotas and committed together.
 
-    `lock` holds the storage keys in `keys`. The batch may only write the ones in `exclusive`.
+    `keys` are the storage keys that the batch has locked with `lock`. The batch can read all of them, but
+    must only write the ones in `exclusive`.
 
-    `again` collects the requests that must go back into the queue. Their keys are determined again before
-    they are requeued.
+    `again` collects the requests that must go back into the queue. The scheduler first checks again which
+    keys each of them needs.
     """
 
     waiters: list[Waiter]

@@ -1,14 +1,17 @@
 """A namespace's *books*: how much it has spent on each day, and which quotas and labels each day belongs to.
 
-The bill must count everything exactly once, whichever quotas exist. A namespace's ledger already counts each
-charge exactly once, because it is updated in the same transaction as the charged object (`selection.py`). So
-that ledger also keeps the books. Whenever the ledger is written, the spending since the previous write is
-first added to the books, at the previous rate. The sums of a budget work the same way (`spending.py`).
+The books are the source of the bill, which must count everything exactly once, whichever quotas exist. So
+they are stored in the namespace's *ledger*, the record that sums up all charges in the namespace. That sum is
+exact, because it is updated in the same transaction as each charged object.
+
+Every write of the ledger first brings the books up to date. It adds the previous usage, multiplied by the
+time since the previous write.
 
 **Each day has owners:** the quotas that selected the namespace at the end of the day, and the namespace's
-billing labels at that time. The owners are stored in the same ledger, so they can only change when the ledger
-is written. That write first closes the days that have ended, and gives them the *previous* owners. Nothing
-that happens later changes those days. Days are not split, so a namespace that moves to another team takes the
+billing labels at that time. Billing labels are the namespace labels that are recorded for the bill, such as
+`team`. The owners are stored in the same ledger, so they can only change when the ledger is written. That
+write first assigns the days that have ended to the old owners, and then stores the new owners. Nothing that
+happens later changes those days. Days are not split, so a namespace that moves to another team takes the
 current day with it.
 
 **Days leave the ledger after they have ended.** The leader moves them to the history (`history.py`) just
@@ -16,10 +19,10 @@ after midnight. Until then they stay in the ledger, and readers find them there.
 therefore loses nothing, and admission never has to write history. If the ledger isn't written for several
 days, those days share one `Span`. So the books only grow on days with writes, however much time passes.
 
-**Quotas with bindings keep separate books** for each namespace. They can't use the namespace's books, because
-its ledger doesn't know which binding an object uses. The separate books are stored in the QuotaUsage, and
-their only owner is that quota. They duplicate some of the spending in the namespace's books, so they are
-never added to a total.
+**Quotas that apply through bindings keep separate books** for each namespace. Such a quota only covers the
+objects that use certain bindings, such as a SecretBinding. The namespace's books don't tell those objects
+apart from the others. The separate books are stored in the QuotaUsage, and their only owner is that quota.
+They duplicate some of the spending in the namespace's books, so they are never added to a total.
 
 **A day is rounded once,** when it becomes a `Day`: its amounts are rounded down from nano-milliseconds to
 nano-hours, where a nano is 10^-9 of the metric's unit. All sums in a bill are sums of those integers, so they
@@ -173,11 +176,11 @@ class Books:
         return replace(self, ended=ended)
 
     def trimmed(self, used: Usage, is_named: Callable[[str], bool]) -> "Books":
-        """Drops surplus metric names from today's spending, and returns the resulting books.
+        """Returns the books without the metrics that would make today's record too large.
 
-        This keeps the stored record small.
-
-        `used` is the usage after the current write. `without_excess_names` decides which names are dropped.
+        A metric is always kept if it is built in, if `is_named` returns true for it, or if it is still being
+        spent according to `used`. `used` is the usage after the current write. Only a limited number of other
+        metrics are kept, oldest first.
         """
         today = without_excess_names(self.today, used, is_named)
         return self if today is self.today else replace(self, today=today)

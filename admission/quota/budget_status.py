@@ -70,12 +70,12 @@ def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
 
 
 def expiring_metrics(quota: QuotaView, ledger: Header, now_millis: int) -> set[str]:
-    """Returns the metrics whose budget is fully spent at `now_millis`. A spent budget forces the quota's
-    clusters to expire.
+    """Returns the metrics whose budget is fully spent at `now_millis`, if that forces the quota's Shoots to
+    expire.
 
-    The result is empty unless the quota has `whenSpent: Expire`. It is also empty if the ledger's timestamp
-    is in the future. In that case, a wrong clock has charged the ledger in advance, and no cluster should be
-    deleted because of that.
+    The result is empty unless the quota has `whenSpent: Expire`. `ledger` is the header that stores the
+    spending. If its timestamp is too far in the future, the result is also empty. A replica with a wrong
+    clock has then added spending in advance, and no Shoot should be deleted because of that.
     """
     budget = granted_budget(quota.budget, ledger.grants)
     if budget is None or budget.when_spent is not WhenSpent.EXPIRE:

@@ -1,4 +1,9 @@
-"""Finds the storage keys of the ledgers that must be updated when an object is charged through a binding."""
+"""Finds the storage keys that are needed to charge an object that refers to a binding.
+
+A *binding*, such as a SecretBinding, lists the quotas for the Shoots and claims that refer to it. An object's
+charge is added to several *ledgers*, which are stored running sums: the binding's own total, the namespace's
+QuotaUsage for each quota, and each quota's total if it has one.
+"""
 
 import hashlib
 from collections.abc import Sequence
@@ -35,11 +40,12 @@ class ChargeTarget:
 
 @dataclass(frozen=True, slots=True)
 class ChargeTargets:
-    """The ledgers that must be updated when an object is charged through one binding.
+    """The storage keys that are needed to charge an object to the quotas of one binding.
 
-    `ledger` is the key of the binding's own ledger. `exclusive` contains the keys that are written, and
-    `shared` contains the keys that only have to stay unchanged. A quota's key is included even if that quota
-    is missing. If the binding can't be used, `fault` explains why. Otherwise, it is empty.
+    `ledger` is the key of the record that sums up the charges of the binding's objects. `exclusive` contains
+    the keys that are written, and `shared` contains the keys that only have to stay unchanged. A quota's key
+    is included even if that quota is missing. If the binding can't be used, `fault` explains why. Otherwise,
+    it is empty.
     """
 
     ledger: str
@@ -54,7 +60,7 @@ def charge_target(quota: QuotaView, namespace: str) -> ChargeTarget:
 
 
 def targets_of(binding: BindingView, quotas: Sequence[QuotaView]) -> ChargeTargets:
-    """Returns the ledgers that must be updated when an object is charged through `binding`.
+    """Returns the storage keys that are needed to charge an object to the quotas of `binding`.
 
     `quotas` contains the quotas that the binding refers to, except for any that don't exist.
     """

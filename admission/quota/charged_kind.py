@@ -1,23 +1,25 @@
 """The interface for kinds that are charged against quotas. It is modelled on apiserver's `quota.Evaluator`.
 
-The quota engine knows about quotas, bindings and ledgers, but not about any particular charged kind. It
-receives the kinds as an argument (`admission.charged_kinds`), and asks them three questions about an object:
+The quota engine keeps *ledgers*, which are stored running sums of charges. It knows nothing about Shoots,
+claims or any other particular kind. It receives the kinds as an argument (`admission.charged_kinds`), and
+asks them three questions about an object:
 
-1. *Which ledgers is it charged to?* An object refers to bindings, and a binding refers to quotas. Each
-   binding has a ledger with the sum of its objects' charges, so that the whole sum can move to other quotas
-   in one transaction. The binding determines the ledgers of the quotas (`charge_targets.py`). The engine adds
-   the ledgers of the quotas that select the object's namespace (`selection.py`).
+1. *Which ledgers is it charged to?* The kind returns the object's *bindings*, such as a SecretBinding. Each
+   binding lists quotas. The engine charges those quotas (`charge_targets.py`), and the quotas that select the
+   object's namespace (`selection.py`).
 2. *Which stored keys does its cost depend on?* The engine locks these keys, reads them once for a whole
    batch, and makes the transaction conditional on them.
-3. *What does it cost?* The answer is stored in the object's header, and is its charge from then on.
+3. *What does it cost?* The answer becomes the object's *charge*. It is stored in the object's *header*, which
+   is server-side data outside the API object.
 
 Everything else is the same for all kinds (`write_rules/charged_change.py`). The engine takes the difference
 between the cost and the stored charge, checks it against every quota, and adds it to every ledger. The
 ledgers and the object are stored in one transaction. A kind never changes a ledger. It can get a price wrong,
 but it cannot make a ledger differ from the sum of the stored charges.
 
-For the same reason, a cost is never recomputed to undo or verify a charge. A deletion releases the charge in
-the header. Resync and `quotaapi verify` add up headers, and only ask a kind for an object's bindings.
+To keep the sums exact, a cost is never recomputed to undo or verify a charge. A deletion releases the stored
+charge. The recounts by resync and `quotaapi verify` also add up the stored charges, and only ask a kind for
+an object's bindings.
 
 All methods are pure, and may be called many times for one request.
 """
@@ -40,11 +42,13 @@ Read = Callable[[str], Record | None]
 class Cost:
     """The amounts that an object is charged against quotas.
 
-    `header` is stored with the object. It contains the charge. If the object spends a different amount, the
-    header records the difference too (`spending.py`).
+    `header` is stored with the object. It contains the charge. If the object spends a different amount from
+    budgets, the header records that too. For example, a pending pod is charged for its CPUs, but spends
+    nothing.
 
     `must_fit` is the amount that must still be free in each quota. It can be larger than the increase in the
-    charge. If `exempt` is set, the object is charged without being checked against the quotas.
+    charge, for example when a Shoot is updated after its prices have changed. If `exempt` is set, the object
+    is charged without being checked against the quotas.
     """
 
     header: Header
@@ -59,7 +63,7 @@ class ChargedKind(Protocol):
     the binding, for use in error messages.
 
     `count_metric` is the metric that counts objects of this kind, and every object is charged one unit of it.
-    This way, a ledger shows which kinds it includes, and no charge is ever empty.
+    So a sum of charges also shows how many objects of each kind it includes, and no charge is ever empty.
     """
 
     resource: Resource
@@ -67,7 +71,8 @@ class ChargedKind(Protocol):
     binding_field: str
 
     def bindings(self, obj: Object, /) -> tuple[str, ...]:
-        """Returns the keys of the bindings through which an object is charged.
+        """Returns the storage keys of the object's bindings, such as a SecretBinding. The object is charged
+        to their quotas.
 
         The bindings are in the object's namespace, have no quota in common, and never change. Raises
         LookupError if the object has an unknown format, because charges must not be guessed.
@@ -88,13 +93,10 @@ class ChargedKind(Protocol):
         """
 
     def prolonged(self, attributes: Attributes, obj: Object, charge: Usage, /) -> Usage:
-        """Returns the usage that an update prolongs.
+        """Returns the part of `charge`, the object's new charge, that an update keeps running for longer.
 
-        Usage is *prolonged* if it would keep running for longer than the quotas allowed before the update.
-        The result is a portion of `charge`, the object's new charge.
-
-        Prolonged usage leads to more spending, even if the charge doesn't increase. So the update is refused
-        if a budget is spent.
+        For example, postponing a Shoot's expiration prolongs its whole charge. That leads to more spending,
+        even though the charge doesn't increase. So the update is refused if a budget is spent.
         """
 
     def objections(

@@ -1,10 +1,10 @@
 """Limits the stored size of a child quota.
 
-When a claim is written, the same etcd transaction stores the ledgers of up to 16 quotas. A shared quota's
-ledger is the Quota object itself, so large quotas make the transaction large. Department admins can edit
-child quotas, and must not be able to make the transaction too large for etcd. Otherwise the meter couldn't
-record that the department's pods are running. `admission.quota.grants` and
-`admission.meter_pricing.limited_metrics` limit the size of the remaining data in these ledgers.
+When a claim is written, the same etcd transaction stores the new usage of up to 16 quotas. A shared quota's
+usage is stored in the Quota object itself, so large quotas make the transaction large. Department admins can
+edit child quotas, and must not be able to make the transaction too large for etcd. Otherwise the meter
+couldn't record that the department's pods are running. `admission.quota.grants` and
+`admission.meter_pricing.limited_metrics` limit the size of the other data that is stored with the usage.
 """
 
 from typing import Final

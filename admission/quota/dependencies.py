@@ -86,9 +86,9 @@ class RequiredKeys:
 
     The key of the changed object itself is not included.
 
-    `exclusive` keys will be written, and `shared` keys only have to stay unchanged. Sometimes these keys can
-    only be determined from other records. In that case, `missing` lists the keys of those records, and the
-    caller must read them and ask again.
+    `exclusive` keys will be written, and `shared` keys only have to stay unchanged. Sometimes the keys depend
+    on records that haven't been read yet. For example, a binding must be read to find its quotas. In that
+    case, `missing` lists the keys of those records, and the caller must read them and ask again.
     """
 
     exclusive: frozenset[str] = frozenset()

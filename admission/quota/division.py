@@ -1,9 +1,9 @@
 """Arranges quotas in a tree of parents and children, and finds the child quotas that are not attached to it.
 
 A child quota applies to a namespace if its own selector matches, and the selectors of all its ancestors match
-too. The ancestors continue to apply, with their own ledgers, so admission needn't know about the tree. A
-child is just one more quota in a namespace's selection (`selection.py`), and can only restrict its parent's
-limits further. `division_sums.py` adds up the children's limits.
+too. The ancestors still apply to that namespace, and each of them counts its own usage. So admission needn't
+know about the tree. It treats a child as one more quota that selects the namespace (`selection.py`), which
+means that a child can only add restrictions. `division_sums.py` adds up the children's limits.
 
 A child refers to its parent by name. The reference is not checked when a quota is written, because deployment
 tools create and delete objects in any order. Instead, the tree is derived from all quotas whenever a selector

@@ -1,18 +1,20 @@
 """Admits API requests against quotas in batches. A decision and the write that it allows are one etcd
 transaction.
 
-Each request becomes a *waiter*, which consists of a change and a future for its outcome. The caller holds the
-lock on the object being written. The batch locks the other records that the decision depends on.
+Each request becomes a *waiter*, which consists of the requested change and a future for its outcome. The
+caller holds the lock on the object being written. The batch locks the other records that the decision depends
+on.
 
-A request that affects no ledger (for example, an update of a status, a label or a profile) needs only its own
-object, and is committed immediately. Every other request waits until `scheduler.py` has put it into a batch
-and locked that batch's keys. For the first charged request in a namespace, the evaluator first finds the
-quotas that select the namespace (`selection.py`).
+A *ledger* is a stored running sum of charges, such as the usage of a quota. Some requests affect no ledger,
+such as an update of a label or of a CloudProfile. They need only their own object, and are committed
+immediately. Every other request waits until `scheduler.py` has put it into a batch and locked that batch's
+keys. For the first charged request in a namespace, the evaluator first finds the quotas that select the
+namespace (`selection.py`).
 
 **A batch** goes through these steps:
 
-1. Read the latest value of every locked key, once. If the quotas of a binding or namespace have changed since
-   a waiter was queued, determine its keys again and requeue it.
+1. Read the latest value of every locked key, once. If different quotas now apply to a waiter's object than
+   when it was queued, the waiter needs different keys. Put it back into the queue.
 2. Apply the changes to the running balances (`balances.py`) in order of arrival. A refusal is final, whatever
    happens to the other changes. A dry run is checked, but doesn't change the balances.
 3. Commit the objects and the ledgers, on condition that every value that was read is unchanged. This includes
@@ -24,10 +26,10 @@ quotas that select the namespace (`selection.py`).
    until the timeout (504).
 
 **Other replicas.** When two replicas write the same ledger without pausing, each loses every second race, and
-sometimes several in a row. So a replica that loses a race backs off for the next `BACK_OFF_SECONDS`. During
-that time, it pauses after each commit. The pause is about as long as a commit, and the ledger stays locked.
-During the pause, the replica's own requests accumulate, the other replica's transaction succeeds, and the
-watch delivers the new value before the next batch is evaluated. The two replicas then take turns.
+sometimes several in a row. So for `BACK_OFF_SECONDS` after losing a race, a replica pauses after each commit.
+The pause is about as long as a commit, and the ledger stays locked. During the pause, the replica's own
+requests accumulate, the other replica's transaction succeeds, and the watch delivers the new value before the
+next batch is evaluated. The two replicas then take turns.
 """
 
 import asyncio
@@ -190,8 +192,9 @@ class QuotaEvaluator:
         """Commits a controller's change. It goes through the same batches as the requests from clients.
 
         `seen` is the stored state of the object to be written, which the caller must have locked. It is None
-        if the change only writes ledgers. `path` must be given if the change charges an object. Returns None
-        if there was nothing to write, and raises the same errors as `admit`.
+        if the change writes no object, but only stored sums (ledgers). If the change charges an object,
+        `path` is required, and finds the quotas to charge. Returns None if there was nothing to write, and
+        raises the same errors as `admit`.
         """
         waiter = self._waiter(change, seen=seen, fencing_token=fencing_token)
         return await self._resolved(waiter, path)

@@ -1,10 +1,10 @@
 """Grants, which raise a quota's limits and budget beyond the values in its spec.
 
-A grant is part of a QuotaRequest's status. It takes effect once it is copied into a ledger's header. It goes
-into the ledger that is checked against the limits. For `scope: project`, that ledger is the namespace's
-QuotaUsage. For `scope: shared`, it is the Quota itself. Every charge against the quota already writes or
-guards that ledger. As a result, an approval and the new limit are stored in one transaction, and admitting an
-object never requires reading a QuotaRequest.
+A grant is the extra amount that an approved QuotaRequest records in its status. It takes effect once it is
+copied into the record whose usage is checked against the limits. For `scope: project`, that is the
+namespace's QuotaUsage. For `scope: shared`, it is the Quota itself. Admission has to read that record for
+every charge anyway. As a result, an approval and the new limit are stored in one transaction, and admitting
+an object never requires reading a QuotaRequest.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,14 +1,18 @@
-"""The spending history, which stores the spending of completed days. Each day is moved here from a ledger's
-books (`books.py`).
+"""The spending history, which stores the spending of completed days.
 
-An *account* is the name of a set of books. A namespace's own account is `{namespace}`. A quota with bindings
-keeps a separate account for each namespace, called `{namespace}/{name of the QuotaUsage}`. The history has
-one record per account and day, except for days without spending. It also has an index of each quota's
-accounts:
+A day's spending is first added up in the *books* (`books.py`). They are part of a *ledger*, the record that
+sums up a namespace's charges. After the day has ended, it is moved here.
+
+An *account* is the name of a set of books. A namespace's own account is `{namespace}`. A quota that applies
+through bindings rather than a selector keeps a separate account for each namespace, called
+`{namespace}/{name of the QuotaUsage}`. The history has one record per account and day, except for days
+without spending. It also has an index of each quota's accounts:
 
     ~days/{date}/{account}                    the amounts and the owners of that day
     ~index/{month}/{quota}/{account}          the account has a day in that month that belongs to the quota
     ~corrected/{date}/{namespace}             the sum of the Corrections for that day
+
+A day's *owners* are the quotas and namespace labels that its spending is attributed to.
 
 **The cost of a read depends on the size of its result.** The whole company's bill takes one range read per
 day, and a namespace's bill takes one key per day. A quota's bill first looks up its accounts in the index, so
@@ -66,8 +70,9 @@ def usage_books(header: Header) -> Books | None:
     It also accepts the header of an idle or retired record. Such a record keeps the spending of a removed
     QuotaUsage.
 
-    The quota may have been replaced by a new quota of the same name. If the new one has a selector, the books
-    are *closed*. Closed books have no owners, and contain only completed days.
+    Only quotas without a selector keep daily spending in their QuotaUsages. If such a quota is replaced by
+    one with the same name and a selector, the result only contains the days that were already completed. No
+    further spending is added to it.
     """
     if (stored := header.books) is None:
         return None

@@ -1,7 +1,7 @@
 """Ledgers, which are the stored running sums that an admission batch reads and writes.
 
-This module contains the base class, and the ledgers of namespaces and references. The ledgers of quotas are
-in `quota_ledgers.py`.
+This module contains the base class, the ledger for a namespace's total, and the ledgers that count the
+objects that refer to a binding or a quota. The ledgers of quotas are in `quota_ledgers.py`.
 """
 
 from abc import ABC, abstractmethod
@@ -71,9 +71,9 @@ class NamespaceLedger(CountLedger):
     quotas that select the namespace.
 
     `selection` lists those quotas, and is None until they have been looked up. `books` contains the daily
-    spending. When the ledger is loaded, the books are brought up to `now_millis` (Unix milliseconds). This
-    step uses the stored usage and the stored quotas, so changes to the usage or the quotas only affect later
-    spending.
+    spending. When the ledger is loaded, the spending up to `now_millis` (Unix milliseconds) is added to
+    `books`. This happens before the batch changes the usage or the list of quotas, so those changes only
+    affect later spending.
 
     The ledger is deleted once nothing is charged in the namespace, no quota selects it, and all its days have
     been moved to the history.
@@ -96,7 +96,8 @@ class NamespaceLedger(CountLedger):
         return self.books.at
 
     def trim_books(self, is_named: Callable[[str], bool]) -> None:
-        """Drops surplus metric names from today's spending, so that the stored record stays small.
+        """Drops unused metrics from today's spending if there are too many, so that the stored record stays
+        small.
 
         Call it after `used` has changed. A name is never dropped if `is_named` returns true for it.
         """

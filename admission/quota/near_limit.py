@@ -79,9 +79,9 @@ def set_near_limit(
 
     The condition is only added once usage has reached the warning threshold for the first time.
 
-    `lastUpdateTime` also changes whenever a budget changes its state, even if the condition's reason stays
-    the same. This matters if a limit is already exhausted. The reason then stays the same when a budget
-    starts to run out, so only the new timestamp draws attention to the budget.
+    `lastUpdateTime` also changes whenever a budget changes its state, for example by reaching the warning
+    threshold. Suppose that a limit is already exhausted, and then a budget starts to run out. The condition's
+    reason stays the same, so only the new timestamp draws attention to the budget.
     """
     before = find_condition(stored, NEAR_LIMIT)
     others = [other for other in status.get("conditions") or () if other.get("type") != NEAR_LIMIT]

@@ -1,18 +1,22 @@
 """Recomputes the correct value of every ledger from the objects stored at one etcd revision.
 
+A *ledger* is a stored running sum. A *binding*, such as a SecretBinding, lists the quotas for the Shoots and
+claims that refer to it. The correct values are:
+
     a binding's ledger     the total charge and the number of the objects that refer to the binding
     a namespace's ledger   the total charge and the number of the objects in the namespace
     a quota's references   the number of bindings that refer to the quota, and the number of its grants
     a QuotaUsage           the totals of a namespace's bindings that refer to the quota
     a Quota with a total   the totals of all bindings that refer to the quota
 
-A quota's grants are stored in whichever ledger is checked against its limits. For a quota with a selector,
-the namespaces that it selects take the place of the bindings.
+For a quota with a selector, the totals come from the namespaces that it selects, rather than from bindings.
+Grants (the extra amounts from approved QuotaRequests) are checked too. They are stored in the ledger that the
+quota's limits apply to.
 
 When a binding's quotas change, the sum in the binding's ledger moves between quotas. The same happens to the
-sum in a namespace's ledger when its selection changes. If that sum is wrong, the quotas' ledgers become wrong
-too. So the ledgers of bindings and namespaces are repaired first, and the others after another recount.
-`write_rules/repair_change.py` explains why a repair is safe.
+sum in a namespace's ledger when different quotas select the namespace. If that sum is wrong, the quotas'
+ledgers become wrong too. So the ledgers of bindings and namespaces are repaired first, and the others after
+another recount. `write_rules/repair_change.py` explains why a repair is safe.
 
 A recount stops if it finds a ledger or a charged object of an unknown kind. Otherwise, every sum that
 includes such a record would look wrong, and the repair would erase its charge.
@@ -155,10 +159,11 @@ class Recount:
             yield self._counted(LedgerKind.NAMESPACE, namespace_ledger_key(namespace), total, "")
 
     def _charged_totals(self) -> Iterator[tuple[str, str, _Total | None]]:
-        """Yields the totals that are charged to quotas, as (quota key, namespace, total).
+        """Yields a (quota key, namespace, total) tuple for each sum of charges that counts against a quota.
 
-        A binding's total is yielded for each quota that it refers to, and a namespace's total for each quota
-        that selects it. The total is None if there are no charged objects.
+        A quota without a selector gets one tuple for each binding that refers to it. A quota with a selector
+        gets one for each namespace that it selects. The total is None if that binding or namespace has no
+        charged objects.
         """
         for binding, quotas in self._bindings.items():
             for quota in quotas:

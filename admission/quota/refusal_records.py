@@ -7,18 +7,22 @@ exceed several limits of several quotas at once. Its row lists them all. This wa
 the refusals of every quota that refused it.
 
 **The size of a record is bounded,** even though tenants choose the names of workloads and department admins
-choose the names of quotas. Only a limited number of rows can name a workload. Once those are taken, a request
-is counted in a *remainder* row, which keeps only the action and the quotas. So a flood of invented names
-can't hide a refusal from the quota's owner. The number of remainder rows is limited too. Once those are
-taken, a request is counted in a row that keeps only the action and the namespace's uid. That row isn't listed
-under any quota. A namespace can be created again and again, so even those rows are limited (`SEVERAL_UIDS`).
+choose the names of quotas. When the record fills up, its rows get less detailed:
+
+1. A normal row names the workload. The number of these rows is limited.
+2. After that, a request is counted in a *remainder* row, which keeps only the action (`Deny` or `Warn`) and
+   the quotas. So a flood of invented workload names can't hide a refusal from the quota's owner. The number
+   of these rows is limited too.
+3. After that, a request is counted in a row that keeps only the action and the namespace's uid. That row
+   isn't listed under any quota. A namespace can be created again and again, so even these rows are limited
+   (`SEVERAL_UIDS`).
 
 **Records can be merged.** Each replica collects rows in memory in the same format, and adds them to the
 stored ones.
 
-**A row records its owners,** like a day in the bill. It contains the uid of its namespace, and the names and
-uids of each quota and its ancestors at that time. Creating, deleting or moving quotas later therefore doesn't
-reveal the row to anyone new.
+**A row records whom it belongs to.** It contains the uid of its namespace, and the names and uids of each
+quota and its ancestors at that time. Creating, deleting or moving quotas later therefore doesn't reveal the
+row to anyone new.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -181,7 +185,7 @@ def _decode_row(row: Object) -> tuple[Subject, Tally]:
 class Excess:
     """The limits and budgets that one request exceeds.
 
-    They are listed in `refused` if their quota's action is `Deny`, and in `tolerated` if it is `Warn`.
+    They are listed in `refused` if their quota's `spec.action` is `Deny`, and in `tolerated` if it is `Warn`.
     `quotas` contains all quotas that apply to the object, including parent quotas.
     """
 

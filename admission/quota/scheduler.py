@@ -1,11 +1,13 @@
 """Decides which waiters share a batch, and when each batch runs. A *waiter* is a request that is waiting for
 admission.
 
-**Queues.** Charged requests wait in queues, one for each set of ledgers. The scheduler takes the queue of the
-oldest waiter, and all queues that share a ledger with it, directly or transitively. It fills a batch in order
-of arrival, up to the size of one transaction, and tries to lock all of the batch's keys. If a key is already
-locked, the waiters stay queued until keys are released. As a result, nothing waits while holding a batch's
-locks, requests without a common ledger never wait for each other, and a burst needs only a few batches.
+**Queues.** A *charged request* is one that changes the usage of a Shoot or a claim. Such requests share a
+queue if they write the same *ledgers*, which are the stored sums of usage. The scheduler takes the queue of
+the oldest waiter, and all queues that share a ledger with it, directly or transitively. It fills a batch in
+order of arrival, up to the size of one transaction, and tries to lock all of the batch's keys. If a key is
+already locked, the waiters stay queued until keys are released. As a result, nothing waits while holding a
+batch's locks, requests without a common ledger never wait for each other, and a burst needs only a few
+batches.
 
 **Even batch sizes.** Clients that wait for their responses fall into two groups. While etcd commits the batch
 of one group, the server reads the requests of the other. If the groups were split 1 to 99, the server and
@@ -16,10 +18,10 @@ Changes to bindings and quotas get a batch of their own, because their callers h
 requests need.
 
 **Starvation.** After `STARVING_SECONDS`, a waiter blocks newer charged requests that need the same keys. This
-cannot deadlock, because their callers hold nothing that others are waiting for. Clients that update a binding
-or quota could still starve the waiter, because the object's lock can pass from one client to the next without
-ever being free. So the waiter also queues for the locks of the objects that it needs, like any other writer.
-It takes them in the lock order (see `Transactor`).
+cannot deadlock, because the newer requests hold no locks that others are waiting for. Clients that keep
+updating a binding or quota could still starve the waiter, because that object's lock can pass from one client
+to the next without ever being free. So the waiter also waits in line for the locks of the objects that it
+needs. Like every other writer, it takes them in a fixed order: bindings, then CloudProfiles, then quotas.
 
 **Bounds.** At most `workers` batches run at a time. After `timeout_seconds`, a waiter that is not in a batch
 fails with a 504. A waiter that is in a batch waits for the outcome of the transaction, which has its own

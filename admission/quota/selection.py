@@ -4,13 +4,14 @@ Namespace labels are stored in the cluster's etcd, so our transactions cannot de
 therefore never looks at labels. Instead, it looks at the *namespace's ledger*, a record that contains:
 
 * the sum of everything that is charged in the namespace,
-* its `Selection`: the namespace's uid, its billing labels, and the quotas that select it, and
-* its books, which attribute each day's spending to those quotas and labels (`books.py`).
+* its `Selection`: the namespace's uid, the labels that are recorded for the bill, and the quotas that select
+  it, and
+* its daily spending for the bill, which is attributed to those quotas and labels (`books.py`).
 
-Every charged request updates the sum, so its transaction fails if the selection has changed. The same
-transaction charges the selected quotas. The namespace's ledger thus does two jobs: like a binding, it lists
-quotas, and like a binding's ledger, it sums charges. The server's guarantees apply to the quotas in this
-ledger. The cost of a request does not depend on the number of namespaces.
+A request that changes an object's charge updates this sum and the usage of the listed quotas in one
+transaction. That transaction fails if the selection has changed in the meantime. So limits are enforced
+exactly for the quotas in the stored selection, even while it lags behind the labels. The cost of a request
+does not depend on the number of namespaces.
 
 **A change of the selection** moves the whole sum from the quotas that no longer apply to the ones that now
 do, in one transaction (`write_rules/namespace_change.py`). No limit can refuse this, because the objects
@@ -18,21 +19,22 @@ already exist. The leader makes these changes when labels or selectors change
 (`quotaapi.controllers.namespace_selection`), and then reports the quota as `Ready`
 (`write_rules/readiness.py`).
 
-**The first request** in a namespace cannot wait for the leader, or a namespace that is filled right after its
-creation would escape its quotas. If there is no ledger, or only one for an earlier namespace with the same
-name, the request stores a new selection itself. An empty ledger is not stored. A ledger is empty if it has no
-charges and no quotas, and all its days have been moved to the history.
+**The first request** in a namespace cannot wait for the leader. Otherwise, objects that are created right
+after the namespace would escape its quotas. If there is no ledger, or only one for an earlier namespace with
+the same name, the request stores a new selection itself. An empty ledger is not stored. A ledger is empty if
+it has no charges and no quotas, and all its days have been moved to the history.
 
-**Every new selection is current.** The server reads the stored selection first, and the labels second. If any
-quota has a selector, it reads the labels from the cluster rather than from a cache. The transaction is
-conditional on the stored selection and on one more key, `SELECTORS`, which is written whenever a selector is
-created, changed or deleted. So once a selector is stored, every selection that is committed later takes it
-into account. One pass over the ledgers is then enough to bring all of them up to date.
+**A selection is never stored if it is based on outdated selectors.** The server reads the stored selection
+first, and the labels second. If any quota has a selector, it reads the labels from the cluster rather than
+from a cache. The transaction is conditional on the stored selection and on one more key, `SELECTORS`, which
+is written whenever a selector is created, changed or deleted. So once a selector is stored, every selection
+that is committed later takes it into account. One pass over the ledgers is then enough to bring all of them
+up to date.
 
 **Deleting a quota** does not wait for its namespaces. A selection identifies each quota by its uid, and so
-does the QuotaUsage. An entry is *void* if its quota is gone or has a different uid. Requests skip a void
-entry. A new quota with the same name treats the old QuotaUsage as empty. The next change of the selection
-removes both the entry and the old QuotaUsage.
+does the QuotaUsage. An entry in a selection is *void* if its quota is gone or has a different uid. Requests
+skip a void entry. A new quota with the same name treats the old QuotaUsage as empty. The next change of the
+selection removes both the entry and the old QuotaUsage.
 
 **A child quota** only selects namespaces that all its ancestors select (`division.py`). Its parent reference
 cannot change, and both quotas have a selector, so every change to the tree also writes `SELECTORS`.
@@ -172,8 +174,9 @@ class Selectors:
 
     `quotas` maps each quota to its selector. The quotas are ordered by their depth in the quota tree, and
     then by age. A child's selector includes the selectors of its ancestors. `detached` lists the child quotas
-    that couldn't be placed in the tree, each with the reason. They select nothing. `billing_labels` are the
-    keys of the namespace labels that are recorded for the bill.
+    that couldn't be placed in the tree, for example because their parent is missing. Each comes with the
+    reason. They select nothing. `billing_labels` are the keys of the namespace labels that are recorded for
+    the bill.
     """
 
     def __init__(

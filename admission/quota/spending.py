@@ -12,30 +12,31 @@ nothing. Only the difference is stored. It takes the form of extra entries in th
     a pending pod                             cpu: 4, -cpu: 4
     a claim for 1Gi on a volume of 5Gi        storage: 1Gi, +storage: 4Gi
 
-A ledger's `used` adds up these entries like all others. Everything that keeps `used` exact, such as batches
-and resync, therefore keeps the spent amount exact too. Increases and decreases have separate names, so that
-no sum is ever negative. A ledger spends `cpu` minus `-cpu` plus `+cpu`, which is called its *rate*. Limits
-look up their own metric and never see an adjustment, so only code that lists a charge has to filter
+A *ledger* is a stored running sum of charges, and its `used` adds up the adjustments like all other entries.
+So the spent amount is always as exact as the charged amount. Increases and decreases have separate names, so
+that no sum is ever negative. A ledger spends `cpu` minus `-cpu` plus `+cpu`, which is called its *rate*.
+Limits look up their own metric and never see an adjustment, so only code that lists a charge has to filter
 adjustments out. `admission.claims` decides how much a claim spends.
 
 **There is no timer.** `used` changes only when its ledger is written, so spending increases linearly between
-two writes. The ledger stores one point on that line: a time, and the amount spent until then. Every write
-first advances the point at the old rate, in the same transaction, and every reader advances a copy to the
-current time. As a result, spending is as exact as `used`, and a budget renews at the start of its period
-without any write.
+two writes. The ledger stores a time, and the amount spent until then. Every write first adds the spending
+since that time, at the old rate, and then changes `used`. A reader does the same calculation in memory to get
+the current amount. As a result, spending is as exact as `used`, and a budget renews at the start of its
+period without any write.
 
 **All numbers are integers.** Times are Unix milliseconds, and amounts are nanos (10^-9) of a metric times
 milliseconds. Periods are in UTC. Whole seconds would be too coarse, because a client could drop its charge
 for a moment around each full second and spend nothing.
 
-**Every period is tracked** for every metric, whether or not there is a budget. So a budget that is added
-later includes the earlier spending in its period, and changing the period loses nothing. A separate sum for
-each period would make every write six times as expensive. Instead, a ledger has one running `total` for the
-quota's whole life, and `before` records the value of that total at the start of each current period. Those
-values only change on the first write of a day.
+**Every type of period, such as day and month, is tracked** for every metric, whether or not there is a
+budget. So a budget that is added later includes the earlier spending in its period, and changing the period
+loses nothing. A separate sum for each period would make every write six times as expensive. Instead, a ledger
+has one running `total` for the quota's whole life, and `before` records the value of that total at the start
+of each current period. Those values only change on the first write of a day.
 
-**Corrections are a separate, signed term** for each period. The total itself only ever increases by rate
-times time. `quotaapi verify` can check this rule at every revision.
+**Corrections are stored separately.** A Correction is an object that adds to or subtracts from one day's
+spending. Each period has its own sum of Corrections. The total itself only ever increases by rate times time.
+`quotaapi verify` can check this rule at every revision.
 
 **A ledger's time never goes backwards.** A write uses the later of its replica's clock and the ledger's time,
 so no time is counted twice. Suppose that a replica's clock is far ahead. The replica then acts as if it had
@@ -46,7 +47,8 @@ rate. That ledger spends nothing more until the real time catches up.
 but a new namespace with the same name does not. `spending_ledgers.py` explains where the sums are kept while
 the namespace doesn't exist.
 
-**The number of metric names is bounded,** even though spending outlives usage. See `without_excess_names`.
+**The number of metric names is bounded.** A metric's spending stays in the ledger after its usage has ended,
+so names would pile up. `without_excess_names` drops unused ones if there are too many.
 """
 
 from collections.abc import Callable, Mapping
@@ -136,7 +138,9 @@ def _amount(columns: ByPeriod, metric: str, period: Period) -> int:
 
 
 def _changed(columns: ByPeriod, changes: Mapping[str, Mapping[Period, int]]) -> ByPeriod:
-    """Returns a copy of `columns`, updated with the amounts in `changes`.
+    """Returns a copy of `columns` in which the amounts in `changes` replace the stored ones.
+
+    Both arguments contain amounts by metric and budget period.
 
     A metric is dropped if all its amounts become zero.
     """
@@ -270,8 +274,10 @@ class Spending:
         return self if uid == self.uid else Spending(uid, self.at, self.at, self.used)
 
     def trimmed(self, is_named: Callable[[str], bool]) -> "Spending":
-        """Returns a copy without surplus metric names, so that the stored record stays small. See
-        `without_excess_names`.
+        """Drops unused metrics if there are too many, so that the stored record stays small. Returns the
+        result.
+
+        A metric is never dropped if it is built in, or if `is_named` returns true for it.
         """
         total = without_excess_names(self.total, self.used, is_named)
         if total is self.total:

@@ -1,10 +1,11 @@
 """The ledgers that keep the running sums for budgets (`spending.py`).
 
-They also preserve those sums when a QuotaUsage is removed.
+A *ledger* is a stored record that sums up charges. The ones here also sum up spending, and preserve it when a
+QuotaUsage is removed.
 
-A Quota with a total keeps its own sums. The sums for one namespace are stored in its QuotaUsage, but that
-object is deleted when nothing is in use, and must not outlive its namespace. This deletion must not give a
-team a fresh budget, so the sums move between three places:
+If a budget applies to all namespaces together, its sums are stored in the Quota. The sums for one namespace
+are stored in its QuotaUsage, but that object is deleted when nothing is in use, and must not outlive its
+namespace. This deletion must not give a team a fresh budget, so the sums move between three places:
 
     QuotaUsage          while something is in use or granted
     idle record         while there is no QuotaUsage. The next QuotaUsage takes the sums back when it is stored.
@@ -12,12 +13,12 @@ team a fresh budget, so the sums move between three places:
 
 Idle records are in the watch cache, because admission and AppliedQuotas need them. Retired records are not,
 so the thousands of namespaces that a CI system leaves behind use no memory. The leader turns idle records
-into retired ones (`write_rules/idle_spending.py`). A retired record is only read from etcd to change a
-selection, to store a grant or to apply a correction. All other writes only involve quotas that currently
-select the namespace.
+into retired ones (`write_rules/idle_spending.py`). A retired record is only read from etcd when the quotas
+that select its namespace change, or to store a grant or a Correction. All other writes only involve quotas
+that currently select the namespace.
 
-A `shared` quota with a selector needs none of this. Its budget applies to its total, and its namespaces keep
-their own books.
+A `shared` quota with a selector needs none of this. Its budget applies to its total, and the daily spending
+for the bill is stored with each namespace.
 """
 
 from collections.abc import Collection, Sequence
@@ -100,10 +101,11 @@ class NamespaceSpendingLedger(SpendingLedger):
     """The ledger for one namespace's spending against a quota.
 
     The spending is normally stored in the QuotaUsage, `record`. While that doesn't exist, it is read from
-    `spare`, a separate record that is described at the top of this module. `quota` is None if the quota no
-    longer exists.
+    `spare`, a separate record that keeps the spending of the removed QuotaUsage. `quota` is None if the quota
+    no longer exists.
 
-    Writing this ledger removes the QuotaUsage. To store one, use the subclass `UsageLedger`.
+    When this ledger is stored, it deletes the QuotaUsage and moves the spending to that separate record. The
+    subclass `UsageLedger` can store a QuotaUsage instead.
     """
 
     def __init__(

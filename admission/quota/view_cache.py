@@ -1,5 +1,6 @@
-"""Caches decoded quotas, bindings and selections, because a batch reads the same few records for each of its
-requests.
+"""Caches the decoded forms (*views*) of quotas, of bindings, and of each namespace's list of quotas.
+
+A batch reads the same few records for each of its requests, and would otherwise decode them every time.
 """
 
 from collections.abc import Mapping
@@ -61,10 +62,11 @@ class ViewCache:
     def charge_targets(
         self, record: Record, known: Mapping[str, Snapshot]
     ) -> ChargeTargets | frozenset[str]:
-        """Returns the ledgers that must be updated when an object is charged through the binding in `record`.
+        """Returns the storage keys that are needed to charge an object to the quotas of the binding in
+        `record`.
 
-        This depends on the binding's quotas. If some of them are missing from `known`, it returns their keys
-        instead, and the caller must read them and call again.
+        `known` contains the records that have been read so far. If it lacks some of the binding's quotas, the
+        result is the set of their keys instead. The caller must then read them and call again.
         """
         found = self._targets.get(record.key)
         if found and found[0].body == record.body and self._agree(found[1], known):

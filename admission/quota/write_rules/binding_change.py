@@ -1,21 +1,24 @@
 """Handles changes to bindings, by counting their references to quotas and moving charges between quotas.
 
-* A binding cannot be removed while objects are charged through it. The removal only succeeds if the binding's
-  ledger is zero (`protection.py`).
+A *binding*, such as a SecretBinding, lists the quotas for the Shoots and claims that refer to it. The
+binding's *ledger* is a record with the number of those objects and the sum of their charges.
+
+* A binding cannot be removed while objects refer to it. The removal only succeeds if the binding's ledger is
+  zero (`protection.py`).
 * If a binding's quotas change, the sum of its objects' charges moves from the ledgers of the old quotas to
   the ledgers of the new ones, however many objects there are. The change is refused if the sum does not fit
   into a new quota.
-* The lifetime of a new quota also applies to the binding's existing shoots. The transaction stores a work
-  item, which tells the leader to update them (`quotaapi.controllers.lifetime_shortening`).
+* If a new quota limits the lifetime of clusters, that also applies to the binding's existing Shoots. The
+  transaction stores a work item, which tells the leader to update them
+  (`quotaapi.controllers.lifetime_shortening`).
 
-**Missing quotas.** A binding may only refer to quotas that exist, unless it has the annotation
-`ALLOW_MISSING` and no charges. The transaction is conditional on both the quotas and the binding's ledger.
-The sums stay exact for these reasons:
+**Missing quotas.** A binding's quotas must exist. The exception is a binding that has the annotation
+`ALLOW_MISSING` and that no object uses yet. The transaction is conditional on both the quotas and the
+binding's ledger. The sums stay exact for these reasons:
 
-* Nothing is charged through a binding while one of its quotas is missing, has a selector, or has the same
-  scope as another of its quotas (`ChargeTargets.fault`). The last two problems can come to light when a
-  missing quota is created. Nothing was charged while the quota was missing, so it is correct for the new
-  quota to start at zero.
+* No object can be charged to a binding while one of its quotas is missing. So when that quota is created, it
+  is correct for its usage to start at zero. The binding stays unusable if the new quota has a selector, or
+  has the same scope as another of the binding's quotas (`ChargeTargets.fault`).
 * References are counted by name, even for a missing quota. So a quota is in use from the moment it is
   created, and cannot be replaced by another with the same name while a binding refers to it.
 * The author's permission to read a quota is also checked by name. It does not depend on who creates the

@@ -1,6 +1,7 @@
-"""Finds and updates the ledgers that one object is charged to.
+"""Finds and updates the ledgers (the stored sums of usage) that one object is charged to.
 
-An object is charged both through its bindings and through its namespace.
+Two groups of quotas apply to an object: those that select its namespace, and those that are listed in its
+bindings, such as a SecretBinding.
 """
 
 from collections.abc import Mapping
@@ -32,10 +33,11 @@ class UnresolvedError(errors.StatusError):
 
 
 class ChargePath:
-    """Finds the storage keys and quota accounts that are involved in charging one object.
+    """Finds the quotas that apply to one object, and the storage keys that are needed to charge it.
 
-    `reads` contains the keys that the object's cost depends on. Before calling `required_keys`, the caller
-    must set `resolution` to the result from the `NamespaceResolver`.
+    `reads` contains the keys that the object's cost depends on. `resolution` is a newly computed list of the
+    quotas that select the namespace, or None if the stored list can be used. The caller gets it from the
+    `NamespaceResolver`, and must set it before calling `required_keys`.
     """
 
     def __init__(
@@ -83,7 +85,7 @@ class ChargePath:
         return RequiredKeys(keys.exclusive | stored.exclusive, keys.shared | stored.shared)
 
     def accounts(self, balances: Balances) -> list[QuotaAccount]:
-        """Returns the accounts of all quotas that apply to the object.
+        """Returns all quotas that apply to the object, each with its current usage.
 
         Raises UnresolvedError if the namespace's quotas must be looked up again, or InconsistentRecord if a
         binding is missing.

@@ -1,7 +1,7 @@
-"""Checks a new Correction against the day that it corrects.
+"""Checks and applies a new Correction, which adds to or subtracts from a namespace's spending on one day.
 
-A day's *owners* are the quotas that its spending is attributed to. The Correction is also applied to their
-budgets.
+The Correction also applies to the budgets of the day's *owners*, which are the quotas that the day's spending
+is attributed to.
 
 The day's own record never changes. The bill adds the Corrections when it is read, and attributes each one to
 the owners of its day. A single transaction writes the Correction, the budgets, and a record with the sum of

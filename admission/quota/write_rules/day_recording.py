@@ -1,12 +1,14 @@
-"""Moves completed days from a ledger's books to the history (`admission.quota.history`).
+"""Moves the spending of completed days to the history (`admission.quota.history`).
+
+Until then, a day's spending is stored in a *ledger*, the record that sums up a namespace's charges.
 
 The days' records, their index entries and the ledger are written in one transaction, so a day is always in
 exactly one of the two places.
 
 Normally, a day has no history record yet. But suppose that a ledger's last day is recorded and the ledger is
-removed. A replica with a slow clock may still be on that day, and may create the ledger again. The day then
-reaches the history twice, and the two amounts are added so that neither is lost. The day keeps its original
-owners, because bills and Corrections may already have relied on them.
+removed. A replica with a slow clock might still be on that day, and create the ledger again. The day then
+reaches the history twice, and the two amounts are added so that neither is lost. The day stays attributed to
+its original quotas and labels, because bills and Corrections might already have relied on them.
 """
 
 from collections.abc import Mapping

@@ -1,16 +1,17 @@
-"""Limits the number of metric names in a ledger. A ledger stores one sum for each name that is in use.
+"""Limits the number of metric names in a ledger. A *ledger* is a record of the usage of a namespace or a
+quota, with one sum for each metric that is in use.
 
-Clients choose names freely, and a record must not grow until etcd refuses it. But if namespaces share a
-ledger, any one of them could use up that ledger's maximum. So these rules apply:
+Clients choose names freely, and a record must not grow until etcd refuses it. A single maximum wouldn't be
+enough, because one namespace could use it up for all namespaces that share a quota. So these rules apply:
 
 * Each namespace has a small maximum of its own. A shared quota's maximum is eight times as large.
 * A shared quota always accepts the names that it sets a limit for.
 * Built-in names, such as `requests.cpu`, do not count. A name that is already in the ledger is never refused.
-* A name counts once for every 128 characters.
+* A long name counts as several names: one for every 128 characters.
 
 Many namespaces together can still fill a shared quota's ledger. But that only blocks new names for which the
 quota has no limit. The quota's owner can unblock such a name by setting a limit for it. Like quota limits,
-these maximums do not apply to exempt requests.
+these maximums do not apply to requests that are exempt from quota checks, such as a report of observed usage.
 """
 
 from collections.abc import Collection, Iterable, Iterator

@@ -1,9 +1,9 @@
 """Enforces object counts: the `count/<plural>.<group>` limits of core ResourceQuotas, and the server's own
 maximum.
 
-The count is not stored in any ledger. So deleting an object costs nothing extra. Creating one only costs
-extra if a count limit applies. In that case, a *marker* record is written together with the new object. The
-batch does the following:
+No running count is stored. So deleting an object costs nothing extra. Creating one only costs extra if a
+count limit applies. In that case, a *marker* record is written together with the new object. Its revision
+shows whether another replica has created an object in the meantime. The batch does the following:
 
 1. It reads the marker.
 2. It counts the stored objects with a linearizable read.
@@ -12,9 +12,9 @@ batch does the following:
 If the condition holds, nobody has created an object and written the marker since step 1. So there are at most
 as many objects as step 2 found.
 
-kube-apiserver reserves quota in `status.used` instead. That count can be too low, because the controller
-erases the reservations of requests that are still in progress. It can also be too high, because a request
-stays charged if it fails later.
+For comparison, kube-apiserver works differently: it reserves quota in the ResourceQuota's `status.used`. That
+count can be too low, because the controller erases the reservations of requests that are still in progress.
+It can also be too high, because a request stays charged if it fails later.
 """
 
 import sys
@@ -61,8 +61,8 @@ def hard_count(quota: Object, resource: Resource) -> str | None:
     """Returns a ResourceQuota's `count/...` limit for a resource, as a quantity, or None if it has no such
     limit.
 
-    It also returns None for a ResourceQuota with scopes. Scopes never match objects that a ResourceQuota can
-    only count, such as the objects of this resource. kube-apiserver behaves the same way.
+    It also returns None for a ResourceQuota with scopes, such as `BestEffort`. No scope matches this server's
+    resources, so such a ResourceQuota doesn't count them. kube-apiserver behaves the same way.
     """
     spec = quota.get("spec", {})
     if spec.get("scopes") or spec.get("scopeSelector", {}).get("matchExpressions"):

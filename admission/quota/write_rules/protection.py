@@ -2,6 +2,8 @@
 
 Kubernetes protects a PersistentVolumeClaim in the same way.
 
+A *binding*, such as a SecretBinding, lists the quotas for the Shoots and claims that refer to it.
+
 Deployment tools delete objects in any order, so a DELETE must succeed. But a binding and its quotas must
 exist until all their charges have been released. So an object that is in use becomes terminating, and stays
 in effect. Its *users* are the objects that refer to it. The object is removed after its last user is gone:
@@ -11,13 +13,14 @@ in effect. Its *users* are the objects that refer to it. The object is removed a
 2. Otherwise, quota admission raises `InUseError`. The object is stored as terminating, with the finalizer,
    and the client gets a warning that lists the users.
 3. A terminating quota accepts no new bindings or grants, and a terminating binding admits no new usage.
-4. When the last user is gone, the leader removes the finalizer (`quotaapi.controllers.protection`). Grants do
-   not keep a quota alive: the leader ends them once no binding remains.
+4. When the last user is gone, the leader removes the finalizer (`quotaapi.controllers.protection`). Grants
+   (approved QuotaRequests) delay a quota's removal only briefly, because the leader ends them once no binding
+   remains.
 
 *The finalizer only tells clients why the object still exists. The actual protection is a reference count.*
-Users are counted in a ledger, in the same transactions that add and remove them. Two kinds of write only
-succeed if that ledger is zero: one that removes the object, and one that leaves it terminating without the
-finalizer. So it does not matter who sends the request (a person, a garbage collector, or a leader with a
+Users are counted in a separate record, in the same transactions that add and remove them. Two kinds of write
+only succeed if that count is zero: one that removes the object, and one that leaves it terminating without
+the finalizer. So it does not matter who sends the request (a person, a garbage collector, or a leader with a
 stale cache), or which replica handles it.
 
 A quota with a selector has no users. Its namespaces don't keep it alive, and neither does a binding that

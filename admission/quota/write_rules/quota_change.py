@@ -2,15 +2,16 @@
 
 It updates a quota's status, and prevents the removal of a quota that is in use (`protection.py`).
 
-A quota's balances do not depend on its limits. They cover all metrics and are stored in the header, while
-`status.used` shows only the metrics that the quota names. So limits can be added, renamed and removed freely.
-Lowering a limit below the current usage evicts nothing.
+A quota's stored usage does not depend on its limits. The usage of every metric is kept in the record's
+header, outside the API object. `status.used` shows only the metrics that the quota names. So limits can be
+added, renamed and removed freely. Lowering a limit below the current usage evicts nothing.
 
-A lifetime that is added or shortened also applies to existing clusters. The transaction stores a work item,
-which tells the leader to update them (`quotaapi.controllers.lifetime_shortening`).
+If `clusterLifetimeDays` is added or lowered, it also applies to existing Shoots. The transaction stores a
+work item, which tells the leader to update them (`quotaapi.controllers.lifetime_shortening`).
 
 A request that sets, changes or deletes a selector also writes the key `SELECTORS`
-(`admission.quota.selection`).
+(`admission.quota.selection`). This keeps anyone from storing a namespace's list of quotas that was computed
+from the old selectors.
 """
 
 from collections.abc import Mapping

@@ -1,9 +1,9 @@
 """Repairs a ledger whose stored value differs from the recounted one (`admission.quota.recount`).
 
-Every admitted request that changes a sum writes the ledger in the same transaction. So if a ledger is still
-at the revision at which it was read, nothing has been charged to it since, and the recounted sum is correct.
-A ledger that has been written in the meantime is left for the next recount, so newer charges are never
-overwritten.
+A *ledger* is a stored running sum of charges, such as the usage of a quota. Every admitted request that
+changes a sum writes the ledger in the same transaction. So if a ledger is still at the revision at which it
+was read, nothing has been charged to it since, and the recounted sum is correct. A ledger that has been
+written in the meantime is left for the next recount, so newer charges are never overwritten.
 
 A repair changes `used` like any other write. Past spending is unaffected, and the new rate applies from now
 on.
@@ -41,8 +41,9 @@ class LedgerDiscrepancy:
     `used`, `count` and `grants` are the correct values, and `quota` is the key of the affected quota.
     `quota_uid` is that quota's uid, if the quota exists and the ledger is a QuotaUsage.
 
-    `drift` is true if a sum is wrong. If it is false, the status merely shows outdated limits. That happens
-    after a change to the limits of a quota with a very large number of namespaces.
+    `drift` is true if a sum is wrong. If it is false, the status merely shows outdated limits. That can
+    happen after a quota's limits change, because only some of its QuotaUsages are updated in the same
+    transaction.
     """
 
     kind: LedgerKind
