@@ -10,6 +10,7 @@ from tests.builders import a_claim, a_meter, a_quota, a_request
 from tests.harness.api import Object
 from tests.ui.installation import ADMIN, Installation, fetch, installed
 from tests.ui.reader import Reader, crawl
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 
@@ -56,6 +57,9 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
             pod("shop", "rank-0", "ben", 5),
             request,
         )
+        too_large = pod("vision", "large-0", "ada", 21)
+        assert site.api("POST", "namespaces/vision/quotaclaims", too_large).status_code == 403
+        wait_until(lambda: site.api("GET", "refusals").json()["items"])
         site.user(USER)
         yield site
 
@@ -89,7 +93,7 @@ def route_of(path: str) -> str:
 def test_without_money_the_overview_has_no_costs_and_counts_no_pod_twice(site) -> None:
     page = Reader(site.url, ADMIN)
 
-    assert [list(row) for row in page.rows()] == [["Team", "GPUs", "Pending"]] * 4
+    assert [list(row) for row in page.rows()] == [["Team", "GPUs", "Pending", "Refusals"]] * 4
     assert [row["Pending"].split()[0] for row in page.rows()] == ["2", "1", "1", "4"]
 
 
