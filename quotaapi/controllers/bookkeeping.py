@@ -1,8 +1,13 @@
-"""Keeps the ledgers small, by moving old spending data out of them and out of memory.
+"""Keeps the server's memory use low, by moving old spending data out of the watch cache.
 
-It has two tasks. It moves each completed day of spending from the ledgers to the history. It also cleans up
-*idle spending records*. Such a record remembers what a namespace has spent against a quota. It is used while
-the namespace has no QuotaUsage for that quota.
+A *ledger* is a stored running total, such as the usage and spending of a namespace. Ledgers are in the watch
+cache, so they use memory. The *history* stores the spending of past days, and is only in etcd.
+
+This controller has two tasks:
+
+* It moves each completed day of spending from the ledgers to the history.
+* It cleans up *idle spending records*. When a namespace's QuotaUsage is removed, such a record keeps
+  its spending, so that the namespace doesn't get a fresh budget.
 
 Neither task is urgent. The bill reads from both the ledgers and the history, and no admission decision
 depends on where a day is stored. But the ledger of a deleted namespace can only be removed once its last day
@@ -60,7 +65,10 @@ def bookkeeping(context: ControllerContext) -> Controller:
 
 
 async def record_days(context: ControllerContext, now_millis: int) -> None:
-    """Moves all days that have ended by `now_millis` (Unix milliseconds) from the ledgers to the history."""
+    """Moves the spending of completed days from the ledgers (the running totals) to the history.
+
+    A day is complete if it has ended by `now_millis`, which is a Unix time in milliseconds.
+    """
     due: list[str] = []
     for prefix in (NAMESPACE_LEDGERS, resource_prefix(QUOTA_USAGE.plural), IDLE_SPENDING):
         async for ledgers in in_parts(context.cached(prefix)):
@@ -77,10 +85,10 @@ async def _record_ledger(context: ControllerContext, now_millis: int, key: str) 
 
 
 async def dispose_of_idle_records(context: ControllerContext) -> None:
-    """Cleans up idle spending records that admission no longer needs.
+    """Cleans up the idle spending records that admission no longer needs.
 
-    These records are left behind when a QuotaUsage is removed. Cleaning one up either deletes it or moves it
-    out of the watch cache.
+    When a namespace's QuotaUsage is removed, an idle spending record keeps its spending. This function either
+    deletes the record, or moves it to an etcd key outside the watch cache, where it uses no memory.
     """
     # Read the records before the quotas, so that if a record's quota is missing here, it has really been
     # deleted.

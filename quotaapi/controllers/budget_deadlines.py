@@ -1,15 +1,15 @@
-"""Implements `whenSpent: Expire`: if a budget with this setting is spent, its shoots are scheduled for
-deletion.
+"""Implements `whenSpent: Expire`, which deletes shoots (Gardener's clusters) after their budget is spent.
 
-The controller gives each affected shoot a deadline, and withdraws it when the budget is no longer spent. It
-uses watch cache indexes to find all spent budgets, and all shoots that have a deadline. It then compares the
-two lists. As long as either list has entries, it repeats the comparison every few seconds. One reason is that
-shoots are created and changed in the meantime. Another is that a new budget period can begin without any
-write to etcd.
+When a budget with this setting is spent, this controller gives each affected shoot a deadline. If the budget
+is no longer spent, it withdraws the deadline. Otherwise, the expiration controller deletes the shoot at the
+deadline, after checking that the deadline still applies.
 
 A shoot's grace period starts when the shoot gets its deadline. So its users get the full period, even if the
-server was down when the budget ran out. The expiration controller deletes the shoot, after checking that the
-deadline still applies.
+server was down when the budget ran out.
+
+The controller compares two lists from the watch cache: the spent budgets, and the shoots that have a
+deadline. As long as either list has entries, it repeats the comparison every few seconds. This catches new
+and changed shoots. It also catches the start of a new budget period, which causes no write to etcd.
 """
 
 from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
@@ -126,7 +126,7 @@ async def _shoots_to_expire(
 ) -> AsyncIterator[tuple[QuotaView, Record]]:
     """Yields a (quota, shoot) pair for each shoot that has to expire because the quota's budget is spent.
 
-    Only the budgets in `ledgers` are checked.
+    `ledgers` contains the stored Quotas and QuotaUsages whose budgets should be checked.
     """
     now_millis = millis_of(context.clock())
     users: dict[str, Mapping[str, Sequence[Record]]] = {}

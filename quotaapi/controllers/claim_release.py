@@ -2,20 +2,23 @@
 status.
 
 The meter puts a finalizer on its claims. Otherwise, deleting a namespace would release their quota while the
-metered objects still exist. The meter cannot be relied on to remove that finalizer, because it may have
-disappeared along with its cluster. An ownerReference would not work either, because the garbage collector
-doesn't remove finalizers. A finalizer on the Meter or Shoot would have another drawback. A claim could then
-only be written if its Meter or Shoot hadn't changed in the meantime, and the status of those objects changes
-often.
+metered objects still exist. But the meter may disappear along with its cluster, and then can't remove the
+finalizer. So this controller deletes the claims and removes the finalizer.
 
 Each key of this controller is an `Owner`, meaning a Meter or a Shoot. A key is reconciled when the owner is
-deleted. It is also reconciled when a claim that refers to the owner is written, because the meter may not
-have seen the deletion yet. Admission refuses new claims for a missing owner, so the meter and the server do
-not undo each other's work.
+deleted. The meter may keep writing claims until it sees the deletion, so each write of a claim also queues
+the claim's owner. The meter can't recreate a released claim, because admission refuses new claims for a
+missing owner.
 
 A claim refers to its Meter only by name, so if the Meter is recreated, its claims are in use again. For that
 reason, the controller first reads the claims, and then asks etcd to confirm that the owner is missing. It
 only releases a claim if the claim hasn't changed since it was read.
+
+Two alternatives were rejected:
+
+* An ownerReference on the claim wouldn't work, because the garbage collector doesn't remove finalizers.
+* A finalizer on the Meter or Shoot would cause conflicts. Every write of a claim would have to check
+  that its owner is unchanged, and the status of an owner changes often.
 """
 
 from collections.abc import Iterable, Iterator

@@ -1,10 +1,13 @@
-"""Creates events in the cluster when a quota's NearLimit condition or a QuotaRequest's Granted condition
-changes.
+"""Creates Kubernetes events when a quota's NearLimit condition or a QuotaRequest's Granted condition changes.
 
-A condition is updated in the same transaction as the change that caused it. The watch delivers every version
-of an object, and the controller checks each version immediately. So even a brief change gets an event. A new
-leader checks all objects. So a change is only missed if the condition changes twice while there is no leader.
-When a namespace's last charge is removed, its QuotaUsage may disappear too, so that change is not reported.
+Even a brief change gets an event. A condition is updated in the same transaction as the change that caused
+it, and the controller checks every version of an object as soon as the watch delivers it.
+
+A change goes unreported in two cases:
+
+* The condition changes twice while there is no leader. The new leader checks all objects, but only
+  sees the second change.
+* A namespace stops using a quota, and its QuotaUsage is deleted along with the condition.
 """
 
 from collections.abc import Callable, Sequence

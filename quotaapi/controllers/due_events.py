@@ -38,8 +38,9 @@ NOTICE_HOURS: Final = (72, 24, 1)
 def limit_event(obj: Object, now: datetime) -> ClusterEvent | None:
     """Returns the event for a recent change to the NearLimit condition of a Quota or QuotaUsage.
 
-    Returns None if there was no recent change. It also returns None for a Quota with `scope: project`. The
-    server never sets the condition on such a Quota, so any condition there must have come from a client.
+    Returns None if there was no recent change. It also returns None for a Quota with `scope: project`, whose
+    limits apply to each namespace separately. The server never sets the condition on such a Quota, so any
+    condition there must have come from a client.
     """
     if obj["kind"] == QUOTA.kind and at(obj, "spec", "scope") == Scope.PROJECT:
         return None
@@ -92,10 +93,10 @@ def next_notice(expires: datetime, now: datetime) -> datetime | None:
 
 
 def _due_notice(expires: datetime, now: datetime) -> int:
-    """Returns which expiration warning is due now, or 0 if none is due.
+    """Returns which warning about a shoot's expiration is due now, or 0 if none is due.
 
-    A warning is identified by the number of hours that it comes before the expiration. `NOTICE_HOURS` lists
-    these numbers. Each warning stays due for the duration `RECENT`.
+    The result is one of the numbers in `NOTICE_HOURS`. For example, 1 would stand for the warning one hour
+    before the expiration. Each warning stays due for the duration `RECENT`.
     """
     for hours in NOTICE_HOURS:
         if timedelta() <= now - (expires - timedelta(hours=hours)) < RECENT:

@@ -1,7 +1,9 @@
-"""Expires QuotaRequests at their `until` time. The same write lowers the quota's limits again.
+"""Expires QuotaRequests at their `until` time.
 
-A granted QuotaRequest may also be deleted early, but remain because it has a finalizer. This controller marks
-such a request as expired too. The deletion has already ended the grant, and the status should show that.
+A granted QuotaRequest increases a quota's limits. The write that expires it also takes that increase back.
+
+Deleting a granted QuotaRequest ends the increase early. If a finalizer keeps the deleted object around, this
+controller marks it as expired too, so that its status shows that the increase has ended.
 """
 
 import logging

@@ -1,16 +1,17 @@
-"""Removes old spending history, together with its Corrections. History is kept for `KEPT_DAYS`
-(`admission.quota.history`).
+"""Removes spending history that is older than `KEPT_DAYS`, together with the Corrections for those days.
+
+The history records what each namespace has spent on each day (see `admission.quota.history`). The leader
+prunes it at midnight (UTC), even if it has only just become the leader.
 
 Bills are based on the history, and removed days are gone for good. So a leader whose clock is far ahead must
 not be able to remove all of it. Each day, the leader removes only the few oldest dates. It removes nothing at
-startup, because a wrong clock is usually corrected soon afterwards. The pruning happens at midnight (UTC). It
-is done by the replica that is the leader at that moment, even if it has only just become the leader.
+startup, because a wrong clock is usually corrected soon afterwards.
 
-Retired spending records (`admission.quota.spending_ledgers`) are only removed after the history of their last
-day is gone, so they are protected from a wrong clock too.
+Two other kinds of record are pruned at the same time:
 
-Old refusals (`admission.quota.refusal_records`) are removed at the same time. They are only statistics, so
-they are all removed at once.
+* A *retired spending record* remembers what a namespace has spent against a quota that no longer
+  selects it. It is only removed after the history of its last day, so it is safe from a wrong clock too.
+* Records of refused requests are only statistics, so all the old ones are removed at once.
 """
 
 from collections.abc import Sequence
@@ -68,11 +69,11 @@ class _HistoryPruning:
         return (midnight - self._context.clock()).total_seconds() + 1
 
     async def _prune(self, first_kept: date) -> None:
-        """Removes the history of the dates before `first_kept`, oldest first. Only a few dates may be removed
-        per day, so it may stop early.
+        """Removes the history of the dates before `first_kept`, oldest first.
 
-        It then removes the index entries for the removed dates. It also removes a retired spending record if
-        its last update was on or before a removed date (see the top of this module).
+        It stops early if it reaches the daily maximum, `DATES_PER_DAY`. It then removes the index entries for
+        the removed dates. Finally, it removes the retired spending records (the spending of namespaces that
+        have left a quota) that were last updated on or before a removed date.
         """
         while (oldest := await self._oldest_date()) is not None and oldest < first_kept:
             if not self._dates_left:
@@ -88,10 +89,10 @@ class _HistoryPruning:
         return parse_day_key(page.records[0].key)[0] if page.records else None
 
     async def _remove_date(self, day: date) -> None:
-        """Removes the spending history and the Corrections for one date.
+        """Removes the Corrections and the spending history for one date.
 
-        The spending records are removed last. If this method fails partway, the next attempt uses them to
-        find the date again.
+        The history is removed last. So if this method fails partway, the date is still in the history, and
+        the next attempt finds it again.
         """
         reader = self._context.reader
         await reader.current_version()

@@ -69,13 +69,13 @@ class LeaseStore(Protocol):
 class LeaderElector:
     """Competes with the other replicas to become the leader. Call `run` to start.
 
-    `confirm` asks etcd whether keys are at the given revisions, and updates this process's cached view of
-    them. The elector calls `confirm` for the leader key. Otherwise, the new leader's transactions would fail
-    until the key had reached the watch cache.
+    `confirm` asks etcd whether keys are at the given revisions, and caches the result in this process. The
+    elector calls it right after taking the leader key. Every write by a controller checks that key, so
+    without this call, the writes would fail until the key reached the watch cache.
 
-    `unfit` returns the reason why this replica must not be the leader, or an empty string if it may be. For
-    example, a replica may be unable to read the records of a newer release. As the leader, it would do no
-    work, and would keep the other replicas from doing it.
+    `unfit` returns the reason why this replica must not be the leader, or an empty string if there is none.
+    For example, a replica might be unable to read the records of a newer release. As the leader, it would do
+    no work, and would keep the other replicas from doing it.
     """
 
     def __init__(

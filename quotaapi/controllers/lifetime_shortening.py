@@ -1,20 +1,19 @@
-"""Applies a quota's lifetime to existing clusters when the lifetime is added or shortened.
+"""Makes existing shoots (Gardener's clusters) expire earlier when a quota's lifetime is added or shortened.
 
-A quota can have more shoots than fit into a transaction. So the transaction that shortens a lifetime stores a
-*work item* (`admission.quota.write_rules.quota_change`). A work item is also stored when a quota is added to
-a binding, if the quota has a lifetime and the binding already has shoots.
+A quota's *lifetime* limits how long its shoots can exist. A quota can have more shoots than fit into one
+transaction. So the transaction that shortens the lifetime only stores a reminder, called a *work item* (see
+`admission.quota.write_rules.quota_change`). A work item is also stored when a quota with a lifetime is added
+to a binding that already has shoots. A *binding*, such as a SecretBinding, links shoots to their quotas.
 
 For each work item, this controller finds the shoots that would live too long, and makes them expire earlier.
-It then removes the item. Without work items, the controller couldn't tell whether a sponsor has extended a
-shoot, or whether the shoot has yet to be shortened.
+It then removes the item. The controller can't simply shorten every such shoot at any time, because a quota
+owner may have extended a shoot on purpose.
 
-* Shoots that are created or updated later get their expiration from admission. Admission checks that the
-  quotas are unchanged.
-* A shoot keeps its expiration if a user has extended it since the lifetime was shortened, because a sponsor
-  has asked for that. To detect an extension, the controller reads the shoot from etcd's history, at the
-  revision of the work item. etcd keeps that revision for at least five minutes. Once the revision has been
-  compacted, the shoot is treated like the others. Setting an earlier expiration doesn't protect a shoot,
-  because any project member may do that.
+* Shoots that are created or updated after the change get their expiration from admission.
+* If a shoot is extended after the work item was stored, it keeps its new expiration. To detect this, the
+  controller compares the shoot with its version at the work item's etcd revision. etcd keeps that
+  revision for at least five minutes. After that, the shoot may be shortened like the others.
+* Moving a shoot's expiration to an earlier time doesn't exempt it, because any team member can do that.
 * If admission refuses to shorten some shoots, the item remains, and this leader retries only those shoots.
 * The item is only removed if it hasn't changed since it was read. If the lifetime has been shortened again,
   everything starts over.
@@ -69,8 +68,8 @@ _SHORTENED = metrics.counter(
 def lifetime_shortening(context: ControllerContext, grace: timedelta) -> Controller:
     """Returns the controller that makes existing shoots expire earlier when a quota's lifetime is shortened.
 
-    Every affected shoot is kept for at least `grace`. The controller's keys are the storage keys of the work
-    items that are described at the top of this module.
+    Every affected shoot is kept for at least `grace`. Shortening a lifetime stores a reminder for this
+    controller, called a work item. The controller's keys are the storage keys of these work items.
     """
 
     async def work_items() -> Iterable[str]:
@@ -124,11 +123,10 @@ class _Shortening:
     async def _outliving(
         self, bindings: set[str], lifetime: QuotaLifetime, work: Record
     ) -> Sequence[Record]:
-        """Returns the shoots that would outlive `lifetime`. Only shoots that use one of the `bindings` are
-        considered.
+        """Returns the shoots that use one of the `bindings` and would live longer than `lifetime`.
 
-        A grant may extend the lifetime, but this method ignores grants. They are taken into account later,
-        when each shoot is updated.
+        This method ignores granted QuotaRequests, although they can extend the lifetime. They are taken into
+        account later, when each shoot is updated.
         """
         paths = {key.removeprefix(f"{GROUP}/") for key in bindings}
         not_before = self._context.clock() + self._grace

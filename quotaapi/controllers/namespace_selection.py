@@ -1,19 +1,20 @@
 """Keeps track of which quotas select each namespace, as labels and selectors change.
 
-The list of these quotas is called the namespace's *selection*, and is stored in its ledger. See
-`admission.quota.selection`.
+Each namespace has a *ledger*, a stored record of its total usage. The ledger also lists the quotas that
+select the namespace, and the labels by which the bill is grouped. These are called the namespace's
+*selection* (see `admission.quota.selection`).
 
-Each round compares every namespace's ledger with the cached labels, updates the ledgers that differ, and then
-sets the quotas' `Ready` and `Enforced` conditions. Between rounds, the controller remembers which namespaces
-were correct. It does so only to avoid comparing them again.
+Each round compares every namespace's selection with its cached labels, and updates the ledgers that are out
+of date. It then sets the quotas' `Ready` and `Enforced` conditions. To save work in the next round, the
+controller remembers which namespaces were correct.
 
 A change to a quota, a namespace, a Meter or a CloudProfile triggers a round. The ledgers cannot be watched,
-so there is also a round every few seconds. It runs even if there are no quotas, because the billing labels
-must be kept up to date. The periodic round finds:
+so there is also a round every few seconds. It runs even if there are no quotas, because the bill still needs
+the labels. The periodic round catches three cases:
 
-* labels that changed just after the first request in a namespace had stored them in the ledger,
-* ledgers of deleted namespaces that are no longer needed, and
-* Meters that have been unready for too long.
+* The first API request in a namespace creates its ledger, and the labels change right afterwards.
+* A namespace has been deleted, and its ledger is no longer needed.
+* A Meter has been unready for too long.
 """
 
 import asyncio
@@ -62,9 +63,10 @@ CONCURRENT_NAMESPACES: Final = 32
 class _Seen(NamedTuple):
     """The state of a namespace as one round of the controller saw it.
 
-    If neither this state nor the selectors have changed, the namespace doesn't need to be compared again.
-    `selection` is the undecoded body of the namespace's ledger. The ledger lists the quotas that select the
-    namespace. `is_used` is true while the namespace has charged objects, bindings, or spending that hasn't
+    If neither this state nor the quotas' selectors have changed, the next round can skip the namespace.
+
+    `selection` is the stored list of quotas that select the namespace, still encoded as bytes. `is_used` is
+    true while the namespace has charged objects, bindings (such as SecretBindings), or spending that hasn't
     been moved to the history yet.
     """
 
@@ -97,10 +99,11 @@ def namespace_selection(
 
 
 class _Selections:
-    """Updates each namespace's ledger when the quotas that select the namespace change.
+    """Keeps the list of quotas in each namespace's ledger up to date. The ledger is the stored record of the
+    namespace's total usage.
 
-    This moves the namespace's usage from the old quotas to the new ones. It also removes the ledgers of
-    deleted namespaces.
+    When the list changes, the namespace's usage moves from the old quotas to the new ones. This class also
+    removes the ledgers of deleted namespaces.
     """
 
     def __init__(

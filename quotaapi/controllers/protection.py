@@ -1,8 +1,11 @@
-"""Removes terminating quotas and bindings once nothing uses them any more. See
-`admission.quota.write_rules.protection`.
+"""Finishes the deletion of quotas and bindings once nothing uses them any more.
 
-The controller only reads the watch cache. Quota admission makes the final decision on whether an object can
-be removed.
+A *binding*, such as a SecretBinding, links shoots to their quotas. If a quota or binding is deleted while it
+is in use, it gets a finalizer and stays terminating (see `admission.quota.write_rules.protection`). This
+controller removes that finalizer.
+
+The controller only reads the watch cache, which may be stale. That is safe, because quota admission refuses
+to remove the finalizer from an object that is still in use.
 """
 
 from collections.abc import Iterator
@@ -47,11 +50,11 @@ def protection(context: ControllerContext) -> Controller:
 def _watch_users(plural: str, index: str, prefix: str) -> Watch:
     """Returns a watch that queues a quota or binding whenever it may have become unused.
 
-    The watch follows the objects of the resource `plural`, such as shoots. If a shoot is deleted or changes
-    its references, the watch queues the binding that the shoot used before.
+    For example, `plural` is `shoots`. When a shoot is deleted or switches to another binding, the watch
+    queues the binding that the shoot used before.
 
-    `index` is the watch cache index that contains the references. Adding `prefix` to a reference gives its
-    storage key.
+    `index` names the watch cache index that lists the bindings or quotas that each watched object refers to.
+    `prefix` followed by a value from that index is the storage key to queue.
     """
 
     def formerly_used(event: Event) -> Iterator[str]:

@@ -1,19 +1,20 @@
-"""Updates the charges of shoots when the prices in their CloudProfile have changed.
+"""Updates the charges of shoots (Gardener's clusters) when the prices in their CloudProfile have changed.
 
 A shoot is checked when its profile changes, when this replica becomes the leader, and every few minutes. It
-is only written if its charge or its price list has changed. Limits do not apply, because prices are the
-operator's decision. A shoot whose machine type or profile no longer exists keeps its charge.
+is only written if its charge or its price list has changed. The new charge is allowed to exceed a quota's
+limits, because prices are the operator's decision. A shoot whose machine type or profile no longer exists
+keeps its charge.
 
-The writes go through quota admission, like client requests. Shoots that share a ledger are written in one
-transaction. That transaction also adjusts the ledgers by the difference between the old and new charges. So
-at every revision, each shoot is charged at either the old or the new prices, and the ledgers match.
+The writes go through quota admission, like client requests. One transaction updates both the shoots and their
+*ledgers*, which are the stored sums of the charges. So the sums are correct even while some shoots still have
+the old prices.
 
-To validating admission, repricing looks like an update that changes no field. As long as admission refuses
-that update, the shoot keeps its old charge.
+Validating admission sees an update that changes no field. If it refuses that update, the shoot keeps its old
+charge until a later attempt succeeds.
 
-Shoots that are created in the meantime are not missed. Their transactions are conditional on the profile's
-revision, so such a shoot either gets the new prices, or is stored before this controller checks the profile's
-shoots.
+A shoot that is created during a price change isn't missed. Its transaction only succeeds if the profile
+hasn't changed since the shoot was priced. So either the shoot gets the new prices, or it is stored before the
+change, and this controller finds it.
 """
 
 from collections.abc import Iterable

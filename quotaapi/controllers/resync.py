@@ -1,16 +1,17 @@
-"""Recomputes every ledger from the charged objects and bindings, and repairs the ledgers that are wrong.
+"""Recomputes every ledger, and repairs the ones that are wrong.
 
-Every write updates its ledgers in the same transaction, so the stored ledgers should always match the
-recomputed ones. Any difference is called *drift*. Drift means that the server has a bug or that something
-else has written to etcd. It is counted in a metric and logged as an error.
+A *ledger* is a stored sum of charges, such as the usage of a quota or a namespace. An object and its ledgers
+are always written in the same transaction, so each ledger should match the sum of its objects. Any difference
+is called *drift*. Drift means that the server has a bug or that something else has written to etcd. It is
+counted in a metric and logged as an error.
 
-Each round reads everything at one revision, page by page, and keeps little in memory: only the ledgers, and
-one sum per binding. `admission.quota.recount` explains what is compared, and in which order.
+Each round reads everything at one revision, page by page. It keeps only the ledgers and the recomputed sums
+in memory. `admission.quota.recount` explains what is compared, and in which order.
 
-Requests continue to be charged between the recount and a repair. So a repair is only committed if its ledger
-still has the same revision. That check is enough, because any change to a sum also writes the ledger. A
-ledger that has changed is compared again. A very busy ledger may change during every attempt. It then stays
-wrong until there is a quiet moment, and the metric keeps reporting it.
+The server keeps admitting requests during a round, so a recomputed sum can become outdated. A repair is
+therefore only committed if its ledger hasn't been written since the recount. Otherwise, the ledger is
+compared again. A very busy ledger might change during every attempt. It then stays wrong until there is a
+quiet moment, and the metric keeps reporting it.
 """
 
 import asyncio
@@ -66,7 +67,8 @@ def resync(context: ControllerContext, interval_seconds: float) -> Controller:
 
 
 async def recount_and_repair(context: ControllerContext) -> bool:
-    """Recounts all ledgers and repairs the wrong ones. Returns whether all ledgers are correct at the end.
+    """Recounts all ledgers (the stored sums of charges), and repairs the wrong ones. Returns whether all
+    ledgers are correct at the end.
 
     A newer release may have stored charges that this release cannot count. In that case, this function raises
     InconsistentRecord and repairs nothing.

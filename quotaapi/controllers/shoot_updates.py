@@ -1,8 +1,7 @@
-"""Lets controllers update a shoot, for example to give it a new charge or expiration. Quota admission
-computes the change.
+"""Lets controllers update a shoot, for example to give it a new charge or expiration.
 
-These are not ordinary updates, but they still go through validating admission. That step runs before any lock
-is taken.
+Unlike a client, a controller doesn't submit the updated shoot. It describes a change, and quota admission
+computes the result. Validating admission still checks the update first, before any lock is taken.
 """
 
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,8 @@
 """Updates QuotaUsages so that they show the current limits of their quota.
 
-When a quota's limits change, only some of its QuotaUsages fit into the same transaction
-(`admission.quota.write_rules.quota_change`). This controller updates the rest. Until then they show outdated
+A QuotaUsage shows one namespace's usage of a quota, along with a copy of the limits. The transaction that
+changes a quota's limits also updates these copies, but only a limited number of them fit into it (see
+`admission.quota.write_rules.quota_change`). This controller updates the rest. Until then they show outdated
 limits, but admission decisions are not affected.
 """
 

@@ -1,6 +1,7 @@
 """Issues a certificate that works for both the client and the server in mutual TLS.
 
-Its CA keeps the same name and key when it is renewed.
+When the certificate's CA is renewed, the CA keeps its name and key. So the old and the new CA can verify each
+other's certificates.
 """
 
 from collections.abc import Mapping, Sequence

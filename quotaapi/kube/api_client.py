@@ -3,9 +3,9 @@
 Objects are plain dicts, because building the library's model classes takes longer than the requests
 themselves.
 
-Every request has a deadline, and is retried once if the connection breaks before a response arrives. The
-first attempt may still have been carried out. `KubeResponse.repeated` and `KubeError.response_lost` tell the
-caller when this is possible.
+Every request has a deadline, and is retried once if the connection breaks before a response arrives. In that
+case, the server might have carried out the first attempt too. `KubeResponse.repeated` and
+`KubeError.response_lost` warn the caller of this.
 """
 
 import asyncio

@@ -80,8 +80,8 @@ class MonitoredKubeApi:
 def _undecided(cause: str) -> errors.StatusError:
     """Returns the 503 error that the client gets if kube-apiserver's response is unusable. Also logs `cause`.
 
-    The error is deliberately not a ClusterUnavailable. If it were, `ReviewCache` would fall back to an
-    expired decision.
+    The error is deliberately not a ClusterUnavailable. `ReviewCache` treats that class as an outage, and
+    would keep using an expired authentication or authorization decision.
     """
     _log.warning("kube-apiserver did not decide: %s", cause)
     return errors.service_unavailable(UNAVAILABLE, RETRY_SECONDS)

@@ -35,9 +35,8 @@ class ClusterEvent:
     """A Kubernetes Event that is waiting to be created. `involved` is a reference to the object that it is
     about.
 
-    If the event can't be created by the time `until`, it is dropped. If the same thing happens several times
-    in the same hour, normally only one Event is created. To get an Event every time, use a different
-    `occurrence` every time.
+    If the event can't be created by the time `until`, it is dropped. By default, an object gets only one
+    Event per reason and hour. To get more, give each event a different `occurrence` string.
     """
 
     involved: Object

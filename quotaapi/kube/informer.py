@@ -226,9 +226,8 @@ class Informer(Generic[T]):
         """Runs one watch and applies its events. Returns the resourceVersion to resume from, or "" to list
         again.
 
-        If a watch ends early, we list again instead of resuming. The reason is that etcd may have been
-        restored from a backup. Our resourceVersion could then be ahead of etcd's, and a watch that started
-        from it would deliver no events.
+        If a watch ends early, etcd might have been restored from a backup. Our resourceVersion could then be
+        ahead of etcd's, and a resumed watch would deliver no events. So in that case, we list again.
         """
         seconds = self._relist_seconds or WATCH_SECONDS
         earliest_end = time.monotonic() + seconds - PAUSE_SECONDS

@@ -3,7 +3,7 @@
 Concurrent requests that need the same decision share one review (a TokenReview or SubjectAccessReview).
 Errors aren't cached.
 
-While kube-apiserver is unavailable, its last decision stays valid for up to `UNAVAILABLE_TTL_SECONDS`. If
+While kube-apiserver is unavailable, a cached decision stays valid for up to `UNAVAILABLE_TTL_SECONDS`. If
 there is no cached decision, the client gets a 503, so that it retries. A 401 or 403 would make it give up,
 even though its request may be perfectly valid.
 """

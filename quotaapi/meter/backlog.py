@@ -1,12 +1,12 @@
-"""Tracks the backlog: objects that already exist in the cluster, but haven't been charged yet.
+"""Tracks the backlog: objects that already exist in the cluster, but have no claim yet.
 
-Quotas are checked against the sum of the claims. As long as existing objects have no claims, a full quota
-looks empty, and would admit the same amount a second time. A backlog can arise in three situations. In each
-of them, the inventory (the cache of a Meter's objects and claims) looks for objects without a claim:
+Quotas are checked against the sum of the claims. Suppose that a team's pods already use all 8 GPUs of its
+quota, but have no claims. The quota then looks empty, and would admit 8 more GPUs.
 
-* The meter starts working on a Meter. The objects existed before, or were created while the webhook wasn't
-  being called.
-* The meter lists the claims again. The server's etcd may have been restored from a backup.
+The meter looks for objects without a claim in three situations:
+
+* It starts working on a Meter. Objects may have been created before the webhook was being called.
+* It lists the claims again. The server's etcd may have been restored from a backup, and lost some claims.
 * A namespace's labels change. The Meter may select the namespace now.
 
 If an object lacks its claim at any other time, that is ordinary lag and doesn't count as a backlog. An object
@@ -16,16 +16,16 @@ object, and the Meter's status reports both cases.
 While there is a backlog:
 
 * The Meter is not `Ready`.
-* Meters that fail closed refuse new usage of the metrics that the uncharged objects use. This affects the
-  namespaces of those objects, and any namespace that shares a quota with them. The webhook waits briefly
-  before it refuses, because the watch may simply not have delivered a new object's claim yet.
-* The controller charges the backlog with dedicated workers, which take the namespaces in turn. That way, a
-  large backlog delays neither a small one nor the release of quota.
+* Meters that fail closed refuse new usage. In the example, they refuse new GPU pods in the team's
+  namespace, and in any namespace that shares a quota with it. The webhook waits briefly before it
+  refuses, because the missing claim may exist, and only be late in the watch.
+* The controller creates the missing claims with dedicated workers, which take the namespaces in turn.
+  That way, a large backlog delays neither a small one nor the release of quota.
 
-Claims for the backlog are created from the cache, which is safe because creating a claim can't lower a
-charge. The cache may still contain an object that has just ended. That object is charged, and keeps spending,
-until the watch reports its end. If the Meter has expressions, each object is read from the cluster instead,
-because its price may depend on other caches.
+These claims are based on the cached objects. A stale cache is safe here, because creating a claim can't
+release quota. At worst, a pod that has just ended is charged and billed until the watch reports its end. If
+the Meter has expressions, each object is read from the cluster instead, because its price may depend on other
+objects.
 
 Each replica finds the backlog independently, and nothing about it is stored.
 """

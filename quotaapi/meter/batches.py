@@ -1,14 +1,16 @@
 """Sends the meter's API requests for claims in batches.
 
-Passing a request through kube-apiserver costs more than processing it, so batching saves most of the cost. If
-no batch is in flight, a request is sent immediately. Requests that arrive in the meantime form the next
+Requests reach the quota server through kube-apiserver. That hop costs more than the quota server's own work,
+so batching saves most of the cost.
+
+If no batch is in flight, a request is sent immediately. Requests that arrive in the meantime form the next
 batch, so batches grow with the load, and nothing waits for a timer. The server answers each item as soon as
 it is done (see `quotaapi.apiserver.filters.batches`), and each caller gets the same response or error as for
 an individual request.
 
 A slow item therefore doesn't delay the other items in its batch, and delays the next batch by at most
 `MAX_BATCH_DELAY_SECONDS`. The webhook and the controller each have their own `Batcher`, so that admission
-reviews never queue behind a backlog.
+reviews never wait behind the controller's requests.
 
 If a response is lost, every caller that is still waiting gets KubeUnavailable. Its change may or may not have
 been stored. Sending it again is safe, because every write of a claim is a compare-and-swap. A request is not

@@ -18,8 +18,8 @@ class Census(NamedTuple):
     `objects` is the number of metered objects. `unpriced` lists the objects that can't be priced, each with
     the reason.
 
-    A resource, such as a device, is *uncontrolled* if it is in use but has neither a limit nor a price.
-    `uncontrolled` lists these resources, and says how many running objects use each one.
+    `uncontrolled` lists the resources, such as devices, that are in use but have neither a limit nor a price.
+    It also says how many running objects use each one.
     """
 
     objects: int

@@ -56,9 +56,9 @@ class Changes:
     def record_deletion(self, uid: str) -> None:
         """Remembers for a while that the object with this uid was deleted.
 
-        This is needed because the watch of claims may lag. It may deliver a reservation for creating an
-        object when that object has already been created and deleted again. The remembered uid then shows that
-        the create request has completed.
+        This is needed because the watch of claims can lag. For example, the webhook reserves quota for a pod,
+        and the pod is created and then deleted. Only then does the watch deliver the claim with the
+        reservation. The remembered uid shows that the pod was already created, so the reservation can end.
         """
         instant = time.monotonic()
         while self._deleted and next(iter(self._deleted.values())) < instant:

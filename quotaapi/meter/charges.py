@@ -1,9 +1,11 @@
 """Calculates what a claim should contain, given the price of its object.
 
-A price depends only on the object and on the objects that it refers to. The claim adds two things. It records
-the labels of the pod's node, which may change the price. It also remembers the last known amounts, which
-apply if the object can no longer be priced. For example, a Meter's expression may read a ConfigMap, and a
-tenant may delete that ConfigMap.
+An object's price depends only on the object and on the objects that it refers to. The amounts to charge also
+depend on two things that are stored in the existing claim:
+
+* The labels of the pod's node. A Meter can set different prices for different nodes.
+* The last known amounts, which apply if the object can no longer be priced. For example, a Meter's
+  expression reads a ConfigMap, and a tenant deletes that ConfigMap.
 """
 
 from collections.abc import Collection, Container
@@ -80,8 +82,9 @@ class Charges:
     ) -> rule.ClaimState:
         """Returns the state that a claim should have, given the current state of its object.
 
-        `found` is None if the object doesn't exist. `over` contains the ids of the API requests that are
-        known to have ended. See `rule.settle` for details.
+        The state covers both the object and the admitted API requests that could still succeed. `found` is
+        the object, or None if it doesn't exist. `over` contains the ids of the API requests that are known to
+        have ended.
         """
         state = claim.state if claim else rule.NOTHING
         version = found.version if found else None
@@ -98,7 +101,8 @@ class Charges:
     ) -> rule.ClaimState | None:
         """Returns a claim's new state after its object was seen running. `uid` is the uid of that object.
 
-        Returns None if the object has to be read from the cluster first. See `rule.start` for details.
+        This only works if the claim is still as the webhook left it, and is for the same uid and price.
+        Otherwise the result is None, and the caller has to read the object from the cluster.
         """
         cost = self.cost(found, claim, limited)
         started = rule.start(claim.state, uid, cost, self.running(found, claim, limited))

@@ -107,9 +107,8 @@ class ClaimStore:
     ) -> tuple[str, ...]:
         """Updates `claim` with `state` and `attribution`, or creates a claim if `claim` is None.
 
-        Returns the server's warnings. The spec and the status are written in two separate requests, so the
-        claim briefly has an intermediate charge. The intermediate charge is at least `min(old charge, new
-        charge)`.
+        Returns the server's warnings. The spec and the status are written in two separate requests. Between
+        the two, the claim is charged at least `min(old charge, new charge)`.
         """
         before = claim.state if claim else NOTHING
         if (

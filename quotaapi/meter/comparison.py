@@ -89,10 +89,10 @@ class Comparison:
         The caches are only enough if the object has just started or ended. In all other cases, the caller has
         to read the object from the cluster.
 
-        `uid` comes from `Changes.take_event`, so each watch event is used only once. That matters when the
-        cluster's etcd is restored from a backup, which can bring a deleted object back. One replica then
-        raises the claim again, while another may not have noticed the restore. If the second replica could
-        reuse the old event, it would keep lowering the claim.
+        `uid` is the object's uid in the latest watch event, or empty if that event was already used. An event
+        must only be used once, because restoring the cluster's etcd can bring a deleted object back. A
+        replica that hasn't noticed the restore would otherwise reuse the old deletion event, and release the
+        object's quota again and again.
         """
         claim = self._claims.values.get(key)
         found = self._objects.values.get(key)
@@ -110,8 +110,8 @@ class Comparison:
     def unclaimed(self, key: Key) -> PricedObject | None:
         """Returns the cached object if the cache is enough to create its claim. Otherwise returns None.
 
-        The cache can only be enough if the object is in the backlog. Any other object has to be read from the
-        cluster.
+        The cache can only be enough for an object in the backlog, such as a pod that existed before metering
+        began. Any other object has to be read from the cluster.
         """
         has_expressions = bool(self._inventory.meter["spec"].get("charges"))
         if key not in self._inventory.backlog or key in self._claims.values or has_expressions:

@@ -132,8 +132,8 @@ class MeterContext:
     def shares_quota(self, quota: Key, namespace: str) -> bool:
         """Guesses whether a namespace's usage counts against the given shared quota.
 
-        The guess is based on the namespace's labels in this cluster. It can be wrong, because the server uses
-        the labels of its own copy of the namespace.
+        The guess is based on the namespace's labels in this cluster. It can be wrong, because the quota
+        server looks up the labels itself, and might see different ones.
         """
         if (labels := self.labels(namespace)) is None:
             return False

@@ -48,7 +48,9 @@ _SYNCS: Final = metrics.counter(
 
 
 class ClaimController:
-    """Updates claims that don't match their objects, charges the backlog, and ends expired reservations.
+    """Updates claims that don't match their objects, and ends expired reservations.
+
+    It also creates claims for existing objects that have none, which are called the backlog.
 
     If the server refuses to store an object's claim, `refused` maps the object's key to the reason.
     """
@@ -89,7 +91,9 @@ class ClaimController:
             tasks.create_task(self._backlog_loop.run())
 
     async def _charge_backlog(self, namespace: str) -> Again:
-        """Charges a few objects of a namespace's backlog, and then lets the next namespace have its turn."""
+        """Creates claims for a few of a namespace's uncharged objects, and then lets the next namespace have
+        its turn.
+        """
         keys = self._inventory.backlog.some(namespace, _BACKLOG_TURN)
         for outcome in await asyncio.gather(*map(self._charge, keys), return_exceptions=True):
             if isinstance(outcome, BaseException):
@@ -167,8 +171,11 @@ class ClaimController:
         """Brings one claim up to date, and returns `written`, `released` or `unchanged`.
 
         It first reads the claim, then reads the object, and finally writes the claim with compare-and-swap.
-        This order is essential (see `rule`). The object usually doesn't have to be read from the cluster if
-        it has just started or ended, or is in the backlog.
+        In this order, the write fails if the webhook reserves more quota in the meantime, so no reservation
+        is lost.
+
+        The cached object is usually enough if it has just started or ended, or is in the backlog of uncharged
+        objects. Otherwise, the object is read from the cluster.
         """
         inventory = self._inventory
         claim = inventory.claims.values.get(key)
@@ -243,8 +250,8 @@ class ClaimController:
     ) -> rule.ClaimState:
         """Recalculates a claim's new state from live reads rather than from the caches.
 
-        The controller does this before it lowers a claim, so that a stale cache can't release quota. It may
-        only skip this step if the object has ended.
+        The controller does this before it decreases a claim's amounts, so that a stale cache can't release
+        quota. The step is only skipped if the object has ended.
         """
         inventory = self._inventory
         context = self._context

@@ -38,16 +38,18 @@ A larger object is read from the cluster whenever a price depends on it.
 
 @valueclass
 class PricedObject:
-    """Everything that the meter caches about an object: its version, workload, attribution and price.
+    """Everything that the meter caches about an object: its version, its price, and the workload and labels
+    that it is grouped by.
 
-    If the object can't be priced, `problem` says why, and `price` contains only its count and its built-in
-    amounts. `references` lists the other objects that the price depends on, and their resourceVersions. A
-    missing object has an empty resourceVersion. `is_final` is true if no update can change the price any
-    more.
+    If the object can't be priced, `problem` says why. `price` then only counts the object itself and its
+    built-in amounts, such as a pod's resource requests.
+
+    `references` lists the other objects that the price depends on, and their resourceVersions. A missing
+    object has an empty resourceVersion. `is_final` is true if no update can change the price any more.
 
     For a pod that is being deleted, `terminating_on` is the name of its node. `node_is_lost` says whether
-    that node was considered lost (see `nodes`) when the pod was priced. For a ResourceClaim, `reserved_for`
-    contains the uids of the pods that use it.
+    that node was missing, or had stopped reporting, when the pod was priced. For a ResourceClaim,
+    `reserved_for` contains the uids of the pods that use it.
     """
 
     version: Version

@@ -44,8 +44,8 @@ _GRANT: Final = (
 class Inventory:
     """Caches the objects and claims for one generation of a Meter.
 
-    If a claim may need an update, its key is added to `changes`. If an object exists without a claim, it is
-    added to `backlog`, and `enqueue_backlog` is called with its namespace.
+    If a claim may need an update, its key is added to `changes`. `backlog` collects the existing objects that
+    have no claim yet. Whenever one is added, `enqueue_backlog` is called with its namespace.
     """
 
     def __init__(self, meter: RawMeter, context: MeterContext) -> None:
@@ -138,11 +138,11 @@ class Inventory:
             self._touch(key)
 
     def knows_backlog(self, key: Key) -> bool:
-        """Reports whether `backlog` can be trusted for the object's namespace.
+        """Reports whether the inventory has already looked for uncharged objects in the object's namespace.
 
-        The result is false until the inventory has looked for uncharged objects in that namespace. Admission
-        reviews can arrive earlier. kube-apiserver sends them as soon as the namespace's labels match the
-        Meter, but this replica may not have seen those labels yet.
+        Until it has, `backlog` might be missing some of them. For example, a namespace gets a label that the
+        Meter selects. kube-apiserver starts calling the webhook at once, possibly before this replica has
+        seen the label.
         """
         has_tried = self._is_listed or self.objects.missing or self.objects.forbidden
         return has_tried and self.claims.is_watching and self.is_selected(key)

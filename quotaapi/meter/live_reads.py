@@ -18,8 +18,9 @@ from quotaapi.meter.keys import ApiResource
 class Reading(NamedTuple):
     """The result of reading an object. `obj` is None if the object doesn't exist.
 
-    `time` is the Unix time on the API server's clock. It is 0 if the server doesn't report its time. This
-    ensures that a charge with an end time never ends too early.
+    `time` is the Unix time on the API server's clock. It is used to decide whether a charge has ended, for
+    example after a pod's grace period. If the server doesn't report its time, `time` is 0, so that no charge
+    ends too early.
     """
 
     obj: Object | None

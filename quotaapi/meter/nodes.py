@@ -1,17 +1,17 @@
-"""Watches the nodes of a cluster, so that the Meter `pods` knows which nodes are lost and which labels they
-have.
+"""Watches the nodes of a cluster. The price of a pod depends on its node's labels, and on whether the node is
+*lost*.
 
-A pod's containers can keep running after its deletionTimestamp. For example, a user can delete a pod with 30
-days of grace, and then again with one second. The containers keep running, because the kubelet keeps the
-first grace period that it sees. They also keep running while a `postStart` hook hangs. A pod is therefore
-charged until it is gone or has finished.
+A node is lost if it doesn't exist, or if its condition Ready is `Unknown`, which Kubernetes sets when the
+kubelet has stopped reporting. Tenants can't bring about either state through the API. If the meter has no
+permission to read nodes, it treats every node as lost.
 
-The exception is a pod on a *lost* node, which has no kubelet to finish it. Such a pod stops counting after
-its grace period, as it does under a ResourceQuota. A node is lost if it doesn't exist, or if its condition
-Ready is `Unknown`, which Kubernetes sets when the kubelet has stopped reporting. Tenants can't bring about
-either state through the API.
+The meter normally charges a deleted pod until it is gone or has finished, because its containers can outlive
+its deletionTimestamp. For example, a user deletes a pod with a grace period of 30 days, and then again with
+one second. The containers keep running, because the kubelet keeps the first grace period that it sees. They
+also keep running while a `postStart` hook hangs.
 
-If the meter has no permission to read nodes, it treats every node as lost.
+A pod on a lost node is the exception, because it has no kubelet to finish it. The meter stops counting such a
+pod after its grace period, as a ResourceQuota does.
 """
 
 from collections.abc import Callable, Sequence

@@ -54,8 +54,9 @@ def unavailable(why: object) -> StatusError:
 def gate_event(meter: str, request: Object, response: Object) -> ClusterEvent | None:
     """Returns an Event that tells a pod's author why the pod's last scheduling gate couldn't be removed.
 
-    Call this for a refused request. Returns None if the request didn't try to remove that gate. The Event is
-    needed because only the controller that owns the gate sees the refusal.
+    Gates are removed by a controller. If the webhook refuses that update, only the controller sees the error,
+    so the author needs an Event. Call this for any refused request. Returns None if the request didn't try to
+    remove the last gate.
     """
     old = request.get("oldObject")
     if meter != PODS or request.get("dryRun") or not old:

@@ -1,29 +1,28 @@
 """The rule that determines how much a claim is charged, and why it never charges too little.
 
-For each metric, a claim is charged the maximum of two things: the object as it was last seen, and every
-admitted API request that may still succeed. In this module, a *request* is always an API request that
-creates or updates the object.
+For each metric, a claim is charged the maximum of two things: the cost of the object as it was last seen, and
+its cost after any admitted API request that could still succeed. In this module, a *request* is always an API
+request that creates or updates the object.
 
 The object is stored in a different etcd than its claim, so the two can't be written in one transaction. A
 webhook is called before the object is stored, perhaps several times, and is never told whether the request
 succeeded. So the meter never adds or subtracts differences, and never releases quota during admission.
 
-**The webhook only raises claims** (`admit`). It records the request in the claim, even if no amount changes,
-and admits the request only after the server has stored that record. The exception is an update that doesn't
-make the object cost more. Such an update can only succeed against the version that it replaces. The claim
-already covers that version, so the update needs no record.
+**The webhook never decreases a claim's amounts** (`admit`). It records the request in the claim, even if no
+amount changes, and admits the request only after the server has stored that record. An update that doesn't
+make the object cost more needs no record. It can only replace the version that it was compared with, and the
+claim already covers that version.
 
-**Only the controller lowers claims** (`settle`). It reads the claim, *then* reads the object from the
-cluster, and writes the claim with compare-and-swap. If a request was admitted before the controller read the
-claim, the claim records it. If it is admitted later, the compare-and-swap fails. So a replica whose watch is
-lagging can't lower a claim by mistake, and replicas need no leader.
+**Only the controller decreases a claim's amounts** (`settle`). It reads the claim, *then* reads the object
+from the cluster, and writes the claim with compare-and-swap. If a request was admitted before the controller
+read the claim, the claim records it. If it is admitted later, the compare-and-swap fails. So a replica whose
+watch is lagging can't release quota by mistake, and replicas need no leader.
 
-**The end of an object needs no live read** (`end`). A deleted object stays deleted, and a finished pod stays
-finished, no matter how late the watch reports it. However, claims are keyed by object name, so by now the
-claim may belong to the next pod named `web-0`. For that reason, a claim records the uid of every object that
-it may cover. When the controller removes the record of a request, it also stores the uid of the object that it
-found. If the only uid in the claim belongs to the object that has ended, the claim covers nothing else, and
-any later admission makes the compare-and-swap fail.
+**When an object ends, the controller can trust its cache** (`end`). A deleted object stays deleted, and a
+finished pod stays finished, no matter how late the watch reports it. However, claims are keyed by object
+name, so by now the claim may belong to the next pod named `web-0`. For that reason, a claim records the uid
+of every object that it might cover. The controller only trusts its cache if the object that has ended is the
+only one in that list. If another `web-0` is admitted in the meantime, the compare-and-swap fails.
 
 **A request stops being pending** when it has either succeeded or can no longer succeed:
 
@@ -33,23 +32,23 @@ any later admission makes the compare-and-swap fail.
 
 Versions are only compared for equality and never ordered, because they go backwards when etcd is restored.
 
-**A claim only spends budget for what was seen running.** Admitting a request never changes `running`. The
-controller sets it from the same read of the object, with the same compare-and-swap. Only an object's first
-start needs no live read (`start`), and takes a single update of the claim's status. Every update that stops
-the spending also stores the uid, so a lagging watch can't restart it. Claims for the `backlog` are created
-from the cache, and spend according to the cache.
+**A claim only spends budget for what was seen running.** The amounts that spend budget are in the claim's
+`status.running`. The webhook never changes that field. The controller sets it together with the other
+amounts, after reading the object from the cluster. It trusts its cache in two more cases. One is a new claim
+for an object that already existed (see `backlog`). The other is an object's first start (`start`). When the
+spending stops, the controller sets the claim's `uid`, so a late watch event can't pass for a first start.
 
 **Admission reviews can't delay an increase.** Every review changes the claim, even if kube-apiserver refuses
 the request afterwards. Suppose that a tenant keeps trying to create a pod that already exists. Each attempt
 changes the claim, so the controller's compare-and-swap could fail every time, and the pod would never start
-spending. So after a conflict, the controller still stores any amounts that have to rise (`increases`). This
-step only checks the field that it changes, which is `running` or `observed`. That field must still have the
-value that it had before the controller read the object. This never lowers a charge. If the object has ended
-in the meantime, the watch event for this update makes the controller correct the claim.
+spending. So after a conflict, the controller still stores any amounts that have to increase (`increases`). It
+writes them to `status.running` or `status.observed`, and only requires that this one field is unchanged. The
+object might have ended in the meantime. In that case, the write causes a watch event, and the controller then
+corrects the claim.
 
-**Records of finished requests may stay in the claim.** Removing the record of a successful create request would
-double the work for every object without changing any amount. The request is recognized as finished whenever
-that matters.
+**Records of finished requests are allowed to stay in the claim.** Removing the record of a successful create
+request would double the work for every object without changing any amount. The controller can tell from the
+object's uid that the request has finished.
 """
 
 from collections.abc import Collection, Container, Iterable, Mapping
@@ -90,9 +89,9 @@ class AdmittedRequest:
 
     It includes the amounts that the object will cost if the request succeeds.
 
-    `id` is unique to each admission. For an update, `base` is the version that it replaces. For a create
-    request, `base` contains only the new uid. `base` is None if several requests were merged into this record
-    (see `MAX_REQUESTS`).
+    `id` is unique to each admission. For an update, `base` is the object version that the update replaces.
+    For a create request, `base` contains only the new object's uid. A claim records at most `MAX_REQUESTS`
+    requests, and merges any further ones into its last record. That record's `base` is None.
 
     `increased` contains the metrics whose usage this request increases. It only matters during admission, and
     is empty in a request that was read from a claim.
@@ -129,14 +128,14 @@ class NodeRecord:
 class ClaimState:
     """The content of a claim.
 
-    `asked` is the claim's `spec.metrics`, and `observed` is its `status.observed`. Quotas can refuse an
-    increase of `asked`, but not of `observed`. `requests` are the admitted API requests that the claim records.
-    `running` is its `status.running`. `node` is its `status.node`, which the functions in this module don't
-    interpret.
-
-    `uid` is its `spec.objectRef.uid`. Whenever the controller changes the charge or stops the spending, it
-    sets `uid` to the uid of the object that it found. `uid` is empty if there was no object, or if only the
-    webhook has set the charge.
+    * `asked` is the claim's `spec.metrics`. Quotas can refuse to increase these amounts.
+    * `observed` is its `status.observed`. Quotas can't refuse these amounts. For each metric, the claim is
+      charged the larger of `asked` and `observed`.
+    * `requests` are the API requests that the webhook has admitted and recorded in the claim.
+    * `running` is its `status.running`, the amounts that spend budget.
+    * `node` is its `status.node`, the labels of the pod's node. This module doesn't interpret them.
+    * `uid` is its `spec.objectRef.uid`. The controller sets it to the object's uid whenever it changes the
+      charge or stops the spending. It is empty if there was no object, or if only the webhook has set the charge.
     """
 
     asked: Usage
@@ -148,9 +147,10 @@ class ClaimState:
 
     @property
     def uids(self) -> set[str]:
-        """The uids of all objects that the claim may be charging for.
+        """The uids of all objects that the claim might be charging for.
 
-        The set includes an empty string if the claim has merged requests, because their uids are unknown.
+        If the claim had too many API requests, some were merged into one record without a uid. The set then
+        includes an empty string.
         """
         admitted = {request.base.uid if request.base else "" for request in self.requests}
         return admitted | {self.uid} if self.uid else admitted
@@ -226,10 +226,11 @@ def settle(
     """Returns the state that a claim should have, given its object and the requests that are still pending.
 
     `price` is the amount that the object counts against limits, and `running` is the amount that it counts
-    against budgets. See `pending` for `found` and `over`.
+    against budgets. `found` is the object's version, or None if the object doesn't exist. `over` contains the
+    ids of the requests that are known to have ended.
 
-    Returns `state` itself if the claim doesn't need to be updated. `asked` never increases, so no quota can
-    refuse the result.
+    Returns `state` itself if the claim doesn't need to be updated. No quota can refuse the result, because
+    the amounts in the claim's spec (`asked`) never increase.
     """
     requests = pending(state, found, over)
     target = maximum(price, *(request.amounts for request in requests))
@@ -259,10 +260,10 @@ def settle(
 
 
 def increases(before: ClaimState, after: ClaimState) -> ClaimState:
-    """Applies the increases in `after` to the state `before`, and returns the result.
+    """Returns the state `before`, with only those changes from `after` that increase the charge or the
+    spending.
 
-    A change is only applied if it raises the charge or the spending. The result differs from `before` only in
-    fields of the claim's status.
+    The result differs from `before` only in fields of the claim's status.
     """
     raised = {metric: after.charged[metric] for metric in excess(after.charged, before.charged)}
     result = replace(before, observed=before.observed | raised)
@@ -304,13 +305,15 @@ class _Reservation:
 class Reservations:
     """Tracks the reservations in one claim, and decides when their API requests can no longer succeed.
 
-    A reservation starts when this replica first sees the request. It is measured on the replica's monotonic
-    clock, so clocks don't need to agree.
+    A *reservation* is the quota that is set aside for one admitted API request. It starts when this replica
+    first sees the request. It is measured on the replica's monotonic clock, so clocks don't need to agree.
 
-    Time alone never ends a reservation, because an etcd that was stalled can still commit a request that it
-    received earlier. The cluster must also answer two reads of the object. The first is sent after the
-    request's deadline. After the first response, the meter waits for the rest of the reservation's duration,
-    and then sends the second.
+    Time alone never ends a reservation, because a stalled etcd can still commit the request when it recovers.
+    So the meter also checks that the cluster is responding:
+
+    1. It waits until kube-apiserver has given up on the request, and then reads the object.
+    2. After the response, it waits for the rest of the reservation's duration.
+    3. It reads the object again. Once the cluster has answered this read too, the reservation expires.
     """
 
     def __init__(self, seconds: float) -> None:

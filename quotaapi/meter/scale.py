@@ -29,8 +29,8 @@ async def scaled(
 
     Returns None if the object is gone, and raises KubeError if it can't be read.
 
-    The object may have changed since kube-apiserver read it. That is harmless: the request then fails with a
-    conflict, and its next attempt starts from this version or a later one.
+    This function might read a newer version of the object than kube-apiserver did. That is harmless, because
+    the /scale request then fails with a conflict, and a retry starts from the newer version.
     """
     *parents, field = (await _replicas_path(cluster, resource)).lstrip(".").split(".")
     old = (await read(cluster, resource, key_of(scale))).obj

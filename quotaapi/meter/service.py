@@ -116,7 +116,8 @@ class MeterService:
     def is_current(self) -> bool:
         """Whether the property `resources` is up to date.
 
-        It must be known, and it must reflect the current state of the emergency switch.
+        It isn't until the service has synced. When the emergency switch changes, it is outdated until every
+        Meter has been restarted with the new setting.
         """
         is_emergency = self._context.is_emergency
         inventories = self._inventories.values()

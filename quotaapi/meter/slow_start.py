@@ -5,15 +5,17 @@ immediately tries again under a new name. Each attempt would reserve quota until
 Deployment with a single pod could tie up all of its team's GPUs.
 
 Kubernetes controllers start slowly: they create 1, 2, 4, … objects at a time, and only begin a batch when the
-previous one has succeeded. The meter allows exactly that pattern. A create request is *pending* if the meter
-has admitted it, but its object hasn't appeared yet. **An owner may have one pending request. Each of its
-recently stored objects allows one more.** So a workload that starts normally never reaches the limit. If a
+previous one has succeeded.
+
+The meter allows exactly that pattern. A create request is *pending* if the meter has admitted it, but its
+object hasn't appeared yet. **A workload, such as a ReplicaSet, is allowed one pending request, plus one for
+each object that it has recently created.** So a workload that starts normally never reaches the limit. If a
 workload's objects are refused, it reserves quota for only one of them.
 
 A request that reaches the limit isn't refused immediately, because the watch may just be lagging. The webhook
-waits until the owner's oldest pending request has had time to complete, and then reads that object from the
-cluster. If the object exists, the earlier request has succeeded. Otherwise the new request is refused, and
-reserves no quota.
+waits until the workload's oldest pending request has had time to complete, and then reads that object from
+the cluster. If the object exists, the earlier request has succeeded. Otherwise the new request is refused,
+and reserves no quota.
 
 A retry under the same name is exempt, because it shares a claim with the earlier attempt. Each replica only
 counts the requests that it has admitted itself, and tenants can forge owner references. So the limit protects
@@ -70,8 +72,9 @@ class PendingCreate(NamedTuple):
 class _Window:
     """The recent create requests of one workload.
 
-    `pending` maps object names to the time of admission. `stored` maps object names to the time at which they
-    were seen to exist, oldest first.
+    `pending` contains the objects that were admitted, but haven't appeared yet. It maps their names to the
+    time of admission. `stored` contains the objects that have appeared, oldest first. It maps their names to
+    the time at which they were seen.
     """
 
     pending: dict[str, float] = field(default_factory=dict)

@@ -76,9 +76,11 @@ def _of_content(name: str, paths: list[FieldPath]) -> Iterator[str]:
 
 
 def _metadata_in(path: FieldPath) -> list[FieldPath]:
-    """Returns the `metadata` fields in which an update can change the value at `path`.
+    """Returns the `metadata` fields that the webhook must compare if one of the Meter's expressions reads
+    `path`.
 
-    `path` is a field path that one of the Meter's expressions reads.
+    For example, if an expression reads `metadata.labels.team`, the result is that one label. If it reads all
+    of `metadata`, the result includes all labels.
     """
     match path:
         case () | ("metadata",):

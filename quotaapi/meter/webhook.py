@@ -1,8 +1,9 @@
 """The meter's admission webhook. It reserves quota in an object's claim, and admits the request if that
 succeeds.
 
-Before that, it may wait until existing objects have been charged (see `backlog`), or until the workload's
-earlier create requests have completed (see `slow_start`).
+The webhook sometimes has to wait before it can reserve quota. If existing objects have no claims yet, it
+waits for those claims (see `backlog`). If the workload has too many unfinished create requests, it waits for
+those requests (see `slow_start`).
 """
 
 import asyncio
@@ -188,9 +189,10 @@ class Webhook:
             raise refusals.unavailable(claims.fault or "the meter is reloading its claims")
 
     def _meter_with_backlog(self, namespace: str, amounts: Usage) -> str:
-        """Returns the name of a Meter whose backlog may count against the namespace's quotas.
+        """Returns the name of a Meter that has uncharged objects (a backlog) that might count against the
+        namespace's quotas.
 
-        Returns an empty string if there is no such Meter.
+        Only objects that use a metric in `amounts` matter. Returns an empty string if there is no such Meter.
         """
         for name, inventory in self._inventories.items():
             if self._context.shares_any_quota(namespace, inventory.backlog.namespaces(amounts)):

@@ -4,22 +4,21 @@ Once a budget is spent, new pods are refused, but running pods keep spending. Wi
 meter stops them. An eviction destroys work and can't be undone, whereas a late eviction only costs a little
 money. So whenever something is uncertain, the meter waits.
 
-**Rounds.** Every few seconds, each replica reads the budgets of the quotas with `whenSpent: Evict`, and finds
-the running pods that are still spending from an exhausted budget. A `Target` consists of one such pod and
-that budget. The budget is called the `Cause`. A target first gets a notice, which is an Event on the pod. The
-Event starts a grace period. When that period ends, the pod is due for eviction, provided that this replica
-has seen the target in every round.
+**Rounds.** Every few seconds, each replica reads the budgets of the quotas with `whenSpent: Evict`. It finds
+the running pods that are still spending from an exhausted budget. Each such pair of a pod and a budget is a
+`Target`. The replica first gives notice, by creating an Event on the pod. The Event starts a grace period. If
+the replica finds the target in every round until that period ends, the pod is due for eviction.
 
-**Cancelling.** Grants, corrections, higher budgets and `action: Warn` need no special handling. They all make
-the target disappear from the next round, and its notice is then forgotten. If the target comes back, it
-starts from the beginning. The cause includes the budget's period, so a pod gets a new notice even if its
-budget renews and is spent again within one round.
+**Cancelling.** An administrator can cancel an eviction by granting a QuotaRequest, correcting the spending,
+increasing the budget or setting `action: Warn`. The next round then no longer finds the target, and its
+notice is forgotten. If the target comes back, it gets a new notice. Each period of a budget counts as a
+different budget. So a pod also gets a new notice if its budget renews and is spent again between two rounds.
 
 **Nothing is stored or shared.** A notice lives in the memory of the replica that gave it, and is measured on
 that replica's monotonic clock. So it can't be shortened by a stored time, another replica or a wrong wall
-clock. A replica that restarts gives a new notice. Replicas need no leader, because the second one simply
-finds that the pod is stopping or gone. The time of the eviction is copied into the pod's claim for users to
-read (see `shown`), but nothing acts on that copy.
+clock. A replica that restarts gives a new notice. Replicas need no leader: once one has evicted a pod, the
+others find that the pod is stopping or gone. The time of the eviction is copied into the pod's claim for
+users to read (see `shown`), but nothing acts on that copy.
 
 **Outages.** While the budget can't be read, no pod is due. Nobody can grant more budget during an outage
 either, so the outage must not use up the team's grace period. After a gap of more than `MAX_GAP_SECONDS`, the
@@ -55,10 +54,10 @@ _LATE_SECONDS: Final = 60
 
 
 class Cause(NamedTuple):
-    """The exhausted budget that causes an eviction. A quota, a canonical metric and a period identify the
-    budget.
+    """The exhausted budget that causes an eviction. It is identified by its quota, its metric and its period.
 
-    `renews_at` is the end of the period. It is empty if the period is `Once`.
+    The metric is given by its canonical name, never by an alias. `renews_at` is the end of the period. It is
+    empty if the period is `Once`.
     """
 
     quota: Key
@@ -78,9 +77,9 @@ class Target(NamedTuple):
 class Notice:
     """Tracks how far a pod has progressed towards eviction, as this replica sees it.
 
-    `since` is the time at which the pod was notified with an Event. If there is no Event yet, it is the time
-    at which the pod was found. `last_seen` is the time of the latest round that found the pod. Both are
-    seconds on the replica's monotonic clock.
+    `since` starts as the time at which the pod was found. It is reset when the pod is notified with an Event.
+    `last_seen` is the time of the evictor's latest round that found the pod. Both are seconds on the
+    replica's monotonic clock.
 
     `given_at` is the wall-clock time of the Event, for display, or None if there is no Event yet.
     """

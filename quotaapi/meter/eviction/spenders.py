@@ -15,7 +15,7 @@ from quotaapi.meter.live_reads import read
 
 
 class Spender(NamedTuple):
-    """A running pod, and the canonical metrics that it spends."""
+    """A running pod, and the metrics that it spends. Metrics are given by their canonical names, never by aliases."""
 
     pod: Key
     uid: str

@@ -111,7 +111,11 @@ def fingerprint(per_meter: Sequence[Object], installation: Installation, ca_bund
 def webhooks(
     per_meter: Sequence[Object], installation: Installation, ca_bundle: bytes, token: str
 ) -> list[Object]:
-    """Returns the configuration's `webhooks` field, which consists of the Meters' webhooks and the probe."""
+    """Returns the configuration's `webhooks` field.
+
+    It contains the Meters' webhooks and the probe, an extra webhook that tests whether kube-apiserver can
+    reach the meter.
+    """
     review = installation.client_config(f"/review/{token}", ca_bundle)
     probe_path = f"/probe/{fingerprint(per_meter, installation, ca_bundle)}"
     return [
@@ -169,11 +173,13 @@ def _webhook_name(meter_name: str, domain: str) -> str:
 
 
 def _probe(installation: Installation) -> Object:
-    """Returns the probe, a webhook that matches only dry runs on the meter's own Secret.
+    """Returns the probe, a webhook that lets the meter test whether kube-apiserver calls it.
 
-    The probe's URL path contains the configuration's fingerprint, and the meter repeats it in the response.
-    That proves that kube-apiserver has loaded this configuration, can reach the meter, and trusts the meter.
-    The probe fails closed, so that kube-apiserver reports why a call has failed.
+    The probe only matches dry-run updates of the meter's own Secret. Its URL path contains a hash of the
+    webhook configuration, and the meter repeats that hash in its response. So a successful dry run proves
+    that kube-apiserver has loaded this configuration, can reach the meter, and trusts it.
+
+    The probe has `failurePolicy: Fail`, so that kube-apiserver reports why a call has failed.
     """
     own = f"request.dryRun == true && request.name == '{installation.name}'"
     return _webhook(

@@ -54,10 +54,13 @@ class WebhookSecret:
     def renewed(self, host: str, now: datetime) -> "WebhookSecret":
         """Returns a copy of the credentials with a usable signing key, and a valid certificate for `host`.
 
-        The key or the certificate is only replaced if it is missing, unusable or about to expire. The new CA
-        bundle includes the old CAs, because replicas keep serving the old certificate for a few seconds. The
-        new certificate includes the old host names. Otherwise, two replicas with different addresses would
-        keep replacing each other's certificates.
+        The key or the certificate is only replaced if it is missing, unusable or about to expire.
+
+        The new CA bundle includes the old CAs, because replicas keep serving the old certificate for a few
+        seconds.
+
+        The new certificate is also valid for the old host names. Otherwise, two replicas with different
+        addresses would keep replacing each other's certificates.
         """
         key = self.key if len(self.key) >= _KEY_BYTES else secrets.token_bytes(_KEY_BYTES)
         old = self.certificate

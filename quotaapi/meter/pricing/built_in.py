@@ -69,12 +69,13 @@ def pod_usage(
 ) -> Amounts:
     """Returns the resources that a pod uses, both for limits and for budgets.
 
-    A pod counts as running once its kubelet sets `status.startTime`. A pod that is larger than
-    `LARGE_POD_BYTES` counts as running as soon as it has a node. For such a pod, the same amounts count
-    against budgets as against limits.
+    A pod counts as running once its kubelet sets `status.startTime`. But a pod that is larger than
+    `LARGE_POD_BYTES` might leave no room in etcd for that status. Such a pod counts as running, with its full
+    amounts, as soon as it has a node.
 
-    A terminating pod normally counts until it has finished or is gone. If it has no node, or its node is
-    lost, it stops counting at the end of its grace period. `quotaapi.meter.nodes` explains why.
+    A terminating pod normally counts until it has finished or is gone, because its containers might still be
+    running. If it has no node, or its node is lost (missing or no longer reporting), it stops counting at the
+    end of its grace period.
     """
     spec = pod.get("spec") or {}
     status = pod.get("status") or {}
@@ -103,7 +104,7 @@ def _end_of_grace(metadata: Object) -> float | None:
     If the pod's node is lost, the pod stops counting at that time.
 
     The result is deletionTimestamp plus the grace period. deletionTimestamp already includes the grace
-    period, but Kubernetes adds it a second time, and so does the meter.
+    period, so the period is counted twice. The meter does this to match Kubernetes' ResourceQuota.
 
     If the pod isn't stored yet, its deletionTimestamp is ignored. A client can set that field to any value
     when it creates a pod with server-side apply.

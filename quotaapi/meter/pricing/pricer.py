@@ -51,13 +51,14 @@ _NO_KEYS: Final[frozenset[ObjectKey]] = frozenset()
 class Price:
     """The amounts that an object is charged and billed for.
 
-    `usage` counts against limits, and assumes the worst case. It maps canonical metric names to amounts in
-    nanos (billionths of a unit), and contains no zeros. `running` counts against budgets. It is empty unless
-    the object is running, and omits any amounts that were capped at `LARGEST`.
+    `usage` counts against limits, and assumes the worst case. It maps metric names (never aliases) to amounts
+    in nanos (billionths of a unit), and contains no zeros. `running` counts against budgets, and is empty
+    unless the object is running. An absurdly large amount is capped at `LARGEST` in `usage`, and left out of
+    `running`.
 
-    The object's author can choose the names of some metrics, such as extended resources. `dynamic` contains
-    those metrics. `read` contains the keys of the other objects that the price depends on, including missing
-    ones. `changes_at` is the Unix time at which the price expires, if there is one.
+    `dynamic` contains the metrics whose names the object's author can choose, such as extended resources.
+    `read` contains the keys of the other objects that the price depends on, including missing ones.
+    `changes_at` is the Unix time at which the price expires, if there is one.
 
     `node` is the name of a running pod's node. It is only set if the Meter's prices depend on node labels.
     `own_cost` is the portion of the metric `cost` that comes from the Meter's expressions.
@@ -198,11 +199,11 @@ class Pricer:
         return tuple(text_at(user, "uid") for user in list_at(obj, "status", "reservedFor"))
 
     def needs_limit(self, metric: str) -> bool:
-        """Reports whether a device can only be restricted by a limit on this metric.
+        """Reports whether this metric counts a device that only a limit on the metric itself can restrict.
 
-        That is true for extended resources and device classes, with two exceptions. If a metric has a price,
-        it can be restricted through `cost`. If a GPU slice counts towards the GPUs, it can be restricted
-        through the GPU metric.
+        That is true for extended resources and device classes, with two exceptions. A device with a price can
+        also be restricted through `cost`. A GPU slice that counts as a fraction of a GPU can also be
+        restricted through the GPU metric.
         """
         is_extended = metric.startswith("requests.") and "/" in metric
         if not (is_extended or metric.endswith(DEVICES_OF_CLASS)):
