@@ -18,6 +18,7 @@ from apis.meta.encoding.codec import decode_json
 from quotaapi.cli.kubectl_quota import main
 from tests.builders import a_binding, a_priced_profile, a_quota, a_shoot
 from tests.documented import example
+from tests.facts import mentions
 from tests.harness.api import path_of
 from tests.harness.etcd import running_etcd
 from tests.harness.server import ROOT, ServerProcess
@@ -118,7 +119,8 @@ def test_a_report_counts_a_namespace_once_under_two_quotas(server, clock, capsys
     assert "Warning" not in warned
     assert [(row["name"], row["roundedCost"]) for row in own["rows"]] == [("red", "12.00")]
     assert one_quota.splitlines()[-1].split()[:3] == ["(total)", "18.00", "144.00"]
-    assert re.fullmatch("2026-11 has not ended.* 2026-11-03 00:00 UTC.\n", noted)
+    [note] = noted.splitlines()
+    assert mentions(note, "2026-11", "2026-11-03 00:00 UTC")
 
 
 def test_a_future_month_is_not_reported_as_a_month_without_spending(server, capsys) -> None:
@@ -128,4 +130,4 @@ def test_a_future_month_is_not_reported_as_a_month_without_spending(server, caps
 
     printed = capsys.readouterr()
     assert (code, printed.out) == (1, "")
-    assert "2099-01 has not begun" in printed.err
+    assert mentions(printed.err, "2099-01", "not begun")

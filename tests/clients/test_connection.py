@@ -1,6 +1,8 @@
 """The commands reach the server that kubectl reaches, as the same user, or say in one line why not."""
 
 import asyncio
+import errno
+import os
 import ssl
 import subprocess
 import sys
@@ -16,6 +18,7 @@ from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.cli import kubectl_quota
 from quotaapi.cli.register import command as register
+from tests.facts import mentions
 from tests.frontproxy.pki import Authority
 from tests.ui.installation import fetch, running_ui
 
@@ -220,30 +223,32 @@ async def test_the_password_of_a_proxy_that_refuses_is_not_printed(api, capsys) 
     config = api.kubeconfig({}, {"proxy-url": api.proxy.replace("secret", "wrong")})
 
     assert await asyncio.to_thread(kubectl_quota.main, [config]) == 1
-    assert capsys.readouterr().err.endswith(
-        f"{api.port} cannot answer right now: the proxy responded with 407 Who\n"
-    )
+    [line] = capsys.readouterr().err.splitlines()
+    assert mentions(line, f"https://127.0.0.1:{api.port}", "proxy", "407 Who")
+    assert "wrong" not in line
 
 
 @pytest.mark.parametrize("run", [kubectl_quota.main, registration])
 @pytest.mark.parametrize(
-    ("user", "flags", "why"),
+    ("user", "flags", "facts"),
     [
-        (exec_user(command="false"), "", "the exec plugin false failed with exit code 1"),
-        (exec_user(command="true"), "", "printed no ExecCredential"),
-        (exec_user(command="./missing"), "", "cannot run the exec plugin"),
-        ({"tokenFile": "missing"}, "", "missing: No such file"),
-        ({"token": "two\nlines"}, "", "the token contains a line break"),
-        ({"auth-provider": {"name": "azure"}}, "", '"azure" is not supported'),
-        ({}, "--as-group x", "also needs a user: use --as"),
-        ({"as": "two\nlines"}, "", "a name to impersonate contains a line break"),
-        ({}, "--user c", 'there is no user "c"'),
-        ({}, "--cluster c", 'there is no cluster "c"'),
-        ({}, "--server host:443", "must begin with https://"),
-        ({}, "--cache-dir x", "--cache-dir is not supported: nothing is cached"),
+        (exec_user(command="false"), "", ["plugin false", "code 1"]),
+        (exec_user(command="true"), "", ["plugin true", "ExecCredential"]),
+        (exec_user(command="./missing"), "", ["exec plugin", os.strerror(errno.ENOENT)]),
+        ({"tokenFile": "missing"}, "", [f"missing: {os.strerror(errno.ENOENT)}"]),
+        ({"token": "two\nlines"}, "", ["token", "line break"]),
+        ({"auth-provider": {"name": "azure"}}, "", ["auth-provider", "azure"]),
+        ({}, "--as-group x", ["groups", "--as"]),
+        ({"as": "two\nlines"}, "", ["impersonate", "line break"]),
+        ({}, "--user c", ['user "c"']),
+        ({}, "--cluster c", ['cluster "c"']),
+        ({}, "--server host:443", ["host:443", "https://"]),
+        ({}, "--cache-dir x", ["--cache-dir", "cached"]),
     ],
 )
-async def test_what_cannot_be_done_is_said_in_one_line(api, capsys, run, user, flags, why) -> None:
+async def test_what_cannot_be_done_is_said_in_one_line(
+    api, capsys, run, user, flags, facts
+) -> None:
     def exit_code() -> object:
         try:
             return run([api.kubeconfig(user), *flags.split()])
@@ -252,5 +257,5 @@ async def test_what_cannot_be_done_is_said_in_one_line(api, capsys, run, user, f
 
     assert await asyncio.to_thread(exit_code) in (1, 2)
     (line,) = capsys.readouterr().err.splitlines()
-    assert why in line
+    assert all(fact in line for fact in facts), line
     assert api.callers == []

@@ -20,6 +20,7 @@ from quotaapi.console.plugin.session import Session
 from quotaapi.kube.kube_api import KubeResponse
 from tests.builders import a_binding, a_request
 from tests.documented import example
+from tests.facts import mentions
 from tests.harness.server import ROOT, ServerProcess
 
 Run = Callable[..., subprocess.CompletedProcess[str]]
@@ -91,9 +92,8 @@ def test_a_binding_that_waits_for_its_quota_is_pointed_out(
     finally:
         examples.request("DELETE", f"{bindings}/early")
 
-    assert told.splitlines() == [
-        "Warning: the binding garden-early/early refuses new usage until the quota garden-trial/later exists."
-    ]
+    [warning] = told.splitlines()
+    assert mentions(warning, "Warning", "garden-early/early", "garden-trial/later")
 
 
 def on_a_terminal(quota: Run, *arguments: str, width: int) -> str:
@@ -168,18 +168,20 @@ def test_a_request_from_asking_to_taking_back(quota: Run) -> None:
     assert asked.returncode == 0, asked.stderr
 
     granted = quota(*here, "approve", "more", "--metric=cpu=4", stdin="y\n")
-    assert granted.stdout == "The request garden-blue/more is granted: cpu: 4, +3d.\n"
+    assert mentions(granted.stdout, "garden-blue/more", "granted", "cpu: 4, +3d")
     less = quota(
         *here, "approve", "more", "--metric=cpu=4", "--days=0", "--message=half of it", "-y"
     )
-    assert less.stdout == "The request garden-blue/more is granted: cpu: 4.\n"
-    assert "The request garden-blue/more adds cpu: 4, with no end date." in quota(*here).stdout
+    assert mentions(less.stdout, "garden-blue/more", "granted", "cpu: 4")
+    assert not mentions(less.stdout, "+3d")
+    [grant] = (line for line in quota(*here).stdout.splitlines() if "garden-blue/more" in line)
+    assert mentions(grant, "cpu: 4", "no end")
     listed = [cells(line) for line in quota(*here, "requests").stdout.splitlines()]
     (row,) = (row for row in listed if row[0] == "garden-blue/more")
     assert row[1:5] == ["garden-trial/trial-project", "cpu: 8, +3d", "Granted", "cpu: 4"]
     assert row[6:] == ["admin", "a demo[U+001B]", "half of it"]
 
-    assert quota(*here, "deny", "more").stdout == "The request garden-blue/more is denied.\n"
+    assert mentions(quota(*here, "deny", "more").stdout, "garden-blue/more", "denied")
     assert "garden-blue/more" not in quota(*here).stdout
 
 
@@ -190,9 +192,12 @@ def test_whether_a_cluster_fits_and_what_would(quota: Run) -> None:
     smaller = quota("why", "-f", "-", stdin=example.replace("autoScalerMax: 2", "autoScalerMax: 1"))
 
     assert (too_large.returncode, smaller.returncode) == (3, 0)
-    assert "cpu: it needs 16, and garden-trial/trial-project has 12 of 20 left." in too_large.stdout
-    assert "The worker group pool fits with up to 1 machine." in too_large.stdout
-    assert smaller.stdout.startswith("It fits, and would expire on ")
+    lines = too_large.stdout.splitlines()
+    assert any(
+        mentions(line, "cpu", 16, "garden-trial/trial-project", "12 of 20") for line in lines
+    )
+    assert any(mentions(line, "pool", "1 machine") for line in lines)
+    assert re.search(r"expire.* \d{4}-\d\d-\d\d", smaller.stdout)
 
 
 async def test_warnings_of_the_api_go_to_standard_error(capsys) -> None:
@@ -212,8 +217,9 @@ def test_exit_codes_and_errors(quota: Run) -> None:
 
     codes = [result.returncode for result in (missing, wrong, everywhere, away)]
     assert codes == [1, 2, 2, 1]
-    assert missing.stderr.startswith("Error: There is no request garden-blue/none.")
-    assert "the following arguments are required: [NAMESPACE/]NAME" in wrong.stderr
+    assert missing.stderr.startswith("Error: ")
+    assert mentions(missing.stderr, "no request", "garden-blue/none")
+    assert mentions(wrong.stderr.splitlines()[-1], "required", "[NAMESPACE/]NAME")
     assert "none" in away.stderr
 
 
@@ -303,7 +309,7 @@ def test_a_request_that_is_replaced_while_the_administrator_reads_is_not_granted
     monkeypatch.setattr(sys, "stdin", Mock(readline=replace_and_agree))
 
     assert (main(small), phase(examples)) == (1, "Pending")
-    assert "changed or replaced" in capsys.readouterr().err
+    assert mentions(capsys.readouterr().err.splitlines()[-1], "small", "replaced")
 
 
 @pytest.mark.parametrize("manifest", ["metadata: text", "metadata: {namespace: 7}"])

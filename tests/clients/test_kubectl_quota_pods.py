@@ -17,6 +17,7 @@ from quotaapi.cli.kubectl_quota import main
 from quotaapi.cli.kubectl_quota_flags import parse
 from quotaapi.cli.kubectl_quota_help import COMMANDS
 from tests.builders import a_claim, a_meter, a_pod, a_quota
+from tests.facts import mentions
 from tests.harness.api import have
 from tests.harness.server import ServerProcess
 
@@ -73,11 +74,15 @@ def test_top_ranks_and_has_each_namespace_once(quota: Run) -> None:
     )
     here = quota("top -n shop --no-headers")
     assert here.startswith("worker 2.00 2 1\nweb 1.00 1 1\n")
-    assert re.search("Warning: .*platform/team.* is not enforced: ", here)
+    assert any(
+        mentions(line, "Warning", "platform/team", "not enforced") for line in here.splitlines()
+    )
 
 
 def test_a_user_learns_of_the_quotas_that_leave_more(quota: Run) -> None:
-    assert "looser limits of platform/company" in quota("-n shop")
+    assert any(
+        mentions(line, "-o wide", "platform/company") for line in quota("-n shop").splitlines()
+    )
     assert "platform/company requests.cpu 8 100 " in quota("-n shop -o wide")
 
 
@@ -96,9 +101,8 @@ def test_a_selector_chooses_quotas(quota: Run) -> None:
     shown = quota("-A -l tier=team")
 
     assert ("platform/team" in shown, "platform/company" in shown) == (True, False)
-    assert quota("top -A -l tier=none").startswith(
-        "Nothing is in use under a quota with the labels"
-    )
+    [nothing] = quota("top -A -l tier=none").splitlines()
+    assert mentions(nothing, "Nothing", "labels")
 
 
 def test_version_has_client_and_server(quota: Run) -> None:
@@ -110,7 +114,7 @@ def test_the_request_timeout_ends_the_wait_for_a_silent_server(quota: Run) -> No
         address = f"http://127.0.0.1:{silent.getsockname()[1]}"
         said = quota(f"--server={address} --request-timeout=50ms")
 
-    assert "no response within 0.05 s" in said
+    assert mentions(said, address, "0.05 s")
 
 
 def test_a_refusal_by_a_limit_on_cost_and_the_table_name_the_currency(
@@ -121,7 +125,7 @@ def test_a_refusal_by_a_limit_on_cost_and_the_table_name_the_currency(
     ).json()
     table = server.request("GET", "namespaces/shop/appliedquotas", headers={"Accept": TABLE})
 
-    assert "limited: cost=10.00; cost is in EUR per hour" in refusal["message"]
+    assert mentions(refusal["message"], "limited: cost=10.00", "EUR")
     assert ",currency=EUR" in refusal["details"]["causes"][0]["message"]
     assert "cost: 8.00/10.00 EUR/h" in table.text
     for plural in ("quotas", "quotausages", "quotaclaims"):

@@ -8,6 +8,7 @@ from apis.meta.encoding.codec import encode
 from apis.meta.values import Object
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
 from tests.clients.kubectl import Kubectl, script
+from tests.facts import mentions
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl, pytest.mark.slow]
 
@@ -98,7 +99,7 @@ def test_a_misspelt_field_that_quotas_would_count_is_refused_or_gives_a_warning(
 
     slip = 'unknown field "spec.aws.constraints.machineTypes[0].gpus"'
     assert slip in refused
-    assert 'did you mean "gpu"?' in refused
+    assert mentions(refused, '"gpu"')
     assert told.returncode == 0
     assert f"Warning: {slip}" in told.stderr
 
@@ -110,7 +111,7 @@ def test_a_quota_without_effect_gives_a_warning(kubectl, namespace) -> None:
     told = kubectl("create", "-f", "-", objects=[empty])
 
     assert told.returncode == 0
-    assert "Warning: spec.metrics: is empty, so usage is not limited" in told.stderr
+    assert mentions(told.stderr, "Warning: spec.metrics", "empty")
 
 
 def test_a_generated_name_is_printed(kubectl, team) -> None:
@@ -416,5 +417,5 @@ def test_objects_that_only_the_server_writes_are_read_only(kubectl, namespace) -
 def test_apply_refuses_a_null_amount_in_a_new_and_in_a_stored_quota(kubectl, team) -> None:
     for _ in range(2):
         refusal = kubectl.error("apply", "-f", "-", objects=[with_cpu(team, None)])
-        assert "null is not a valid amount" in refusal
+        assert mentions(refusal, "spec.metrics[cpu]", "null")
         kubectl.output("apply", "-f", "-", objects=[team])

@@ -9,7 +9,7 @@ from aiohttp import test_utils, web
 
 from apis.meta.encoding import codec
 from quotaapi.cli.kubectl_quota import main
-from quotaapi.console.calls import call, path_of
+from quotaapi.console.calls import WriteUnconfirmed, call, path_of
 from quotaapi.console.web.rendering import render
 from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.console.web.visitors import Visitor
@@ -17,7 +17,7 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError
 
 PATH = path_of("quotarequests", "dev", "more")
-STORED = "may have been stored"
+CHECK = "kubectl get quotarequests.garden.sapcloud.io more -n dev"
 
 
 class ScriptedApi:
@@ -61,10 +61,11 @@ async def client(api, tmp_path) -> AsyncIterator[KubeClient]:
     await client.close()
 
 
-async def failure(client, method, path=PATH, **options) -> str:
+async def may_be_stored(client, method, path=PATH, **options) -> bool:
+    """Makes a call that must fail, and returns whether its outcome is unknown."""
     with pytest.raises(KubeError) as raised:
         await call(client, method, path, **options)
-    return str(raised.value)
+    return isinstance(raised.value, WriteUnconfirmed)
 
 
 @pytest.mark.parametrize("method", ["POST", "PUT", "PATCH", "DELETE"])
@@ -81,12 +82,12 @@ async def failure(client, method, path=PATH, **options) -> str:
 )
 async def test_a_write_without_its_response_may_be_stored(api, client, method, script) -> None:
     api.script = script.split(",")
-    assert STORED in await failure(client, method)
+    assert await may_be_stored(client, method)
 
 
 async def test_a_write_that_times_out_may_be_stored(api, client) -> None:
     api.script = ["hang"]
-    assert STORED in await failure(client, "PUT", timeout_seconds=0.05)
+    assert await may_be_stored(client, "PUT", timeout_seconds=0.05)
 
 
 async def test_a_second_attempt_may_succeed(api, client) -> None:
@@ -97,28 +98,28 @@ async def test_a_second_attempt_may_succeed(api, client) -> None:
 @pytest.mark.parametrize("status", ["409", "429", "503", "507"])
 async def test_a_refused_write_is_not_stored(api, client, status) -> None:
     api.script = [status]
-    assert STORED not in await failure(client, "PUT")
+    assert not await may_be_stored(client, "PUT")
 
 
 async def test_a_write_without_a_connection_is_not_stored(api, tmp_path) -> None:
     await api.server.close()
     client = await KubeClient.connect(tmp_path / "config", time.monotonic)
-    assert STORED not in await failure(client, "PUT")
+    assert not await may_be_stored(client, "PUT")
     await client.close()
 
 
 async def test_reads_reviews_and_dry_runs_store_nothing(api, client) -> None:
     api.script = ["504"] * 3
-    assert STORED not in await failure(client, "GET")
-    assert STORED not in await failure(client, "POST", path_of("quotareviews", "dev"))
-    assert STORED not in await failure(client, "PATCH", query={"dryRun": "All"})
+    assert not await may_be_stored(client, "GET")
+    assert not await may_be_stored(client, "POST", path_of("quotareviews", "dev"))
+    assert not await may_be_stored(client, "PATCH", query={"dryRun": "All"})
 
 
 async def test_the_plugin_says_how_to_check(api, tmp_path, capsys) -> None:
     api.script = ["504"]
     arguments = ["deny", "more", "-n", "dev", f"--kubeconfig={tmp_path}/config"]
     assert await asyncio.to_thread(main, arguments) == 1
-    assert "kubectl get quotarequests.garden.sapcloud.io more -n dev" in capsys.readouterr().err
+    assert CHECK in capsys.readouterr().err
 
 
 async def test_the_web_ui_says_so_even_if_the_next_read_fails(api, client) -> None:
@@ -130,5 +131,5 @@ async def test_the_web_ui_says_so_even_if_the_next_read_fails(api, client) -> No
     api.script = ["504", "503"]
     visit = Visit(test_utils.make_mocked_request("POST", "/"), Visitor("token", client))
     page = await render(view, visit, live=False)
-    assert STORED in page
-    assert "Check whether" in page
+    assert visit.status == 504
+    assert CHECK in page

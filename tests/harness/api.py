@@ -9,6 +9,7 @@ from typing import Any
 import aiohttp
 import requests
 
+from apis.garden.v1beta1.refusal_causes import Shortage, shortages_of
 from apis.meta.encoding.codec import decode_json
 from tests.harness.server import GROUP_PATH
 from tests.waiting import until, wait_until
@@ -44,6 +45,19 @@ class Answer:
         """The error message if the body is a Status, and otherwise an empty string."""
         text: str = self.body.get("message", "")
         return text
+
+    @property
+    def causes(self) -> list[tuple[str, str]]:
+        """The field and the reason of each cause in a Status, such as `("spec.scope", "FieldValueRequired")`."""
+        return [(cause.get("field", ""), cause["reason"]) for cause in self._raw_causes()]
+
+    @property
+    def shortages(self) -> list[Shortage]:
+        """The limits and budgets that refused the request, with their amounts."""
+        return shortages_of(self._raw_causes())
+
+    def _raw_causes(self) -> list[Object]:
+        return list(self.body.get("details", {}).get("causes", ()))
 
     def __repr__(self) -> str:
         return f"<{self.status} {self.body.get('kind')} {self.message[:300]}>"

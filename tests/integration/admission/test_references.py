@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.facts import mentions
 from tests.harness.api import Answer, Api, Object
 from tests.harness.server import GROUP_PATH, ServerProcess
 
@@ -79,13 +80,10 @@ async def test_who_binds_quotas_without_a_machine_type_in_common_is_warned(
             assert answer.status in (200, 201), await answer.text()
             return list(answer.headers.getall("Warning", []))
 
-    told = [
-        '299 - "quotas: spec.machineTypes of garden-trial/large and garden-trial/small contradict each '
-        'other: no machine type is in all of them, so every Shoot that uses this binding will be refused"'
-    ]
-    assert await warned("POST", "large", "small", path="", dry_run=True) == told
+    [warning] = await warned("POST", "large", "small", path="", dry_run=True)
+    assert mentions(warning, "spec.machineTypes", "garden-trial/large", "garden-trial/small")
     assert await warned("POST", "large", "some", path="") == []
-    assert await warned("PATCH", "large", "small") == told
+    assert await warned("PATCH", "large", "small") == [warning]
     assert await warned("PATCH", "large", "small") == []
     assert await warned("PATCH", "large", "all") == []
     assert await warned("PATCH", "small") == []
@@ -99,7 +97,7 @@ async def test_who_omits_the_quota_of_an_accounts_other_bindings_is_warned(api: 
     naming = await api.create(a_binding(name="new", quotas=["quota"]))
     dropping = await api.patch("CrossSecretBinding", "garden-dev", "new", {"quotas": []})
 
-    assert "refer to the quota garden-trial/quota of scope secret" in omitting.warnings[0]
+    assert mentions(omitting.warnings[0], "garden-trial/quota", "scope secret")
     assert dropping.warnings == omitting.warnings
     assert elsewhere.warnings == naming.warnings == ()
 

@@ -8,8 +8,10 @@ import pytest
 import pytest_asyncio
 
 from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.refusal_causes import BUDGET_SPENT
 from apis.meta.types.times import format_rfc3339, next_month
 from tests.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot, an_object
+from tests.facts import mentions
 from tests.harness.api import Answer, Api, Object
 from tests.harness.etcd import assert_exact
 from tests.harness.server import ServerProcess
@@ -125,15 +127,13 @@ async def test_an_increase_is_warned_of_and_a_review_tells_of_a_spent_budget(
 
     assert (await api.create(a_shoot("empty", 0))).warnings == ()
     [warning] = (await api.create(a_shoot("second", 1))).warnings
-    assert (
-        f"cpu budget 80 of 100 hours (80%, runs out at {format_rfc3339(start + 45 * HOUR)})"
-        in warning
-    )
+    assert mentions(warning, "cpu budget", "80 of 100", "80%", format_rfc3339(start + 45 * HOUR))
 
     clock.set(start + 46 * HOUR)
     refused = await review(api, 5)
     assert not refused["allowed"]
-    assert "the budget of cpu is spent" in refused["reason"]
+    [cause] = refused["causes"]
+    assert (cause["field"], cause["reason"]) == ("garden-trial/quota[cpu]", BUDGET_SPENT)
     assert refused["workers"] == [{"name": "worker", "largestAutoScalerMax": 1}]
     assert refused["quotas"][0]["budget"]["metrics"]["cpu"]["overdrawn"] == "4"
 
@@ -142,7 +142,8 @@ async def test_a_grant_raises_the_budget_of_every_month_until_it_ends(
     api: Api, clock: SetClock
 ) -> None:
     await prepare(api, cpu="10")
-    assert "has no budget for gpu" in (await api.create(a_request(budget={"gpu": 1}))).message
+    unbudgeted = await api.create(a_request(budget={"gpu": 1}))
+    assert unbudgeted.causes == [("spec.budget.metrics[gpu]", "FieldValueForbidden")]
     await api.have(a_request(budget={"cpus": 100}))
     clock.set(clock.now + 6 * HOUR)
     renewal = format_rfc3339(next_month(clock.now))
@@ -154,7 +155,7 @@ async def test_a_grant_raises_the_budget_of_every_month_until_it_ends(
     await api.have(a_shoot("second", 1))
 
     [warning] = (await decide(api, decision="Grant")).warnings
-    assert f"for this month only, grant it until {renewal}" in warning
+    assert mentions(warning, "month", renewal)
     clock.set(next_month(clock.now) + 5 * HOUR)
 
     async def stored() -> Object:

@@ -7,9 +7,12 @@ from functools import partial
 import pytest
 import pytest_asyncio
 
+from apis.garden.v1beta1.refusal_causes import BUDGET_SPENT, ExhaustedBudget
 from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
+from tests.facts import mentions
 from tests.harness.admission_folder import AdmissionFolder
 from tests.harness.api import Answer, Api, Object
 from tests.harness.server import ServerProcess
@@ -60,7 +63,7 @@ def with_budget(quota: Object, period: str = "Once") -> Object:
 
 
 def is_spent(answer: Answer) -> bool:
-    return answer.status == 403 and "the budget of cpu is spent" in answer.message
+    return answer.status == 403 and ("garden-trial/quota[cpu]", BUDGET_SPENT) in answer.causes
 
 
 @pytest.mark.parametrize("scope", ["project", "secret"])
@@ -79,7 +82,9 @@ async def test_deleting_and_recreating_gives_no_new_budget(
     await api.have(binding)
 
     refused = await api.create(a_shoot("other"))
-    assert "(12 of 10 hours), and it never renews" in refused.message
+    [budget] = refused.shortages
+    assert isinstance(budget, ExhaustedBudget)
+    assert (budget.spent, budget.budget, budget.renews_at) == (12 * NANOS, 10 * NANOS, None)
     assert is_spent(await api.create(a_claim(metrics={"cpu": "1m"})))
     await api.have(a_claim(metrics={"memory": "1Gi"}))
 
@@ -119,7 +124,8 @@ async def test_a_monthly_budget_admits_again_in_the_first_second_of_the_month(
     refused = await api.create(a_shoot("second"))
     clock.set(february)
 
-    assert f"it renews at {format_rfc3339(february)}" in refused.message
+    assert is_spent(refused)
+    assert mentions(refused.message, format_rfc3339(february))
     await api.have(a_shoot("second"))
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot
+from tests.facts import mentions
 from tests.harness.api import Answer, Api, Object
 from tests.harness.etcd import count_writes
 from tests.harness.server import ServerProcess
@@ -112,8 +113,10 @@ async def test_a_terminating_binding_takes_only_empty_claims_and_stays_for_them(
     await api.have(a_claim("first"))
     deleted = await api.delete("CrossSecretBinding", "garden-dev", "binding")
 
-    assert "used by 1 quotaclaim: garden-dev/first" in deleted.warnings[0]
-    assert "is being deleted" in (await api.create(a_claim())).message
+    assert mentions(deleted.warnings[0], "1 quotaclaim", "garden-dev/first")
+    refused = await api.create(a_claim())
+    assert (refused.status, refused.shortages) == (403, [])
+    assert mentions(refused.message, "binding", "deleted")
     await api.have(a_claim(metrics={}))
     assert (await ask(api, {LICENSES: "1"})).status == 403
     assert (await observe(api, {LICENSES: "2"})).status == 200

@@ -10,6 +10,7 @@ import pytest
 
 from apis.meta.types.quantity import nanos_of
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.facts import mentions
 from tests.harness.api import Api
 from tests.harness.server import ROOT, ServerProcess
 
@@ -78,5 +79,6 @@ def test_a_restore_never_replaces_data_and_refuses_what_is_no_backup(tmp_path: P
     existing = quotaapi("restore", str(wrong), "--data-dir", str(tmp_path / "old"))
 
     assert (damaged.returncode, existing.returncode) == (1, 1)
-    assert "cannot be restored" in damaged.stderr
-    assert "only be restored into a new directory" in existing.stderr
+    assert mentions(damaged.stderr, wrong)
+    assert not mentions(damaged.stderr, "new directory")
+    assert mentions(existing.stderr, "new directory")

@@ -11,6 +11,7 @@ import requests
 from apis.meta.encoding.codec import decode_json
 from quotaapi.__main__ import main
 from tests.builders import a_profile
+from tests.facts import mentions
 from tests.harness.server import ROOT, ServerProcess
 from tests.waiting import until
 
@@ -26,16 +27,16 @@ async def test_only_a_server_that_starts_on_an_empty_store_says_so(own_etcd_url,
             server.request("POST", "cloudprofiles", a_profile())
         logs.append(server.log())
 
-    assert f"the store is empty: there are no objects under /registry in {own_etcd_url}" in logs[0]
-    assert "the store is empty" not in logs[1]
+    assert any(mentions(line, "empty", "/registry", own_etcd_url) for line in logs[0].splitlines())
+    assert not mentions(logs[1], "empty")
 
 
 async def test_the_first_start_in_a_new_data_directory_does_not_warn(tmp_path) -> None:
     with ServerProcess(tmp_path / "new") as server:
         await until(lambda: "\nquotaapi_leader 1" in server.request("GET", "/metrics").text)
 
-    assert "created a new store in" in server.log()
-    assert "the store is empty" not in server.log()
+    assert mentions(server.log(), "new store")
+    assert not mentions(server.log(), "empty")
 
 
 def test_every_line_of_a_json_log_is_json(tmp_path) -> None:
@@ -71,7 +72,7 @@ def test_a_password_in_the_url_of_etcd_is_refused_and_not_printed(command, capsy
         main([*command, "--etcd-servers", "https://a:2379,https://root:hunter,2@b:2379"])
 
     printed = "".join(capsys.readouterr())
-    assert "must not contain a user or password" in printed
+    assert mentions(printed.splitlines()[-1], "--etcd-servers", "password")
     assert "hunter" not in printed
 
 

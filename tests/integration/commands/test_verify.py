@@ -13,6 +13,7 @@ import requests
 
 from apis.garden.storage_keys import SELECTORS, corrected_key
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.facts import mentions
 from tests.harness.api import Api, path_of
 from tests.harness.backend import open_backend
 from tests.harness.etcd import (
@@ -135,16 +136,16 @@ def test_a_history_that_was_compacted_is_read_from_where_it_begins(filled: str) 
 
     assert (statistics["firstRevision"], statistics["lastRevision"]) == (newest - 2, newest)
     code, text = verify(filled, "--from-revision", "1")
-    assert (code, f"the oldest available revision is {newest - 2}" in text) == (2, True), text
+    assert (code, mentions(text, "oldest", newest - 2)) == (2, True), text
     code, text = verify(filled, "--to-revision", str(newest + 1))
-    assert (code, f"the newest is {newest}" in text) == (2, True), text
+    assert (code, mentions(text, "newest", newest)) == (2, True), text
 
 
 def test_a_prefix_under_which_nothing_lies_is_no_verdict(filled: str) -> None:
     code, text = verify(filled, "--etcd-prefix", "/registrie")
 
     assert (code, f"/registrie in {filled}: " in text) == (2, True), text
-    assert "there are no keys" in text
+    assert mentions(text, "no keys")
 
 
 @pytest.mark.parametrize(
@@ -160,7 +161,7 @@ def test_files_that_cannot_be_used_are_no_verdict(filled: str, options: Sequence
     code, text = verify(filled, *options)
 
     assert (code, len(text.splitlines())) == (2, 1), text
-    assert options[1] in text or "must be set together" in text
+    assert options[1] in text or mentions(text, "--etcd-certfile", "--etcd-keyfile")
 
 
 def test_what_others_keep_in_the_same_etcd_is_passed_over(filled: str) -> None:
@@ -196,7 +197,7 @@ def test_the_data_of_an_embedded_etcd_is_verified_while_its_server_runs_and_afte
 def test_a_directory_without_data_is_no_verdict(tmp_path: Path) -> None:
     code, text = verify_data(tmp_path)
 
-    assert (code, "does not contain the data of an embedded etcd" in text) == (2, True)
+    assert (code, mentions(text, tmp_path, "embedded etcd")) == (2, True)
     assert list(tmp_path.iterdir()) == []
 
 
@@ -205,7 +206,7 @@ def test_nor_is_a_directory_whose_etcd_never_began(tmp_path: Path) -> None:
 
     code, text = verify_data(tmp_path)
 
-    assert (code, "does not contain the data of an embedded etcd" in text) == (2, True)
+    assert (code, mentions(text, tmp_path, "embedded etcd")) == (2, True)
     assert list((tmp_path / "etcd").iterdir()) == []
 
 
@@ -227,7 +228,7 @@ async def test_a_verification_continues_where_the_last_one_ended(
 
     etcd(own_etcd_url, "compaction", revision=str(counters(own_etcd_url).revision))
     code, text = verify_in_new_process("--etcd-servers", own_etcd_url, "--continue")  # It logs.
-    assert (code, "were compacted before they were verified" in text) == (0, True), text
+    assert (code, mentions(text, "compacted")) == (0, True), text
 
 
 async def test_old_history_is_read_only_on_request(own_etcd_url: str) -> None:

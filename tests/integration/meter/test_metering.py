@@ -8,6 +8,7 @@ import asyncio
 from collections import Counter
 
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
+from tests.facts import mentions
 from tests.harness.metered_cluster import MeteredCluster
 from tests.harness.ports import reserved_port
 from tests.waiting import until
@@ -22,7 +23,7 @@ class TestMetering:
         large = await metered.create_pod("large", team, "11", dry_run=True)
         assert large.status == 403
         assert "is forbidden: exceeded quota: quota, requested: requests.cpu=11," in large.message
-        assert "use `kubectl quota request`" in large.message
+        assert mentions(large.message, "kubectl quota request")
         assert (await metered.create_pod("small", team, dry_run=True)).status == 201
         assert await metered.api.items("QuotaClaim", team) == []
 
@@ -127,7 +128,7 @@ class TestMetering:
         await set_finalizers()
 
         assert refused.status == 403
-        assert "is waiting for the finalizers example.com/stay" in refused.message
+        assert mentions(refused.message, "finalizers", "example.com/stay")
         assert (await metered.create_pod("web", team)).status == 201
 
     async def test_the_webhook_is_repaired_and_goes_with_the_last_meter(

@@ -18,6 +18,7 @@ from tests.builders import (
     an_object,
 )
 from tests.documented import example
+from tests.facts import mentions
 from tests.harness.api import Api, Object
 from tests.harness.metered_cluster import MeteredCluster
 from tests.harness.server import ServerProcess
@@ -112,7 +113,8 @@ async def test_a_metered_claim_is_charged_and_grows_until_its_meter_is_deleted(
     await api.request("DELETE", "meters/pods")
     await until(lambda: not names(server, "quotaclaims"))
     assert await api.used("garden-trial", "quota") == {LICENSES: "0"}
-    assert "there is no Meter of this name" in (await api.create(a_metered_claim())).message
+    orphan = await api.create(a_metered_claim())
+    assert orphan.causes == [("spec.objectRef.resource", "FieldValueNotFound")]
 
 
 @pytest.mark.usefixtures("verified")
@@ -166,7 +168,8 @@ async def test_a_claim_for_an_earlier_shoot_of_the_same_name_is_refused(api: Api
     refused = await api.create(a_metered_claim(shoot=earlier))
 
     assert refused.status == 422
-    assert "no Shoot with this name and the uid earlier" in refused.message
+    assert refused.causes == [("spec.shootRef", "FieldValueNotFound")]
+    assert mentions(refused.message, "uid", "earlier")
 
 
 async def warnings_of(api: Api, *metrics: str) -> list[str]:
@@ -179,15 +182,14 @@ async def warnings_of(api: Api, *metrics: str) -> list[str]:
 
 async def test_cpu_beside_the_storage_of_a_resource_quota_is_said_to_limit_no_pod(api: Api) -> None:
     await api.have(a_meter(), a_meter("persistentvolumeclaims"))
-    without_profile = await warnings_of(api, "cpu", "requests.storage")
+    [without_profile] = await warnings_of(api, "cpu", "requests.storage")
     await api.have(a_profile())
+    [with_profile] = await warnings_of(api, "cpu", "requests.storage")
 
-    assert without_profile == [
-        "the quota is not enforced: nothing counts cpu: to limit pods, use requests.cpu"
-    ]
-    assert await warnings_of(api, "cpu", "requests.storage") == [
-        "spec.metrics: no Meter counts cpu: to limit pods, use requests.cpu"
-    ]
+    assert mentions(without_profile, "not enforced", "cpu", "requests.cpu")
+    # Shoots can use the limit, so it is enforced, although perhaps not as intended.
+    assert mentions(with_profile, "spec.metrics", "cpu", "requests.cpu")
+    assert not mentions(with_profile, "not enforced")
     assert await warnings_of(api, "cpu", "requests.cpu") == []
 
 
@@ -209,34 +211,34 @@ async def test_requests_that_a_meter_charges_through_pod_resources_get_no_warnin
     charges = [{"metrics": "podResources(object.spec.template.spec)"}]
     await api.have(a_meter("jobs.batch", charges=charges))
 
-    assert "no Meter counts requests.cpu: create the Meter pods" in str(before)
+    assert mentions(str(before), "requests.cpu", "create", "Meter pods")
     assert await warnings_of(api, "requests.cpu") == []
 
 
 @pytest.mark.parametrize(
-    ("metrics", "warning"),
+    ("metrics", "advice"),
     [
-        ("requests.cpu gpu", "use a name such as requests.nvidia.com/gpu"),
-        ("nvidia.com/gpu", "to limit pods, use requests.nvidia.com/gpu"),
-        ("limits.example.com/fpga", "to limit pods, use requests.example.com/fpga"),
-        ("cost", "add prices to the Meter pods"),
-        ("ray.io/storge", "did you mean ray.io/storage?"),
-        ("count/raycluster.ray.io", "did you mean count/rayclusters.ray.io?"),
-        ("count/jobs.batch", "create the Meter jobs.batch"),
-        ("requests.storage", "create the Meter persistentvolumeclaims"),
-        ("services.loadbalancers", "create the Meter services"),
+        ("requests.cpu gpu", "requests.nvidia.com/gpu"),
+        ("nvidia.com/gpu", "requests.nvidia.com/gpu"),
+        ("limits.example.com/fpga", "requests.example.com/fpga"),
+        ("cost", "kubectl edit meter pods"),
+        ("ray.io/storge", "ray.io/storage"),
+        ("count/raycluster.ray.io", "count/rayclusters.ray.io"),
+        ("count/jobs.batch", "Meter jobs.batch"),
+        ("requests.storage", "Meter persistentvolumeclaims"),
+        ("services.loadbalancers", "Meter services"),
         (f"pods limits.cpu requests.nvidia.com/gpu ray.io/gpu count/pods {LICENSES}", ""),
     ],
 )
 async def test_a_metric_that_is_probably_not_the_intended_one_gets_a_warning(
-    api: Api, metrics: str, warning: str
+    api: Api, metrics: str, advice: str
 ) -> None:
     charges = [{"metrics": "{'ray.io/gpu': 1, 'ray.io/storage': '1Gi'}"}]
     await api.have(a_meter(), a_meter("rayclusters.ray.io", charges=charges))
 
     found = await warnings_of(api, *metrics.split())
 
-    assert warning in str(found) if warning else not found
+    assert mentions(str(found), advice) if advice else not found
 
 
 async def test_the_quota_of_the_guide_gets_no_warning(api: Api) -> None:
@@ -270,7 +272,7 @@ async def test_a_copied_resource_quota_is_told_that_it_needs_a_selector(
 
     created = await api.create(a_quota(metrics=dict.fromkeys(metrics.split(), "5Gi")))
 
-    assert ("spec.namespaceSelector: is not set" in str(created.warnings)) is warns
+    assert ("spec.namespaceSelector: " in str(created.warnings)) is warns
 
 
 async def test_a_quota_for_pods_without_a_selector_gets_a_warning(api: Api) -> None:
@@ -279,7 +281,7 @@ async def test_a_quota_for_pods_without_a_selector_gets_a_warning(api: Api) -> N
     after = await api.create(a_quota(name="b", metrics={"requests.cpu": "1"}))
 
     assert not before.warnings
-    assert "create it again with a selector" in str(after.warnings)
+    assert "spec.namespaceSelector: " in str(after.warnings)
 
 
 @pytest.mark.slow

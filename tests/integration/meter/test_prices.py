@@ -8,6 +8,7 @@ import pytest
 from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from apis.meta.types.quantity import nanos_of
 from tests.builders import a_core, a_meter, a_pod
+from tests.facts import mentions
 from tests.harness.api import Api, Object
 from tests.harness.metered_cluster import MeteredCluster
 from tests.waiting import until
@@ -172,20 +173,20 @@ async def test_invalid_gpu_weights_are_refused(api: Api, name: str, weights: Obj
 
 
 @pytest.mark.parametrize(
-    ("prices", "warning"),
+    ("prices", "facts"),
     [
-        ([CPU | {"metric": "requests.memory", "per": 1}], "did you mean `1Gi`?"),
-        ([CHEAP, CHEAP, CPU], "spec.prices[1]: never applies"),
-        ([CPU | {"metric": "services"}], "move it to the Meter services"),
-        ([CPU | {"metric": "cpu"}], "does not count cpu: did you mean requests.cpu?"),
-        ([CPU | {"metric": "nvidia.com/gpu"}], "did you mean requests.nvidia.com/gpu?"),
-        ([CPU | {"metric": "gpu"}], "such as requests.nvidia.com/gpu"),
+        ([CPU | {"metric": "requests.memory", "per": 1}], ["spec.prices[0].per", "1Gi"]),
+        ([CHEAP, CHEAP, CPU], ["spec.prices[1]", "spec.prices[0]"]),
+        ([CPU | {"metric": "services"}], ["Meter services"]),
+        ([CPU | {"metric": "cpu"}], ["cpu", "requests.cpu"]),
+        ([CPU | {"metric": "nvidia.com/gpu"}], ["nvidia.com/gpu", "requests.nvidia.com/gpu"]),
+        ([CPU | {"metric": "gpu"}], ["gpu", "requests.nvidia.com/gpu"]),
     ],
 )
-async def test_doubtful_prices_get_a_warning(api: Api, prices, warning: str) -> None:
+async def test_doubtful_prices_get_a_warning(api: Api, prices, facts: list[str]) -> None:
     [text] = (await api.create(a_meter(action="Warn", prices=prices), dry_run=True)).warnings
 
-    assert warning in text
+    assert mentions(text, *facts)
 
 
 @pytest.mark.parametrize(

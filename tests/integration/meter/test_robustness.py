@@ -16,6 +16,7 @@ from apis.meta.values import Object
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
 from tests.builders import a_core, a_meter, a_pod, a_quota
 from tests.etcd_process import EtcdProcess
+from tests.facts import mentions
 from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.api import Answer
 from tests.harness.etcd import Backup
@@ -95,7 +96,7 @@ async def test_under_ignore_an_outage_refuses_nothing_and_is_charged_afterwards(
     await asyncio.to_thread(meter.start)
 
     assert (without_server.status, without_meter.status) == (201, 201)
-    assert "only because the Meter's failurePolicy is Ignore" in "".join(without_server.warnings)
+    assert mentions("".join(without_server.warnings), "failurePolicy", "Ignore")
     await metered.until_used(team, {"pods": "3"})
 
 
@@ -195,7 +196,7 @@ async def test_retries_of_one_workload_reserve_quota_for_one_pod(metered: Metere
     assert "veto" in first.message
     assert {answer.status for answer in retries} == {403}
     assert WAIT in retries[0].message
-    assert '"web-0" of the same ReplicaSet web was refused by something else' in retries[0].message
+    assert mentions(retries[0].message, "web-0", "ReplicaSet web")
     # The meter admits a retry under the same name, and a dry run.
     assert "veto" in (await create_owned(metered, "web-0", team, "web")).message
     assert "veto" in (await create_owned(metered, "trial", team, "web", dryRun="All")).message

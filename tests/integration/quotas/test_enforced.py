@@ -14,6 +14,7 @@ from apis.garden.v1beta1.quota import ready_condition
 from apis.meta.field_errors import go_quote
 from apis.meta.types.times import format_rfc3339
 from tests.builders import a_binding, a_core, a_meter, a_profile, a_quota, a_shoot, an_object
+from tests.facts import mentions
 from tests.harness.api import Api, Object
 from tests.harness.server import ServerProcess
 from tests.harness.set_clock import SetClock
@@ -108,7 +109,7 @@ async def becomes(api: Api, status: str, reason: str, namespace: str = "blue-b")
 
 async def test_each_fault_of_a_meter_comes_and_goes(api: Api, clock: SetClock) -> None:
     await api.have(for_pods())
-    assert "create the Meter pods" in await becomes(api, "False", "NoMeter")
+    assert mentions(await becomes(api, "False", "NoMeter"), "Meter pods")
     await api.have(a_meter())
     await becomes(api, "Unknown", "MeterStarting")
     await report(api, clock, "True")
@@ -169,15 +170,14 @@ async def test_each_namespace_learns_only_whether_it_is_left_out_itself(
     created = await api.create(for_pods({}))
 
     message = await becomes(api, "False", "NamespacesNotMetered")
-    assert created.warnings == (f"299 - {go_quote(f'the quota is not enforced: {message}')}",)
-    assert "does not select blue-b, many-00," in message
-    assert "many-08 and 4 more: run" in message
-    assert "kube-system is never metered" in message
+    [warning] = created.warnings
+    assert mentions(warning, "not enforced", go_quote(message).strip('"'))
+    assert mentions(message, "blue-b", "many-00", "many-08", "4 more", "kube-system")
+    assert not mentions(message, "blue-a")
     assert (await applied(api, "blue-a"))["status"] == "True"
-    assert (await applied(api, "blue-b"))["message"] == (
-        "the Meter pods does not select blue-b: "
-        "run `kubectl label --overwrite namespace blue-b metered=true`"
-    )
+    own = (await applied(api, "blue-b"))["message"]
+    assert mentions(own, "Meter pods", "`kubectl label --overwrite namespace blue-b metered=true`")
+    assert not any(other in own for other in ("blue-a", "many-", "kube-system"))
     for path in (QUOTA, "namespaces/red/appliedquotas"):
         (row,) = (await api.request("GET", path, headers=TABLE)).body["rows"]
         assert {"False", "NamespacesNotMetered"} <= set(row["cells"])
@@ -222,9 +222,11 @@ async def test_a_child_is_told_no_namespace_outside_its_parent(api: Api, clock: 
 
     await until(lambda: api.has_settled(path))
     message = (enforced_condition((await api.request("GET", path)).body) or {})["message"]
-    assert ["spec.parentRef: there is no quota" in warning for warning in orphan.warnings] == [True]
-    assert created.warnings == (f'299 - "the quota is not enforced: {message}"',)
-    assert "does not select blue-b: run" in message
+    [missing_parent] = orphan.warnings
+    assert mentions(missing_parent, "spec.parentRef", "garden-trial/quota")
+    [warning] = created.warnings
+    assert mentions(warning, "not enforced", message)
+    assert mentions(message, "`kubectl label --overwrite namespace blue-b metered=true`")
     await api.request("DELETE", QUOTA)
 
     async def is_detached() -> bool:
@@ -251,7 +253,7 @@ async def test_cost_needs_a_price_for_something_that_pods_are_charged(
 ) -> None:
     await api.have(a_meter(), a_quota(scope="shared", metrics={"cost": "2"}, selects=BLUE))
     await report(api, clock, "True")
-    assert "add prices to the Meter pods" in await becomes(api, "False", "NothingCharges")
+    assert mentions(await becomes(api, "False", "NothingCharges"), "prices", "Meter pods")
     await edit_meter(api, prices=[{"metric": "requests.cpu", "perHour": "1"}])
     await becomes(api, "True", "Metered")
     await edit_meter(api, prices=[{"metric": "cpu", "perHour": "1"}])
@@ -267,7 +269,7 @@ async def test_only_an_update_that_changes_what_is_limited_is_warned(api: Api) -
     added = await api.patch("Quota", "garden-trial", "quota", {"spec": {"metrics": {"pods": "5"}}})
 
     assert not raised.warnings
-    assert "no Meter counts pods, requests.cpu" in str(added.warnings)
+    assert mentions(str(added.warnings), "not enforced", "pods, requests.cpu")
 
 
 async def test_no_client_can_set_the_condition(api: Api) -> None:

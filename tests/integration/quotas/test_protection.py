@@ -9,6 +9,7 @@ import pytest
 from apis.garden.v1beta1.common import IN_USE
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot
+from tests.facts import mentions
 from tests.harness.api import Api, Object, path_of
 from tests.harness.etcd import assert_exact
 from tests.harness.server import ServerProcess
@@ -54,10 +55,12 @@ async def test_a_deleted_quota_names_its_users_and_stays_in_force(api: Api) -> N
 
         assert deleted.body["metadata"]["finalizers"] == [IN_USE]
         assert "deletionTimestamp" in deleted.body["metadata"]
-        assert "it is used by 1 binding: garden-dev/binding" in deleted.warnings[0]
+        assert mentions(deleted.warnings[0], "1 binding", "garden-dev/binding")
     assert (await api.create(a_shoot("large", 5))).status == 403
     assert (await api.create(SHOOT)).status == 201
-    assert "is being deleted" in (await api.create(a_binding(name="b", quotas=["quota"]))).message
+    late = await api.create(a_binding(name="b", quotas=["quota"]))
+    assert late.causes == [("quotas[0]", "FieldValueNotFound")]
+    assert mentions(late.message, "deleted")
 
 
 async def test_a_deleted_binding_keeps_its_clusters_and_admits_no_increase(api: Api) -> None:
@@ -65,8 +68,9 @@ async def test_a_deleted_binding_keeps_its_clusters_and_admits_no_increase(api: 
 
     deleted = await api.delete_object(BINDING)
 
-    assert "garden-dev/binding accepts no new usage" in deleted.warnings[0]
-    assert "it is used by 1 shoot: garden-dev/first" in deleted.warnings[0]
+    assert mentions(
+        deleted.warnings[0], "garden-dev/binding", "new usage", "1 shoot", "garden-dev/first"
+    )
     (applied,) = await api.items("AppliedQuota", "garden-dev")
     assert applied["status"]["terminatingBindings"] == ["binding"]
     assert (await api.create(a_shoot("second", 1))).status == 403
@@ -130,7 +134,7 @@ async def test_an_annotated_binding_may_precede_its_quota(api: Api) -> None:
         created = await api.create({**BINDING, "metadata": metadata}, dry_run=dry_run)
 
         assert created.status == 201
-        assert "the Quota garden-trial/quota does not exist" in created.warnings[0]
+        assert mentions(created.warnings[0], "garden-trial/quota", "exist")
     assert (await api.create(SHOOT)).status == 403
     await api.have(QUOTA, SHOOT)
 

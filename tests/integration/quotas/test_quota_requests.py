@@ -10,6 +10,7 @@ from admission.quota.write_rules.quota_change import REFRESHED_USAGES
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot, a_worker
+from tests.facts import mentions
 from tests.harness.api import Answer, Api, Object
 from tests.harness.etcd import assert_exact
 from tests.harness.server import ServerProcess
@@ -114,7 +115,8 @@ async def test_a_finalizer_does_not_keep_the_grant_of_a_deleted_request(api: Api
     assert await hard(api) == {}
     again = await decide(api, "more", decision="Grant")
     assert again.status == 422
-    assert "decision: Forbidden: the request is being deleted" in again.message
+    assert again.causes == [("decision", "FieldValueForbidden")]
+    assert mentions(again.message, "deleted")
     assert (await decide(api, "more", decision="Deny")).status == 200
     released = await api.patch("QuotaRequest", NAMESPACE, "more", {"metadata": {"finalizers": []}})
     assert released.status == 200
@@ -132,7 +134,7 @@ async def test_a_decision_with_a_field_twice_is_refused(api: Api, server: Server
     )
 
     assert (answer.status_code, await hard(api)) == (400, {})
-    assert 'can have each field only once: "decision"' in answer.json()["message"]
+    assert mentions(answer.json()["message"], '"decision"', "once")
 
 
 async def test_what_cannot_be_granted_is_said(api: Api) -> None:
@@ -141,18 +143,19 @@ async def test_what_cannot_be_granted_is_said(api: Api) -> None:
 
     foreign = await api.create(a_request(quota="total", metrics={"cpu": "1"}))
     assert foreign.status == 422
-    assert "no such quota of scope project or shared applies" in foreign.message
-    assert "(available: garden-trial/share)" in foreign.message
+    assert foreign.causes == [("spec.quotaRef", "FieldValueNotFound")]
+    assert mentions(foreign.message, "garden-trial/share")
 
     unlimited = await api.create(a_request(quota="share", metrics={"memory": "1Gi"}))
     assert unlimited.status == 422
-    assert "quota garden-trial/share does not limit memory" in unlimited.message
+    assert unlimited.causes == [("spec.metrics[memory]", "FieldValueForbidden")]
+    assert mentions(unlimited.message, "garden-trial/share")
 
     await api.have(a_request(quota="share", metrics={"gpu": "1"}))
     await api.patch("Quota", "garden-trial", "share", {"spec": {"metrics": {"gpu": None}}})
     unlimited = await decide(api, "request", decision="Grant")
     assert unlimited.status == 422
-    assert "quota garden-trial/share does not limit gpu" in unlimited.message
+    assert unlimited.causes == [("spec.metrics[gpu]", "FieldValueForbidden")]
 
     for wrong, code in (({}, 422), ({"decision": "Perhaps"}, 422), ({"decison": "Grant"}, 400)):
         assert (await decide(api, "request", **wrong)).status == code

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot
+from tests.facts import mentions
 from tests.harness.admission_folder import AdmissionFolder
 from tests.harness.api import Api, Object
 from tests.harness.etcd import assert_exact
@@ -48,7 +49,8 @@ async def test_everything_that_shows_quotas_shows_those_with_a_selector(
             )
             mistaken = a_quota(name="mistaken", scope="shared")
             mistaken["spec"]["namespaceSelector"] = BLUE
-            assert "put labels under matchLabels" in (await api.create(mistaken)).message
+            refused = await api.create(mistaken)
+            assert (refused.status, mentions(refused.message, "matchLabels")) == (422, True)
             assert (await api.create(a_shoot(namespace="unlisted"))).status == 403
             assert "garden-trial/each" in (await api.create(a_shoot())).warnings[0]
 

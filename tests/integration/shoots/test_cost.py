@@ -3,6 +3,7 @@
 import pytest
 
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot, a_worker
+from tests.facts import mentions
 from tests.harness.api import Answer, Api, Object
 from tests.integration.quotas.review_cases import review
 from tests.waiting import until
@@ -66,9 +67,8 @@ async def test_a_type_without_a_price_cannot_grow_but_can_shrink_and_go(api: Api
     volume = await api.create(a_shoot("other", workers=[a_worker(volume="io1")]))
 
     assert (grown.status, volume.status) == (403, 403)
-    assert 'quota garden-trial/quota limits cost, but machine type "large" has no' in grown.message
-    assert 'volume type "io1" has no price' in volume.message
-    assert "pricePerGiHour in CloudProfile aws" in volume.message
+    assert mentions(grown.message, "garden-trial/quota", '"large"', "pricePerHour")
+    assert mentions(volume.message, '"io1"', "pricePerGiHour", "CloudProfile aws")
     assert (await resize(api, a_worker(maximum=4), large)).status == 200
     assert (await resize(api, a_worker(), large | {"autoScalerMax": 1})).status == 200
     assert (await api.delete_object(a_shoot())).status == 200
@@ -82,8 +82,8 @@ async def test_a_budget_on_cost_needs_prices_as_a_limit_does(api: Api) -> None:
     created = await api.create(quota)
     await api.have(a_binding(quotas=["quota"]))
 
-    assert any("spec.budget.metrics[cost]: no CloudProfile has" in w for w in created.warnings)
-    assert 'machine type "small" has no price' in (await api.create(a_shoot())).message
+    assert any(mentions(w, "spec.budget.metrics[cost]", "CloudProfile") for w in created.warnings)
+    assert mentions((await api.create(a_shoot())).message, '"small"', "pricePerHour")
 
 
 @pytest.mark.usefixtures("verified")
@@ -92,7 +92,7 @@ async def test_prices_that_are_added_changed_and_removed_apply_to_existing_shoot
     await api.have(a_quota(), a_binding(quotas=["quota"]), a_shoot(machines=2))
     limit = {"spec": {"metrics": {"cpu": None, "cost": "1"}}}
     limited = await api.patch("Quota", "garden-trial", "quota", limit)
-    assert any("no CloudProfile has a machine type with a pricePer" in w for w in limited.warnings)
+    assert any(mentions(w, "CloudProfile", "pricePerHour") for w in limited.warnings)
 
     await change_prices(api, "2", small="1")
     await change_prices(api, "2200m", small="1", gp2="0.01")

@@ -2,6 +2,7 @@
 
 from apis.meta.values import Object
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
+from tests.facts import mentions
 from tests.harness.api import Api, path_of
 from tests.harness.server import GROUP_PATH, ServerProcess
 
@@ -53,14 +54,9 @@ async def test_a_default_that_conflicts_is_told_as_the_range_s(api: Api) -> None
     answer = await api.create(shoot)
 
     assert answer.status == 422
-    assert answer.body["details"]["causes"] == [
-        {
-            "reason": "FieldValueInvalid",
-            "field": f"{WORKER}.autoScalerMax",
-            "message": "Invalid value: 2: must be greater than or equal to autoScalerMin (5); "
-            f"this is the default of {RANGE}/small",
-        }
-    ]
+    assert answer.causes == [(f"{WORKER}.autoScalerMax", "FieldValueInvalid")]
+    [cause] = answer.body["details"]["causes"]
+    assert mentions(cause["message"], 2, "autoScalerMin", 5, "default", f"{RANGE}/small")
 
 
 async def test_a_default_that_a_quota_or_a_profile_does_not_allow_is_told_as_the_range_s(
@@ -75,7 +71,7 @@ async def test_a_default_that_a_quota_or_a_profile_does_not_allow_is_told_as_the
         answer = await api.create(shoot)
         assert answer.status == status
         assert f"{WORKER}.machineType" in answer.message
-        assert answer.message.endswith(f" is the default of {RANGE}/types")
+        assert mentions(answer.message, "default", f"{RANGE}/types")
         await api.delete_object(created)
 
 
@@ -88,8 +84,8 @@ async def test_a_quota_s_refusal_says_what_the_client_did_not_write(api: Api) ->
 
     assert answer.status == 403
     assert "requested: cpu=120" in answer.message
-    for field in ("autoScalerMax", "autoScalerMin"):
-        assert f"; {WORKER}.{field} is the default of {RANGE}/large" in answer.message
+    defaulted = (f"{WORKER}.autoScalerMax", f"{WORKER}.autoScalerMin")
+    assert mentions(answer.message, *defaulted, "default", f"{RANGE}/large")
 
 
 async def test_a_new_maximum_blocks_only_what_grows_beyond_it(api: Api) -> None:
@@ -126,7 +122,5 @@ async def test_ranges_that_contradict_each_other_are_stored_with_a_warning(
         session.post(f"{GROUP_PATH}/{path_of(most)}", json=most) as answer,
     ):
         assert answer.status == 201
-        assert answer.headers.getall("Warning") == [
-            f"299 - \"contradicts {RANGE}/least: the other's min of machines per Worker, 5, "
-            'is greater than its max, 3"'
-        ]
+        [warning] = answer.headers.getall("Warning")
+        assert mentions(warning, f"{RANGE}/least", "machines", "Worker", "min", 5, "max", 3)

@@ -24,7 +24,7 @@ async def test_no_kind_is_overwritten_without_a_version(api: Api) -> None:
     for obj in (a_profile(), a_quota(metrics={"cpu": "100"}), a_binding(quotas=["quota"])):
         answer = await api.update(obj)
         assert answer.status == 422
-        assert answer.message.endswith("must be specified for an update")
+        assert answer.causes == [("metadata.resourceVersion", "FieldValueInvalid")]
 
 
 async def test_a_body_says_what_it_is(api: Api) -> None:
