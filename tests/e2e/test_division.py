@@ -16,6 +16,7 @@ from tests.builders import a_claim, a_core, a_correction, a_quota, a_request
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.people import person, refusal, wait_allowed
+from tests.facts import mentions
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -130,7 +131,7 @@ def test_a_department_admin_divides_her_quota_and_reaches_nothing_beyond_it(
 
     students = company.child("students", 2, scope="project")
     assert "add up" not in company.divide(company.child("vision", 40), students)
-    assert f"{GPU}=82, but the parent has only 64" in company.divide(company.child("speech", 40))
+    assert mentions(company.divide(company.child("speech", 40)), f"{GPU}=82", "parent", 64)
     assert company.claims("vision", 40) == company.claims("shop", 50) == ""
     assert "exceeded quota: vision" in company.claims("vision", 1)
     assert "exceeded quota: students" in company.claims("students", 3)

@@ -24,6 +24,7 @@ from quotaapi.kube.kube_api import ClusterAccessError
 from tests.builders import a_core, a_pod, a_quota
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
+from tests.facts import mentions
 from tests.harness.demo import lay_out_clone, running_demo
 from tests.harness.etcd import running_etcd
 from tests.ui.reader import Reader, text_of
@@ -249,13 +250,13 @@ async def test_what_may_not_be_read_is_left_out_or_refused(own_cluster: RealClus
     cluster.apply(role | {"apiVersion": "rbac.authorization.k8s.io/v1"})
     versions, (volumes, devices) = await look(a_viewer(cluster, "pods"))
     assert versions == {"pods": "v1"}
-    assert volumes.startswith("Not counted: volumes, because you may not list and watch")
-    assert devices.startswith("Not counted: DRA claims, because you may not list and watch")
+    assert mentions(volumes, "Not counted", "volumes", "list", "watch")
+    assert mentions(devices, "Not counted", "DRA claims", "list", "watch")
 
-    with pytest.raises(ClusterAccessError, match="You need the ClusterRole view"):
+    with pytest.raises(ClusterAccessError, match="ClusterRole view"):
         await look(cluster.kubeconfig("stranger", cluster.users.client("stranger")))
     expired = cluster.kubeconfig("expired", token="expired")
-    with pytest.raises(ClusterAccessError, match="If they have expired, log in again"):
+    with pytest.raises(ClusterAccessError, match=r"credentials.*expired"):
         await look(expired)
 
     command = [sys.executable, "-m", "quotaapi", "observe", f"--kubeconfig={expired}"]

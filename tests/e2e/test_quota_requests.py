@@ -13,6 +13,7 @@ from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from tests.builders import a_binding, a_core, a_quota, a_request, a_shoot, a_worker, an_object
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.people import person, refusal, user_with_role, wait_allowed
+from tests.facts import mentions
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -122,7 +123,7 @@ def test_a_shared_grant_outlasts_a_users_delete_and_ends_with_its_namespace(
     assert "created" in create(cluster, request, who)
     assert decide(cluster, cluster.admin, team) == ""
     refused = cluster.kubectl("delete", "qreq", "request", "-n", team, config=who, check=False)
-    assert "this requires the approve verb" in refusal(refused)
+    assert mentions(refusal(refused), "approve verb")
     assert limit() == "7"
 
     cluster.kubectl("delete", "namespace", team, "--wait=false")
@@ -167,9 +168,7 @@ def test_a_decision_needs_the_verb_approve_on_the_quota(cluster, namespace, name
         cluster, who, "update", f"quotarequests.{GROUP}", "--subresource=approval", "-n", mine
     )
 
-    assert f"cannot approve or deny requests for quota {namespace}/share" in decide(
-        cluster, who, mine
-    )
+    assert mentions(decide(cluster, who, mine), "approve verb", f"{namespace}/share")
 
     cluster.kubectl("create", "role", "approve-quotas", "-n", namespace, "--verb=approve",
                     f"--resource=quotas.{GROUP}")  # fmt: skip

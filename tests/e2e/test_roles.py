@@ -9,6 +9,7 @@ from apis.meta.encoding.codec import encode, encode_yaml
 from tests.builders import a_binding, a_correction, a_profile, a_quota, a_shoot, a_worker, an_object
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.people import person, refusal, user_with_role, wait_allowed
+from tests.facts import mentions
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -238,7 +239,7 @@ def test_the_role_edit_can_neither_pad_a_shoot_nor_remove_a_protected_finalizer(
     padding = encode({"metadata": {"annotations": {"padding": "x" * 200_000}}})
     protect, release = (encode({"metadata": {"finalizers": left}}) for left in (["gardener"], None))
 
-    assert "the maximum for non-administrators is 131072" in editor(*patch, stdin=padding)
+    assert mentions(editor(*patch, stdin=padding), "maximum", 131072)
     assert [operator(*patch, stdin=padding), operator(*patch, stdin=protect)] == ["", ""]
-    assert "update verb on shoots/finalizers" in editor(*patch, stdin=release)
+    assert mentions(editor(*patch, stdin=release), "update verb", "shoots/finalizers")
     assert operator(*patch, stdin=release) == ""

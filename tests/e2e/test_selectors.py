@@ -18,6 +18,7 @@ from tests.builders import a_binding, a_core, a_meter, a_quota, a_shoot
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import Environment
 from tests.e2e.people import refusal, user_with_role, wait_allowed
+from tests.facts import mentions
 from tests.harness.api import Api
 from tests.harness.etcd import assert_exact
 from tests.waiting import until
@@ -193,7 +194,7 @@ async def test_a_meter_is_warned_of_a_version_that_the_cluster_does_not_serve(te
     wrong = await team.api.create(a_meter(name, version="v2beta1"), dry_run=True)
     right = await team.api.create(a_meter(name, version="v2"), dry_run=True)
 
-    assert f"serves {name} as v2, v1, but not as v2beta1" in str(wrong.warnings)
+    assert mentions(str(wrong.warnings), "spec.version", name, "v2, v1", "v2beta1")
     assert (right.status, "spec.version" in str(right.warnings)) == (201, False)
 
 

@@ -26,6 +26,7 @@ from tests.e2e.people import refusal
 from tests.harness.ports import reserved_port
 from tests.ui.browser import Browser, chromium
 from tests.ui.installation import running_ui
+from tests.ui.notices import EFFECT, WARNING
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -47,6 +48,7 @@ class Task:
         self.max_clicks = MAX_CLICKS
         self.fill = browser.fill
         self.sees = browser.sees
+        self.shows = browser.shows
         self.text = browser.text
         self.offers = browser.offers
 
@@ -156,7 +158,7 @@ def test_an_admin_creates_a_quota_for_the_namespaces_of_a_team(admin, cluster) -
     admin.click("Continue")
     admin.sees("shop-ci, shop-prod")
     assert "ml-training" not in admin.text()
-    admin.sees("the quota is not enforced: the Meter pods only warns")
+    admin.shows(EFFECT, "not enforced", "Meter pods", "warns")
     admin.click("Create this quota")
 
     spec = cluster.get("quotas.garden.sapcloud.io", "shop", "-n", "research")["spec"]
@@ -266,7 +268,7 @@ def test_an_admin_ends_the_access_of_a_namespace(admin, cluster) -> None:
         "deletionTimestamp"
         in cluster.get("crosssecretbinding", "aws", "-n", "visitors")["metadata"]
     )
-    admin.sees("Access to the account research/aws-account has ended")
+    admin.shows(WARNING, "research/aws-account", "ended")
     assert not admin.offers("Request more of research/course")
     assert "being deleted" in refused_cluster(cluster, "visitors", "small", 1)
 
@@ -283,13 +285,9 @@ def test_an_admin_with_rights_in_one_namespace_is_not_told_of_missing_rights(
 
 
 def test_a_user_sees_the_remaining_quota(user) -> None:
-    tiles = [user.text(f".tiles li:nth-child({number})").split() for number in (1, 2)]
-
-    assert [" ".join(words) for words in tiles] == [
-        "CPUs 14 left 6 of 20 in use Set by research/course",
-        "GPUs 1 left 0 of 1 in use Set by research/course",
-    ]
-    user.sees("7 more days of lifetime on top of research/course")
+    user.shows(".remaining li:nth-child(1)", "CPUs", "14 left", "6 of 20", "research/course")
+    user.shows(".remaining li:nth-child(2)", "GPUs", "1 left", "0 of 1", "research/course")
+    user.shows(".terms dd", "7 more days", "research/course")
     assert not any(map(user.offers, ("New quota", "End access")))
 
 
@@ -299,7 +297,7 @@ def test_a_user_gets_from_a_refusal_to_a_sent_request(user, cluster) -> None:
     user.click("Would it fit?")
     user.fill({"Machine type": "aws/aws/gpu", "Maximum machines": "3"})
     user.click("Check")
-    user.sees("It does not fit")
+    user.shows("#verdict.over", "GPUs", "research/course")
     user.click("Send the request")
 
     requests = cluster.get("quotarequests", "-n", "students")["items"]
@@ -343,7 +341,7 @@ def test_an_admin_learns_that_a_quota_is_not_enforced_and_why(admin) -> None:
         row["Quota"] for row in admin.table() if row["Enforcement"] == "Not enforced"
     ]
     admin.click("platform/ml")
-    admin.sees("This quota is not enforced: the Meter pods only warns")
+    admin.shows(".notice[role=status]", "not enforced", "Meter pods", "warns")
     admin.click("Meter pods")
 
     admin.sees("Only warns")
@@ -357,8 +355,8 @@ def test_a_department_admin_divides_her_quota(start, institute, cluster) -> None
     department_admin.fill({"Name": "training", "Labels of the namespaces": "*"})
     department_admin.fill({"GPUs": "20"})
     department_admin.click("Continue")
-    department_admin.sees("but the parent has only 8")
-    department_admin.sees("The parent has 8")
+    department_admin.shows(EFFECT, "parent", "platform/ml", 8)
+    department_admin.shows(".field small", "parent", 8)
     department_admin.click("Create this quota")
 
     department_admin.sees("20 allocated", ".tree")
@@ -475,7 +473,7 @@ def test_an_open_view_follows_the_api(user, cluster) -> None:
         "patch", "quotas.garden.sapcloud.io", "total", "-n", "research", "--type=merge", "-p", patch
     )
 
-    user.sees("Ask the dean.")
+    user.shows("tr", "research/total", "the dean")
 
 
 def refused_cluster(cluster: RealCluster, project: str, machine_type: str, machines: int) -> str:

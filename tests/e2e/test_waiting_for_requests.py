@@ -13,6 +13,7 @@ from apis.meta.encoding.codec import encode, encode_yaml
 from tests.builders import a_binding, a_quota, a_request
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.people import refusal, user_with_role
+from tests.facts import mentions
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -73,7 +74,7 @@ def test_a_user_who_watches_applied_quotas_is_told_what_to_watch(
 ) -> None:
     told = refusal(cluster.kubectl("get", "aq", "-w", "-n", namespace, config=editor, check=False))
 
-    assert "cannot be watched. Instead, watch quotausages" in told
+    assert mentions(told, "watch", "quotausages")
     assert "Forbidden" not in told
     cluster.kubectl(
         "auth", "can-i", "watch", f"quotausages.{GROUP}", "-n", namespace, config=editor

@@ -13,6 +13,7 @@ from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import Metering, Team
 from tests.e2e.people import user_with_role
+from tests.facts import mentions
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -56,9 +57,7 @@ def test_a_workload_is_judged_by_all_of_its_replicas(team, why: Why) -> None:
     shown = printed.replace(namespace, "shop").replace(team.name, "team")
     documented = example("docs/tasks/kubectl-quota.md", "why-deployment").splitlines()[1:]
     assert shown.splitlines()[:-1] == documented
-    assert shown.splitlines()[-1].startswith(
-        "Warning: the quota shop/team is not enforced: no Meter"
-    )
+    assert mentions(shown.splitlines()[-1], "Warning", "shop/team", "not enforced", "no Meter")
     assert why(a_workload("Deployment", 4))[0] == 0
 
     disk = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "4Gi"}}}
@@ -82,10 +81,8 @@ def test_defaults_count_and_stored_replicas_do_not(cluster, team, why: Why) -> N
 
     fits, exceeds = (why(a_workload("Deployment", replicas, cpu=None)) for replicas in (9, 10))
 
-    assert fits[1].startswith(
-        "It fits.\nChecked the Deployment and 9 pods, in place of the current 7."
-    )
-    assert exceeds[1].startswith("It does not fit.\n  requests.cpu: it needs 6,")
+    assert mentions(fits[1].splitlines()[1], "Deployment", "9 pods", 7)
+    assert mentions(exceeds[1].splitlines()[1], "requests.cpu", "needs 6")
     assert (fits[0], exceeds[0]) == (0, 3)
 
 
@@ -115,8 +112,8 @@ def test_the_meter_judges_a_pod_and_reserves_nothing(metering: Metering, team, w
     assert "Warning: " in fits[1]
     assert "cost 0.16 " in " ".join(fits[1].split())
     assert "cost 0.04 0.12 " in " ".join(why(a_workload("Deployment", 3))[1].split())
-    assert f"it needs 5, and {namespace}/{team.name} has 4 of 4 left." in refused[1]
-    assert 'has no kind "Pot" in version "v1"' in unknown[1]
+    assert mentions(refused[1], "needs 5", f"{namespace}/{team.name}", "4 of 4")
+    assert mentions(unknown[1], 'kind "Pot"', '"v1"')
     assert team.claims() == []
 
 

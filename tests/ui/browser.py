@@ -20,6 +20,8 @@ from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webelement import WebElement
 from selenium.webdriver.support.wait import WebDriverWait
 
+from tests.facts import mentions
+
 T = TypeVar("T")
 
 WAIT_SECONDS = 50
@@ -127,6 +129,17 @@ class Browser:
 
     def sees(self, text: str, selector: str = "main") -> None:
         self.until(lambda: text in self.text(selector), repr(text))
+
+    def texts(self, selector: str) -> list[str]:
+        script = "return [...document.querySelectorAll(arguments[0])].map((e) => e.innerText)"
+        return [" ".join(text.split()) for text in self.run(script, selector)]
+
+    def shows(self, selector: str, *facts: object) -> None:
+        """Waits until one of the selected elements mentions all the facts."""
+        self.until(
+            lambda: any(mentions(text, *facts) for text in self.texts(selector)),
+            f"{selector} with {facts}",
+        )
 
     def is_live(self) -> None:
         self.sees("Live", "#connection")

@@ -4,10 +4,13 @@ import re
 from collections.abc import Iterator, Mapping
 from html import unescape
 from html.parser import HTMLParser
+from typing import NamedTuple
 from urllib.parse import urljoin
 from xml.etree.ElementTree import Element, TreeBuilder
 
+from tests.facts import mentions
 from tests.ui.installation import Installation, fetch
+from tests.ui.notices import ERROR
 
 _VOID = ("meta", "link", "img", "input", "br", "wbr")
 _NOT_SHOWN = ("datalist", "textarea")
@@ -44,6 +47,24 @@ def text_of(element: Element) -> str:
     return " ".join("".join(_texts(element)).split())
 
 
+def _matches(element: Element, selector: str) -> bool:
+    tag, *classes = selector.split(".")
+    if tag.startswith("#"):
+        return element.get("id") == tag[1:] and set(classes) <= _classes(element)
+    return tag in ("", element.tag) and set(classes) <= _classes(element)
+
+
+def _classes(element: Element) -> set[str]:
+    return set(element.get("class", "").split())
+
+
+class Tile(NamedTuple):
+    """A limit or budget in the view of a namespace. `amount` is its large figure, such as "3 left"."""
+
+    amount: str
+    text: str
+
+
 class Reader:
     """Opens a page as `user`. `clicks` counts the links and buttons that were pressed since."""
 
@@ -57,6 +78,40 @@ class Reader:
 
     def text(self, element_id: str = "main") -> str:
         return text_of(self._by_id(element_id))
+
+    def select(self, selector: str) -> list[Element]:
+        """Returns the elements that match a CSS selector, which may use tags, ids, classes and descendants."""
+        found = [self.page]
+        for step in selector.split():
+            inside = (element for parent in found for element in parent.iterfind(".//*"))
+            found = [element for element in dict.fromkeys(inside) if _matches(element, step)]
+        return found
+
+    def texts(self, selector: str) -> list[str]:
+        return [text_of(element) for element in self.select(selector)]
+
+    def shows(self, selector: str, *facts: object) -> None:
+        """Asserts that one of the selected elements mentions all the facts."""
+        texts = self.texts(selector)
+        assert any(mentions(text, *facts) for text in texts), (facts, texts or self.text())
+
+    def tiles(self) -> dict[str, Tile]:
+        """Returns the limits and budgets of a namespace by their titles."""
+        return {
+            text_of(tile[0]): Tile(text_of(tile[1]), text_of(tile))
+            for tile in self.select(".remaining li")
+        }
+
+    def fits(self) -> bool:
+        """Returns the verdict of "Would it fit?"."""
+        return "ok" in _classes(self._by_id("verdict"))
+
+    def error_at(self, label: str) -> str:
+        """Returns the error at a field, which must be marked as invalid."""
+        field = self.control(label)
+        assert field.get("aria-invalid") == "true", self.texts(ERROR)
+        hint = self._by_id(field.attrib["aria-describedby"])
+        return " ".join(text_of(error) for error in hint if "over" in _classes(error))
 
     def control(self, name: str) -> Element:
         """Returns the first link, button or field with that text or label. A metric's tooltip counts too."""
@@ -127,6 +182,10 @@ class Reader:
             if "name" in field.attrib and (value := _value(field)) is not None
         }
         self._load(form.get("method", "GET").upper(), form.get("action", ""), values)
+
+    def submit(self, form: Mapping[str, str]) -> None:
+        """Posts values to the current address by their field names, even if the page doesn't offer them."""
+        self._load("POST", "", form)
 
     def _load(self, method: str, address: str, form: Mapping[str, str] | None = None) -> None:
         sent = {"data" if method == "POST" else "params": form}

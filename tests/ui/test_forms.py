@@ -16,8 +16,10 @@ from tests.builders import (
     a_shoot,
     a_worker,
 )
+from tests.facts import mentions, numbers_in
 from tests.harness.api import Object
 from tests.ui.installation import ADMIN, OPERATOR, Installation
+from tests.ui.notices import EFFECT, ERROR, WARNING
 from tests.ui.reader import Reader
 from tests.waiting import until
 
@@ -122,15 +124,19 @@ def test_a_user_reads_one_amount_one_lifetime_and_the_end_of_a_grant(site, home,
     ask(site, namespace, home, metrics={"cpu": "4"}, until="2099-03-31T08:00:00Z")
     site.api("PUT", f"namespaces/{namespace}/quotarequests/more/approval", {"decision": "Grant"})
 
-    text = user_view(site, namespace).text()
+    page = user_view(site, namespace)
 
-    assert re.findall(r"(\w+) (\d+) left .*?Set by \w+/(\w+)", text) == [
-        ("CPUs", "16", "share"),
-        ("GPUs", "1", "total"),
+    tiles = page.tiles()
+    assert [(title, tile.amount) for title, tile in tiles.items()] == [
+        ("CPUs", "16 left"),
+        ("GPUs", "1 left"),
     ]
-    assert re.findall(r"live (\d+) days", text) == ["14"]
-    assert re.search(rf"4 more CPUs on top of {home}/share, ends in \d+ years \(2099-03-31\)", text)
-    assert "Ask the help desk" in text
+    assert mentions(tiles["CPUs"].text, f"{home}/share")
+    assert mentions(tiles["GPUs"].text, f"{home}/total")
+    lifetime, grant = page.texts(".terms dd")
+    assert numbers_in(lifetime) == ["14"]
+    assert mentions(grant, 4, "CPUs", f"{home}/share", "2099-03-31")
+    page.shows("tr", f"{home}/total", "help desk")
 
 
 def test_a_team_with_only_claims_reads_nothing_about_clusters(site, team) -> None:
@@ -145,16 +151,14 @@ def test_an_admin_sees_that_the_total_is_too_small_and_grants_half(site, home, n
     page = admin(site, home)
     page.press("Requests")
     page.press(f"{namespace}/more")
-    before = page.text()
+    page.shows("dd", ADMIN)
+    page.shows(".increase.ok", "CPUs", "8 more: 20 to 28")
+    page.shows(".increase.over", "GPUs", "4 more: 4 to 8")
+    page.shows(f".increase {ERROR}", f"{home}/total", "1 of 1")
 
     page.press("Grant half")
 
-    assert f"Requested by {ADMIN}" in before
-    assert re.search(
-        "CPUs 8 more: 20 to 28 .*At present.* GPUs 4 more: 4 to 8 .*Not enough quota.* 1 of 1 left",
-        before,
-    )
-    assert "4 more: 20 to 24" in page.text()
+    page.shows(".increase", "CPUs", "4 more: 20 to 24")
     (request,) = items(site, namespace, "quotarequests")
     assert request["status"]["granted"] == {"metrics": {"cpu": "4", "gpu": "2"}}
     assert page.clicks <= MAX_CLICKS
@@ -181,14 +185,15 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
 
     assert site.plugin(site.user(f"approver@{home}"), "approve", name, "-n", team, "--yes") == 0
 
-    assert "2 more: 5 to 7 for the whole quota" in capsys.readouterr().err
+    assert mentions(capsys.readouterr().err, "2 more: 5 to 7", "whole quota")
     assert "Pods 7 left" in user_view(site, team).text()
     assert f"{team}/{name}" in Reader(site.url, site.user(ADMIN), f"/quotas/{home}/all").text()
     user = site.user(f"edit@{team}")
     assert "Withdraw" not in Reader(site.url, user, f"/requests/{team}/{name}").text()
     page = Reader(site.url, user, f"/requests/{team}/{name}/withdraw")
     page.press("Withdraw the request")
-    assert "this requires the approve verb" in page.text()
+    assert page.status == 403
+    page.shows(ERROR, "approve", f"{home}/all")
 
 
 def test_an_admin_without_rights_in_the_namespace_reads_the_same_in_web_ui_and_plugin(
@@ -202,8 +207,7 @@ def test_an_admin_without_rights_in_the_namespace_reads_the_same_in_web_ui_and_p
 
     for text in (page.text(), capsys.readouterr().err):
         assert "4 more: 4 to 8" in text
-        assert f"could use 8 more, but the shared total {home}/total has 1 of 1 left" in text
-        assert "Other quotas that you can" in text
+        assert mentions(text, "8 more", f"{home}/total", "1 of 1", "Other quotas")
 
 
 def test_half_of_a_request_is_also_half_of_its_budget(site, home, namespace) -> None:
@@ -217,7 +221,7 @@ def test_half_of_a_request_is_also_half_of_its_budget(site, home, namespace) -> 
 
     page.press("Grant half")
 
-    assert "gpu budget in hours 25 more: 100 to 125" in page.text()
+    page.shows(".increase", "gpu budget", "hours", "25 more: 100 to 125")
 
 
 def test_a_spent_budget_leaves_nothing_whatever_the_limit_has_left(site, home, namespace) -> None:
@@ -226,16 +230,18 @@ def test_a_spent_budget_leaves_nothing_whatever_the_limit_has_left(site, home, n
         f"namespaces/{home}/quotas/share",
         {"spec": {"budget": {"metrics": {"cpu": "1n"}, "period": "Once"}}},
     )
-    spent = f"The CPU budget of {home}/share is spent, and does not renew."
-    asyncio.run(until(lambda: spent in user_view(site, namespace).text(), in_thread=True))
+    spent = ("CPU budget", f"{home}/share", "spent", "not renew")
+    asyncio.run(until(lambda: user_view(site, namespace).texts(ERROR), in_thread=True))
     page = user_view(site, namespace)
-    assert "CPUs 0 left" in page.text()
+    page.shows(ERROR, *spent)
+    assert page.tiles()["CPUs"].amount == "0 left"
 
     for link, fields in (("Would it fit?", {}), ("Check amounts instead", {"cpu": "1"})):
         page.press(link)
         page.fill(fields)
         page.press("Check")
-        assert page.text("verdict").startswith(f"It does not fit {spent}")
+        assert not page.fits()
+        assert mentions(page.texts("#verdict li")[0], *spent)
     page.press("Request more budget")
 
 
@@ -244,12 +250,13 @@ def test_a_cluster_that_does_not_fit_leads_to_a_request_that_makes_it_fit(site, 
     page.press("Would it fit?")
     page.fill({"Machine type": "aws/aws/large", "Maximum machines": "5"})
     page.press("Check")
-    refusal = page.text()
+    assert not page.fits()
+    assert dict(zip(page.texts("dt"), page.texts("dd"), strict=True)) == {"small": "2 CPUs, 8Gi"}
+    page.shows("form h2", 8, "CPUs")
+    page.shows("option", "gpu (4 CPUs, 61Gi, 1 GPU)")
 
     page.press("Send the request")
 
-    assert re.search(r"machine types would fit.*small 2 CPUs, 8Gi Request 8 more CPUs", refusal)
-    assert "gpu (4 CPUs, 61Gi, 1 GPU)" in refusal
     (request,) = items(site, namespace, "quotarequests")
     assert re.fullmatch("cpu-[0-9a-f]+", request["metadata"]["name"])
     assert request["spec"]["metrics"] == {"cpu": "8"}
@@ -267,11 +274,11 @@ def test_a_type_is_named_only_if_the_api_would_admit_it(site, home, namespace) -
     page.fill({"Machine type": f"{home}/aws/gpu", "Maximum machines": "2"})
     page.press("Check")
 
-    assert re.search(
-        r"come first. tiny 1 CPU, 2Gi, 0.0125 per hour \w+/total needs 1 more GPU", page.text()
-    )
-    assert "small 2 CPUs" not in page.text()
-    assert "a request cannot raise it. Ask the help desk" in page.text()
+    assert page.texts("dt") == ["tiny"]
+    page.shows("dd", "1 CPU", "2Gi", "0.0125")
+    # The total of an account can't be requested, so there is a contact instead of a form.
+    page.shows("section", f"{home}/total", "1 more GPU", "help desk")
+    assert not any("/ask" in form.get("action", "") for form in page.select("form"))
 
 
 def test_plain_amounts_that_do_not_fit_lead_to_one_request_however_often_it_is_sent(
@@ -279,10 +286,10 @@ def test_plain_amounts_that_do_not_fit_lead_to_one_request_however_often_it_is_s
 ) -> None:
     page = user_view(site, team)
     page.press("Would it fit?")
-    for pods, verdict in (("2", "It fits"), ("6", "It does not fit")):
+    for pods, fits in (("2", True), ("6", False)):
         page.fill({"pods": pods})
         page.press("Check")
-        assert page.text("verdict").startswith(verdict)
+        assert page.fits() == fits
 
     form = page.page
     page.press("Send the request")
@@ -350,7 +357,7 @@ def test_ending_access_deletes_all_bindings_to_that_account_and_keeps_the_cluste
     }
     assert left == {"binding": True, "other": False}
     assert len(items(site, namespace, "shoots")) == 1
-    assert f"Access to the account {home}/account has ended" in page.text()
+    page.shows(WARNING, f"{home}/account", "ended")
     assert page.clicks <= MAX_CLICKS
 
 
@@ -361,7 +368,7 @@ def test_a_team_quota_shows_its_namespaces_before_it_is_created(site, home, team
     assert "limits.cpu" in page.choices("Metric 1")
     page.fill({"Name": "all", LABELS: f"team={team}", "Metric 1": "limits.cpu", "Limit 1": "8"})
     page.press("Continue")
-    assert f"It selects 1 namespace: {team}." in page.text()
+    page.shows(EFFECT, "1 namespace", team)
     assert len(items(site, home, "quotas")) == 1
 
     page.press("Create this quota")
@@ -376,10 +383,11 @@ def test_a_misspelt_label_is_pointed_out_before_and_after_it_is_saved(site, home
     page.fill({LABELS: f"taem={team}"})
 
     page.press("Save")
-    assert f"No longer limited: {team}." in page.text()
-    assert "No namespace has the label taem. Did you mean team?" in page.text()
+    page.shows(EFFECT, "No longer", team)
+    page.shows(EFFECT, "No namespace", "taem", "team")
     page.press("Save anyway")
-    assert "select any namespace" in page.text()
+    assert "none" in page.texts("dd")
+    page.shows(WARNING, "no effect", "taem", "team")
 
 
 def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, namespace) -> None:
@@ -394,37 +402,37 @@ def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, namespac
 
 
 @pytest.mark.parametrize(
-    ("form", "label", "text", "words"),
+    ("form", "label", "text", "fact"),
     [
-        ("new", "Name", "My Quota", "only lower-case letters"),
-        ("new", "Name", "", "This is required"),
-        ("new", "Name", "share", 'The name "share" is taken'),
-        ("new", "Namespace", "a/b", "only lower-case letters"),
-        ("new", "Namespace", "nowhere", 'There is no namespace "nowhere"'),
-        ("new", "memory", "20 GB", "an amount such as"),
-        ("new", "memory", "20Ki1", "an amount such as"),
-        ("new", "gpu", "0.5", "must be an integer"),
-        ("new", "Clusters", "-1", "an amount such as"),
-        ("new", "Lifetime in days", "soon", "Enter a whole number"),
+        ("new", "Name", "My Quota", "lower-case"),
+        ("new", "Name", "", "required"),
+        ("new", "Name", "share", "taken"),
+        ("new", "Namespace", "a/b", "lower-case"),
+        ("new", "Namespace", "nowhere", 'namespace "nowhere"'),
+        ("new", "memory", "20 GB", "200Gi"),
+        ("new", "memory", "20Ki1", "200Gi"),
+        ("new", "gpu", "0.5", "integer"),
+        ("new", "Clusters", "-1", "200Gi"),
+        ("new", "Lifetime in days", "soon", "whole number"),
         ("new", "Warn at percent", "200", "100"),
-        ("new", "Metric 1", "cpuu", 'did you mean "cpu"?'),
-        ("new", "Limit 1", "some", "an amount such as"),
-        ("team", LABELS, "team in blue", "Write labels as team=blue"),
-        ("team", LABELS, "", "Enter a label"),
-        ("team", "Parent quota", "total", "as namespace/name"),
-        ("bind", "Bind to namespace", "nowhere", 'There is no namespace "nowhere"'),
-        ("bind", "Account", "absent", "there is no Secret of this name"),
-        ("ask", "cpu", "lots", "an amount such as"),
-        ("ask", "Reason", "", "This is required"),
-        ("ask", "Last day", "tomorrow", "Enter a date"),
-        ("ask", "Last day", "2001-01-01", "This date is in the past"),
-        ("decide", "cpu", "9", "must not be more than requested"),
-        ("decide", "Last day", "2001-01-01", "must be in the future"),
-        ("fit", "Manifest", "a: [", "This is not YAML or JSON"),
-        ("amounts", "cpu", "many", "an amount such as"),
+        ("new", "Metric 1", "cpuu", '"cpu"'),
+        ("new", "Limit 1", "some", "200Gi"),
+        ("team", LABELS, "team in blue", "team=blue"),
+        ("team", LABELS, "", "*"),
+        ("team", "Parent quota", "total", "namespace/name"),
+        ("bind", "Bind to namespace", "nowhere", 'namespace "nowhere"'),
+        ("bind", "Account", "absent", "Secret"),
+        ("ask", "cpu", "lots", "200Gi"),
+        ("ask", "Reason", "", "required"),
+        ("ask", "Last day", "tomorrow", "a date"),
+        ("ask", "Last day", "2001-01-01", "past"),
+        ("decide", "cpu", "9", "8"),
+        ("decide", "Last day", "2001-01-01", "future"),
+        ("fit", "Manifest", "a: [", "YAML"),
+        ("amounts", "cpu", "many", "200Gi"),
     ],
 )
-def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, text, words) -> None:
+def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, text, fact) -> None:
     home, namespace = unchanged
     quota = {"Name": "q", "Namespace": home, "Metric 1": "limits.cpu", "Limit 1": "1"}
     path, valid, button = {
@@ -445,7 +453,7 @@ def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, te
     page.fill({**valid, label: text})
     page.press(button)
 
-    assert words in page.hint(label), page.text()
+    assert mentions(page.error_at(label), fact)
     assert not RAW.search(page.text())
 
 
@@ -459,7 +467,8 @@ def test_a_request_that_is_sent_twice_is_stored_once(site, home, namespace) -> N
     page.press("Send the request")
 
     [stored] = site.api("GET", f"namespaces/{namespace}/quotarequests").json()["items"]
-    assert f"already sent this request as {stored['metadata']['name']}." in page.text()
+    assert page.status == 409
+    page.shows(ERROR, "already", stored["metadata"]["name"])
 
 
 @pytest.mark.parametrize(

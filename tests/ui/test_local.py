@@ -10,6 +10,7 @@ import pytest
 
 from quotaapi.cli.ui import run
 from tests.builders import a_quota
+from tests.facts import mentions
 from tests.harness.etcd import running_etcd
 from tests.harness.server import ServerProcess
 from tests.ui.installation import fetch, running_ui
@@ -79,20 +80,27 @@ PROXIED = "--trusted-proxy=::1 --origin=https://q.example --certificate-authorit
 
 
 @pytest.mark.parametrize(
-    ("arguments", "message"),
+    ("arguments", "facts"),
     [
-        ("--listen=0.0.0.0:8080", "must be a loopback address"),
-        ("--trusted-proxy=10.0.0.0/8", "must be set together"),
-        ("--origin=http://q.example --server=https://k --certificate-authority=ca", "or be local"),
-        (f"{PROXIED} --server=https://k --kubeconfig=admin", "instead of a kubeconfig"),
-        (f"{PROXIED} --server=http://k", "must begin with https://"),
+        ("--listen=0.0.0.0:8080", ["--listen", "loopback"]),
+        (
+            "--trusted-proxy=10.0.0.0/8",
+            ["--origin", "--server", "--certificate-authority", "together"],
+        ),
+        (
+            "--origin=http://q.example --server=https://k --certificate-authority=ca",
+            ["--origin", "https://", "localhost"],
+        ),
+        (f"{PROXIED} --server=https://k --kubeconfig=admin", ["--origin", "kubeconfig"]),
+        (f"{PROXIED} --server=http://k", ["--server", "https://"]),
     ],
 )
-def test_options_that_would_give_rights_away_are_refused(arguments, message, capsys) -> None:
+def test_options_that_would_give_rights_away_are_refused(arguments, facts, capsys) -> None:
     with pytest.raises(SystemExit, match="2"):
         run(arguments.split())
 
-    assert message in capsys.readouterr().err
+    # The lines above the error are the usage, which names every flag.
+    assert mentions(capsys.readouterr().err.splitlines()[-1], *facts)
 
 
 @pytest.mark.slow
@@ -116,11 +124,11 @@ def test_a_page_says_that_the_server_is_dead_and_recovers(server, address, brows
 
     server.kill9()
     try:
-        browser.sees("The API server is unavailable", "#connection")
+        browser.shows("[data-connection=stale] #connection", "API server", "unavailable")
         assert browser.run(STRUCK_OUT)
         if page == "reloaded":
             browser.driver.refresh()
-            browser.sees("The API server is not responding")
+            browser.shows("h1", "API server")
         assert browser.violations() == []
     finally:
         server.start()
@@ -138,7 +146,7 @@ def test_a_page_says_that_the_server_hangs_and_recovers(server, address, browser
     os.kill(server.pid, signal.SIGSTOP)
     try:
         browser.until(lambda: browser.run(STRUCK_OUT), "numbers that are struck out")
-        browser.sees("Out of date since", "#connection")
+        browser.shows("[data-connection=stale] #connection", "since")
     finally:
         os.kill(server.pid, signal.SIGCONT)
 

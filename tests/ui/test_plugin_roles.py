@@ -11,6 +11,7 @@ from apis.meta.encoding import codec
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
+from tests.facts import mentions
 from tests.ui.installation import ADMIN, Installation
 from tests.waiting import wait_until
 
@@ -100,7 +101,7 @@ def test_the_report_uses_the_right_that_a_user_has(
     printed = capsys.readouterr()
     bill = codec.decode_json(printed.out.encode()).value
     assert [row["name"] for row in bill["inUse"]["rows"]] == [team]
-    assert ("you may read only" in printed.err) == is_partial
+    assert mentions(printed.err, "Warning", team, f"{team}-lab/share") == is_partial
 
 
 def test_a_team_can_neither_read_other_bills_nor_correct_its_own(quota: Run, team: str) -> None:
@@ -160,7 +161,7 @@ def test_whoever_finds_nothing_is_told_where_to_look(quota: Run, team: str) -> N
     for user, expected in ((f"view@{team}", 1), (ADMIN, 0)):
         code, text = quota(user, "-n elsewhere")
 
-        assert (code, text.endswith("with -n NAMESPACE, or all with -A.")) == (expected, True)
+        assert (code, mentions(text, "-n NAMESPACE", "-A")) == (expected, True)
 
 
 def test_a_user_extends_a_cluster_up_to_its_lifetime(site, quota: Run, team: str) -> None:
@@ -170,7 +171,7 @@ def test_a_user_extends_a_cluster_up_to_its_lifetime(site, quota: Run, team: str
     metadata = site.api("GET", f"namespaces/{team}/shoots/demo").json()["metadata"]
     expires = parse_rfc3339(metadata["annotations"][EXPIRATION])
     assert expires - parse_rfc3339(metadata["creationTimestamp"]) == timedelta(days=14)
-    assert (code, f"because {team}-lab/share allows 14 days" in refusal) == (1, True)
+    assert (code, mentions(refusal, f"{team}-lab/share", "14 days")) == (1, True)
     assert quota(ADMIN, f"extend {team}/demo --days 1")[0] == 0
 
 
@@ -187,12 +188,10 @@ def test_half_of_one_metric_is_granted_with_all_of_the_other(quota: Run, team: s
     too_much = quota(ADMIN, f"approve {team}/more --metric gpu=5")
     code, text = quota(ADMIN, f"approve {team}/more --metric gpu=2 --until 2090-03-31 --yes")
 
-    assert too_much == (
-        1,
-        'Error: metrics[gpu]: Invalid value: "5": must not be more than requested (4)',
-    )
+    assert too_much[0] == 1
+    assert mentions(too_much[1], "Error: metrics[gpu]", 5, 4)
     assert code == 0
-    assert f"{team}/more is granted: cpu: 8, gpu: 2, until 2090-03-31." in text
+    assert mentions(text, f"{team}/more", "granted: cpu: 8, gpu: 2", "2090-03-31")
 
 
 def test_a_request_that_would_expire_at_once_is_not_sent(quota: Run, team: str) -> None:
@@ -200,7 +199,7 @@ def test_a_request_that_would_expire_at_once_is_not_sent(quota: Run, team: str) 
 
     code, text = quota(f"edit@{team}", f"request {team}/late {terms}")
 
-    assert (code, "--until is in the past" in text) == (1, True)
+    assert (code, mentions(text, "--until", "past")) == (1, True)
 
 
 def test_a_pasted_command_is_told_which_words_to_replace(quota: Run, team: str) -> None:
@@ -208,7 +207,7 @@ def test_a_pasted_command_is_told_which_words_to_replace(quota: Run, team: str) 
 
     code, text = quota(f"edit@{team}", f"request {team}/NAME {terms}")
 
-    assert (code, "Replace NAME with" in text) == (1, True)
+    assert (code, mentions(text, "NAME", "TEXT")) == (1, True)
 
 
 def test_an_invalid_name_is_explained_without_a_regular_expression(quota: Run, team: str) -> None:

@@ -13,8 +13,10 @@ from apis.garden.v1beta1.wire.quota import RawQuota
 from quotaapi.console.web.models.attention import Rank, unenforced_items
 from quotaapi.console.web.models.object_columns import enforcement
 from tests.builders import a_claim, a_meter, a_quota, a_request
+from tests.facts import mentions, numbers_in
 from tests.harness.api import Object
 from tests.ui.installation import ADMIN, OPERATOR, Installation
+from tests.ui.notices import EFFECT, EMPTY, ERROR, WARNING
 from tests.ui.reader import Reader
 from tests.waiting import wait_until
 
@@ -23,6 +25,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600
 LICENSES = "example.com/licenses"
 GPU = "requests.nvidia.com/gpu"
 LABELS = "Labels of the namespaces"
+NO_METER = ("not enforced", "no Meter", "requests.cpu")
 
 
 @pytest.fixture
@@ -52,11 +55,11 @@ def test_an_admin_creates_a_quota_with_a_selector_and_sees_who_uses_it(site, bro
     browser.press("Limit other metrics", navigates=False)
     browser.fill({"Metric 1": LICENSES, "Limit 1": "5"})
     browser.press("Continue")
-    browser.sees(f"It selects 1 namespace: {team}.")
-    browser.sees("Warning: the quota is not enforced: no Meter counts requests.cpu")
+    browser.shows(EFFECT, "1 namespace", team)
+    browser.shows(EFFECT, *NO_METER)
 
     browser.press("Create this quota")
-    browser.sees("This quota is not enforced: no Meter counts requests.cpu")
+    browser.shows(".notice[role=status]", *NO_METER)
     assert "in force" not in browser.text()
     site.have(a_claim("build-4711", {LICENSES: "2"}, namespace=team, binding=None))
 
@@ -86,7 +89,7 @@ def test_another_selector_must_be_confirmed(site, team) -> None:
 
     page.fill({LABELS: "team=other"})
     page.press("Save")
-    assert f"The labels change from team={team} to team=other" in page.text()
+    page.shows(EFFECT, f"team={team}", "team=other")
     assert stored_spec(site, team) == quota_of(team)["spec"]
     page.press("Save anyway")
 
@@ -101,14 +104,14 @@ def test_a_child_is_not_said_to_select_namespaces_outside_its_parent(site, team)
     site.cluster.add_namespace(f"{team}-outside")
     site.have(quota_of(team), child)
 
-    shown = Reader(site.url, ADMIN, f"/quotas/{department}/{team}").text()
+    page = Reader(site.url, ADMIN, f"/quotas/{department}/{team}")
     form = Reader(site.url, ADMIN, f"/quotas/{department}/{team}/edit")
     form.fill({LABELS: "team=other"})
     form.press("Save")
 
-    assert f"selects all namespaces within {parent}" in shown
-    assert f"{team}-outside" not in shown
-    assert f"its parent {parent}" in form.text()
+    page.shows(".heading p", "all namespaces", f"within {parent}")
+    assert f"{team}-outside" not in page.text()
+    form.shows(EFFECT, "parent", parent)
 
 
 def test_the_view_of_a_quota_names_its_namespaces_to_someone_who_cannot_list_them(
@@ -117,7 +120,7 @@ def test_the_view_of_a_quota_names_its_namespaces_to_someone_who_cannot_list_the
     page = Reader(site.url, site.user(OPERATOR), f"/quotas/new?namespace={team}")
     page.fill({"Name": "budget", LABELS: f"team={team}", "CPUs": "10", "Budget in money": "500"})
     page.press("Continue")
-    assert f"It selects the namespaces with the labels team={team}." in page.text()
+    page.shows(EFFECT, "selects", f"team={team}")
 
     page.press("Create this quota")
 
@@ -133,10 +136,10 @@ def test_a_child_quota_is_created_from_the_view_of_its_parent_and_shown_in_the_t
     page = Reader(site.url, ADMIN, f"/quotas/{team}/budget")
 
     page.press("Divide")
-    assert page.hint(LICENSES) == "The parent has 5."
+    assert numbers_in(page.hint(LICENSES)) == ["5"]
     page.fill({"Name": "child", "Namespace": department, LABELS: "*", LICENSES: "7"})
     page.press("Continue")
-    assert f"add up to {LICENSES}=7, but the parent has only 5" in page.text()
+    page.shows(EFFECT, f"{LICENSES}=7", "parent", 5)
     page.press("Create this quota")
 
     wait_until(
@@ -162,10 +165,10 @@ def test_the_server_warns_before_a_grant_overcommits_a_parent_and_before_it_is_d
     site.have(request)
 
     page = Reader(site.url, ADMIN, f"/requests/{team}/more")
-    assert f"{LICENSES}=7, but the parent has only 5" in page.text()
+    page.shows(WARNING, f"{LICENSES}=7", "parent", 5)
     page.fill({LICENSES: "2"})
     page.press("Grant")
-    assert f"{LICENSES}=6, but the parent has only 5" in page.text()
+    page.shows(EFFECT, f"{LICENSES}=6", "parent", 5)
     stored = site.api("GET", f"namespaces/{team}/quotarequests/more").json()
     assert stored["status"]["phase"] == "Pending"
     page.press("Confirm")
@@ -204,7 +207,8 @@ def test_prices_are_added_changed_and_removed(site, prices) -> None:
         {"metric": GPU, "perHour": "3"},
         {"metric": "requests.memory", "perHour": "0.005", "per": "1Gi"},
     ]
-    assert "GPUs 0.35 each gpu=t4, zone=a GPUs 3 each all others" in prices.text()
+    prices.shows("tr", "GPUs", "0.35", "gpu=t4, zone=a")
+    prices.shows("tr", "GPUs", 3, "others")
 
 
 def test_a_refused_price_is_explained_at_its_field_although_rows_have_moved(prices) -> None:
@@ -212,7 +216,7 @@ def test_a_refused_price_is_explained_at_its_field_although_rows_have_moved(pric
 
     prices.press("Save")
 
-    assert "add an entry that covers all other nodes" in prices.hint("Node labels 1")
+    assert mentions(prices.error_at("Node labels 1"), "other nodes")
 
 
 def test_a_doubtful_price_must_be_confirmed(site, prices) -> None:
@@ -220,10 +224,10 @@ def test_a_doubtful_price_must_be_confirmed(site, prices) -> None:
     prices.fill({"Metric 3": "requests.memory", "Price per hour 3": "0.005"})
 
     prices.press("Save")
-    assert "1Gi" in prices.hint("Per 3")
+    assert mentions(prices.error_at("Per 3"), "1Gi")
     prices.fill({"Per 3": "1"})
     prices.press("Save")
-    assert "less than a megabyte" in prices.text()
+    prices.shows(EFFECT, "spec.prices[2].per", "1Gi")
     assert stored_prices(site) == before
     prices.press("Save these prices")
 
@@ -241,7 +245,7 @@ def test_a_steep_increase_is_saved_once_that_very_price_is_confirmed(
     prices.fill({"Price per hour 2": "2500"})
 
     prices.press("Save")
-    assert "tenfold, to 2500" in prices.text()
+    prices.shows(EFFECT, "tenfold", 2500)
     prices.fill({"Price per hour 2": "250"})
     prices.press("Save these prices")
     assert stored_prices(site) == before
@@ -278,7 +282,8 @@ def test_prices_do_not_replace_those_that_were_saved_meanwhile(site, prices) -> 
 
     prices.press("Save")
 
-    assert "Someone has changed this Meter" in prices.text()
+    assert prices.status == 409
+    prices.shows(ERROR, "changed", "Meter")
     assert stored_prices(site) == others
     assert prices.control("Price per hour 2").get("value") == "9"
 
@@ -296,7 +301,7 @@ def test_a_request_begins_with_the_excess_and_its_warnings_must_be_confirmed(sit
 
     page.fill({"Memory": "200", "Reason": "Builds."})
     page.press("Send the request")
-    assert "did you forget a suffix such as Gi?" in page.text()
+    page.shows(EFFECT, 200, "Gi")
     assert site.api("GET", path).json()["items"] == []
     page.press("Send it anyway")
 
@@ -312,33 +317,32 @@ def test_a_quota_whose_meter_is_starting_is_not_called_unenforced() -> None:
     }
     quota = cast("RawQuota", quota_of("blue") | {"status": {"conditions": [starting]}})
 
-    assert enforcement(quota).text == "May not be enforced"
+    assert enforcement(quota).level == "near"
     assert [item.rank for item in unenforced_items([quota])] == [Rank.IN_DOUBT]
 
 
 def test_a_user_sees_claims_and_the_remaining_quota(site, browser, team) -> None:
     site.have(quota_of(team))
     browser.open(f"{site.url}/namespaces/{team}", site.user(f"view@{team}"))
-    browser.sees("Nothing here")
+    browser.shows(EMPTY, "Nothing")
 
     site.have(a_claim("build-4711", {LICENSES: "2"}, namespace=team, binding=None))
 
     browser.sees("build-4711")
-    browser.sees("3 left")
-    browser.sees(f"Set by {team}/budget")
+    browser.shows(".remaining li", "3 left", f"{team}/budget")
 
 
 def test_a_user_is_told_that_a_quota_is_not_enforced(site, team, capsys) -> None:
     site.have(quota_of(team))
     user = site.user(f"view@{team}")
-    said = f"quota {team}/budget is not enforced: no Meter counts requests.cpu"
+    facts = (f"{team}/budget", *NO_METER)
 
-    assert said in Reader(site.url, user, f"/namespaces/{team}").text()
-    start = Reader(site.url, user, f"/?namespace={team}").text()
-    assert "Not enforced" in start
-    assert "Nothing needs attention" not in start
+    Reader(site.url, user, f"/namespaces/{team}").shows(WARNING, *facts)
+    start = Reader(site.url, user, f"/?namespace={team}")
+    start.shows("#attention", "Not enforced")
+    assert not start.select("#attention.calm")
     assert site.plugin(user, "-n", team) == 0
-    assert said in capsys.readouterr().err
+    assert any(mentions(line, *facts) for line in capsys.readouterr().err.splitlines())
 
 
 def test_the_web_ui_and_the_plugin_say_why_a_quota_is_not_enforced(
@@ -346,15 +350,16 @@ def test_the_web_ui_and_the_plugin_say_why_a_quota_is_not_enforced(
 ) -> None:
     site.have(a_claim(namespace=team, binding=None))
     site.have(*(quota_of(team, f"q{number:02}") for number in range(MAX_QUOTAS + 1)))
-    reason = f"not enforced: more than {MAX_QUOTAS} quotas select"
+    facts = ("not enforced", f"{MAX_QUOTAS} quotas")
 
     browser.open(f"{site.url}/quotas/{team}/q{MAX_QUOTAS}", ADMIN)
-    browser.sees(reason)
+    browser.shows(".notice[role=status]", *facts)
     browser.open(f"{site.url}/?namespace={team}", ADMIN)
     browser.sees("Not enforced")
 
     assert site.plugin(ADMIN, "top", "-A") == 0
-    assert f"{team}/q{MAX_QUOTAS} is {reason}" in capsys.readouterr().err
+    warnings = capsys.readouterr().err.splitlines()
+    assert any(mentions(warning, f"{team}/q{MAX_QUOTAS}", *facts) for warning in warnings)
 
 
 def test_top_shows_claims_to_someone_who_may_not_list_shoots(
@@ -367,4 +372,4 @@ def test_top_shows_claims_to_someone_who_may_not_list_shoots(
 
     printed = capsys.readouterr()
     assert "build-4711" in printed.out
-    assert "some clusters may be missing" in printed.err
+    assert mentions(printed.err, "Warning", "clusters", "missing")

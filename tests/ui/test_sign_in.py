@@ -151,11 +151,11 @@ def test_a_user_signs_in_with_a_large_token_until_it_expires_and_signs_out(site,
 
         del site.cluster.tokens[large]
         browser.run("document.dispatchEvent(new Event('visibilitychange'))")
-        browser.sees("no longer accepts your token")
+        browser.shows(".notice.near", "token")
 
         browser.fill({"Token": a_token(site)})
         browser.press("Sign in")
         assert browser.violations() == []
         browser.press("Sign out")
         browser.open(page)
-        browser.sees("Sign in with a token")
+        assert browser.control("Token").get_attribute("type") == "password"

@@ -1,6 +1,5 @@
 """Longer tasks, live updates and the keyboard. Each test has its own namespaces."""
 
-import re
 from collections import Counter
 from random import Random
 from urllib.parse import urlencode
@@ -14,7 +13,8 @@ from tests.builders import a_binding, a_quota, a_request, a_shoot, a_worker
 from tests.harness.api import Object, path_of
 from tests.integration.quotas.review_cases import NAMESPACE, WORLD, Cases
 from tests.ui.hostile import HOSTILE
-from tests.ui.installation import ADMIN, Installation, fetch
+from tests.ui.installation import ADMIN, Installation
+from tests.ui.notices import EFFECT, EMPTY, ERROR, SUCCESS, WARNING
 from tests.ui.reader import Reader
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]
@@ -117,7 +117,7 @@ def test_a_warning_of_the_api_comes_before_the_write(site, home) -> None:
     page.fill({"Name": "tiny", "memory": "200"})
     page.press("Create")
 
-    assert "200 is less than 1Mi; did you forget a suffix such as Gi?" in page.text()
+    page.shows(EFFECT, "spec.metrics[memory]", 200, "Gi")
     assert site.api("GET", f"namespaces/{home}/quotas/tiny").status_code == 404
 
 
@@ -125,11 +125,12 @@ def test_an_edit_conflicts_with_another_edit_but_not_with_usage(site, home, name
     page = Reader(site.url, ADMIN, f"/quotas/{home}/total/edit")
     site.have(a_shoot(name="another", namespace=namespace))
     page.press("Preview")
-    assert "Nothing has been saved" in page.text()
+    assert (page.status, len(page.select(f"form {SUCCESS}"))) == (200, 1)
 
     site.api("PATCH", f"namespaces/{home}/quotas/total", {"spec": {"metrics": {"gpu": "0"}}})
     page.press("Save")
-    assert "Someone has changed this quota" in page.text()
+    assert page.status == 409
+    page.shows(ERROR, "changed", "quota")
 
 
 def test_a_decision_is_about_the_request_that_was_read(site, home, namespace) -> None:
@@ -153,16 +154,16 @@ def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, nam
     page = Reader(site.url, ADMIN, f"/quotas/{home}/share/delete")
     assert f"{namespace}/binding" in page.text()
     page.press("Delete the quota")
-    assert "It stays until its last binding is gone" in page.text()
+    page.shows(SUCCESS, "deleted", "binding")
     site.api("DELETE", f"namespaces/{namespace}/crosssecretbindings/binding")
 
-    quota = fetch("GET", f"{site.url}/quotas/{home}/share", ADMIN).text
-    of_namespace = fetch("GET", f"{site.url}/namespaces/{namespace}", ADMIN).text
+    quota = Reader(site.url, ADMIN, f"/quotas/{home}/share")
+    of_namespace = Reader(site.url, ADMIN, f"/namespaces/{namespace}")
 
-    assert "This quota is being deleted" in quota
-    assert "Access ended" in quota
-    assert "Bind to a namespace" not in quota
-    assert "that use the binding binding" in of_namespace
+    quota.shows(WARNING, "deleted", "binding")
+    quota.shows("td small", "Access ended")
+    assert not any(link.attrib["href"].endswith("/bind") for link in quota.select("a"))
+    of_namespace.shows(WARNING, f"{home}/account", "binding binding")
 
 
 def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
@@ -183,15 +184,15 @@ def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
     browser.press("Save")
     browser.sees("2 of 10")
     browser.press("Unbind")
-    browser.sees("1 cluster will no longer count")
-    browser.sees("without any limit")
+    browser.shows("form p", "1 cluster", f"{home}/q")
+    browser.shows(ERROR, f"{home}/account", "limit")
     browser.press("Unbind the quota")
     browser.press("Delete")
     browser.press("Delete the quota")
-    browser.sees("There are no quotas yet")
+    browser.sees("no quotas")
     browser.open(f"{site.url}/search?q={home}")
     browser.press(home)
-    browser.sees("No quota applies here")
+    browser.shows(EMPTY, "No quota")
 
 
 def test_access_is_ended_by_keyboard(site, browser, home, namespace) -> None:
@@ -201,7 +202,7 @@ def test_access_is_ended_by_keyboard(site, browser, home, namespace) -> None:
     browser.press("End access")
     browser.press("End the access")
 
-    browser.sees(f"Access to the account {home}/account has ended")
+    browser.shows(WARNING, f"{home}/account", "ended")
 
 
 def test_a_binding_that_waits_for_its_quota_is_pointed_out(site, home) -> None:
@@ -211,10 +212,7 @@ def test_a_binding_that_waits_for_its_quota_is_pointed_out(site, home) -> None:
 
     page = Reader(site.url, site.user(f"view@{home}"), f"/namespaces/{home}")
 
-    assert (
-        f"The binding {home}/early can't be used until the quota {home}/later exists."
-        in page.text()
-    )
+    page.shows(WARNING, f"{home}/early", f"{home}/later")
 
 
 def test_the_life_of_a_request_by_keyboard(site, browser, home, namespace) -> None:
@@ -226,7 +224,7 @@ def test_the_life_of_a_request_by_keyboard(site, browser, home, namespace) -> No
     browser.press("Would it fit?")
     browser.fill({"Machine type": "large", "Maximum machines": "5"})
     browser.press("Check")
-    browser.sees("up to 3 machines")
+    browser.shows("#verdict li", "3 machines")
     browser.press("Send the request")
     (request,) = site.api("GET", f"namespaces/{namespace}/quotarequests").json()["items"]
     name = f"{namespace}/{request['metadata']['name']}"
@@ -236,7 +234,7 @@ def test_the_life_of_a_request_by_keyboard(site, browser, home, namespace) -> No
     browser.press("Grant half")
     browser.sees("4 more: 20 to 24")
     browser.press("Take back")
-    browser.sees(f"This takes back what {namespace} was granted: 4 more CPUs.")
+    browser.shows(EFFECT, namespace, "4 more CPUs")
     browser.press("Confirm")
     browser.sees("Denied")
 
@@ -297,7 +295,7 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, namespa
         browser.run("for (const each of document.forms) each.noValidate = true")
         browser.fill(fields)
         browser.press(button)
-        browser.sees("That did not work")
+        browser.until(lambda: browser.texts(f"{ERROR}[role=alert]:not(#verdict)"), "error")
         shown()
     browser.open(f"{site.url}/namespaces/{namespace}/end-access?{urlencode({'account': together})}")
     browser.sees("<script>alert(1)</script>")
@@ -329,22 +327,20 @@ def test_the_verdict_is_that_of_the_create_in_100_random_cases(site) -> None:
     site.have(*WORLD[1:])
     cases = Cases(Random(14), list("abcdef"))
     created = []
-    verdicts: Counter[str] = Counter()
-    url = f"{site.url}/namespaces/{NAMESPACE}/fit"
-    user = site.user(f"edit@{NAMESPACE}")
+    verdicts: Counter[bool] = Counter()
+    page = Reader(site.url, site.user(f"edit@{NAMESPACE}"), f"/namespaces/{NAMESPACE}/fit")
     for number in range(100):
         shoot = cases.shoot()
         shoot["metadata"] = {"namespace": NAMESPACE, "name": f"case-{number}"}
 
-        form = {"manifest": encode_yaml(shoot).decode()}
-        page = fetch("POST", url, user, data=form, headers={"Origin": site.url})
-        (verdict,) = re.findall("<h2>(It fits|It does not fit)</h2>", page.text)
+        page.fill({"Manifest": encode_yaml(shoot).decode()})
+        page.press("Check the manifest")
         answer = site.api("POST", path_of(shoot), shoot)
 
-        assert verdict == ("It fits" if answer.ok else "It does not fit"), answer.text
-        verdicts[verdict] += 1
+        assert page.fits() == answer.ok, answer.text
+        verdicts[answer.ok] += 1
         if answer.ok:
             created.append(f"{path_of(shoot)}/case-{number}")
         elif created:
             site.api("DELETE", created.pop(0))
-    assert min(verdicts["It fits"], verdicts["It does not fit"]) >= 20
+    assert min(verdicts[True], verdicts[False]) >= 20

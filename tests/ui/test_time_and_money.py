@@ -16,10 +16,12 @@ import pytest
 from quotaapi.console.web.models.history import RANGES
 from quotaapi.console.web.readers.charts import MAX_NAMESPACE_DAYS
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
+from tests.facts import mentions
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
 from tests.ui.hostile import HOSTILE
 from tests.ui.installation import ADMIN, Installation, fetch, installed
+from tests.ui.notices import EFFECT, ERROR, WARNING
 from tests.ui.reader import Reader, text_of
 
 pytestmark = pytest.mark.integration
@@ -105,7 +107,7 @@ def test_an_admin_learns_what_a_namespace_cost_last_month_in_two_clicks(site) ->
     page.press("Bill")
     page.press("Previous month, November")
 
-    assert "Bill for November 2090" in page.text()
+    page.shows("h1", "November 2090")
     red, blue, *_, total = page.rows()
     assert [(row["Namespace"], row["Cost"]) for row in (red, blue, total)] == [
         ("red", "1,440.00"),
@@ -121,7 +123,7 @@ def test_a_report_covers_a_quarter_or_any_days(site) -> None:
     assert page.rows()[-1]["Cost"] == "2,844.00"
     page.fill({"First day": "2090-11-30", "Last day": "2090-12-01"})
     page.press("Show these days")
-    assert "Bill for 2090-11-30 to 2090-12-01" in page.text()
+    page.shows("h1", "2090-11-30", "2090-12-01")
     assert page.rows()[-1]["Cost"] == "144.00"
 
 
@@ -159,9 +161,10 @@ def test_the_report_has_the_csv_of_the_plugin(site, capsys) -> None:
 def test_a_user_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -> None:
     page = Reader(site.url, USER, "/namespaces/blue")
 
-    assert "Cost budget 172.00 left" in page.text()
-    assert "Runs out on 17 Dec, renews on 1 Jan Set by garden-trial/share" in page.text()
-    assert "Cost in November: 720.00 · in December so far: 228.00" in page.text()
+    budget = page.tiles()["Cost budget"]
+    assert budget.amount == "172.00 left"
+    assert mentions(budget.text, "17 Dec", "1 Jan", "garden-trial/share")
+    assert re.search(r"November\D+720\.00\D+December\D+228\.00", page.text("history"))
     assert rows_of(page, "Cost per day")[:3:2] == ["Day blue", "Sat 9 Dec 24.00"]
     page.press("November")
     assert "Cost 720.00" in page.text()
@@ -172,21 +175,20 @@ def test_a_user_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -> 
 
 
 def test_an_overdrawn_budget_shows_on_the_namespace(site) -> None:
-    text = Reader(site.url, ADMIN, "/namespaces/red").text()
+    page = Reader(site.url, ADMIN, "/namespaces/red")
 
-    assert "Cost budget 56.00 overdrawn" in text
-    assert "Overdrawn by 56.00, renews on 1 Jan" in text
+    assert page.tiles()["Cost budget"].amount == "56.00 overdrawn"
+    page.shows(".remaining .forecast", "56.00", "1 Jan")
 
 
 def test_a_spent_budget_refuses_pods_and_leads_to_a_request_for_the_rest_of_the_month(site) -> None:
-    headers = {"Origin": site.url}
-    url = f"{site.url}/namespaces/red/fit-amounts"
-    verdict = fetch("POST", url, ADMIN, data={"metrics[requests.cpu]": "1"}, headers=headers)
+    verdict = Reader(site.url, ADMIN, "/namespaces/red/fit-amounts")
+    verdict.submit({"metrics[requests.cpu]": "1"})
     page = Reader(site.url, ADMIN, "/namespaces/red")
 
     page.press("Request more budget")
 
-    assert "It does not fit" in verdict.text
+    assert not verdict.fits()
     # 56.00 are overdrawn, and 516 hours at 2.00 are left.
     assert page.control("Budget in money").get("value") == "1089"
     assert page.control("Last day").get("value") == "2090-12-31"
@@ -219,7 +221,7 @@ def test_of_very_many_namespaces_the_web_ui_reads_little_and_says_what_it_leaves
     )
 
     assert rows_of(month, "CPUs")[2].endswith(f" {CROWD / 10:g}")
-    assert f"{CROWD - 6} smaller namespaces are left out" in year.text("history")
+    year.shows(f"#history {WARNING}", CROWD - 6, "namespaces")
     assert download(year, "Export CSV of the history").count("2090-11-15") == CROWD
 
 
@@ -240,7 +242,8 @@ def test_hostile_choices_are_ignored_or_refused(site) -> None:
 
     assert "Cost per day" in chosen.text("history")
     assert len(list(chosen.page.iter("script"))) == 1
-    assert (month.status, "Enter a month such as" in month.text()) == (400, True)
+    assert month.status == 400
+    month.shows(ERROR, "month")
 
 
 @pytest.fixture
@@ -270,7 +273,7 @@ def test_the_form_keeps_a_budget_and_extends_it(site, own) -> None:
 
     more = {"Metric of the budget": "pods", "Amount times hours": "5", "Period": "Month"}
     page = edited(site, own, {"Budget in money": "1099.5", **more})
-    assert "spec.budget.metrics[pods]: has no limit" in page.text()
+    page.shows(EFFECT, "spec.budget.metrics[pods]", "spec.metrics")
     page.press("Save anyway")
 
     assert "1,099.50 a month" in page.text()
@@ -283,7 +286,7 @@ def test_the_form_keeps_a_budget_and_extends_it(site, own) -> None:
 
 def test_a_budget_is_only_removed_after_a_confirmation(site, own) -> None:
     page = edited(site, own, {"Memory budget": "", "GPU budget": ""})
-    assert "memory is removed from quota" in page.text()
+    page.shows(EFFECT, "budget", "memory", "removed")
     assert budget_of(site, own) is not None
 
     page.press("Save anyway")
@@ -291,17 +294,17 @@ def test_a_budget_is_only_removed_after_a_confirmation(site, own) -> None:
     assert budget_of(site, own) is None
 
 
-@pytest.mark.parametrize("amount", ["much", "0", "-1"])
-def test_a_wrong_amount_is_explained_at_its_field(site, own, amount) -> None:
-    hint = edited(site, own, {"Budget in money": amount}).hint("Budget in money")
+@pytest.mark.parametrize(("amount", "fact"), [("much", "0.5"), ("0", "greater"), ("-1", "0.5")])
+def test_a_wrong_amount_is_explained_at_its_field(site, own, amount, fact) -> None:
+    page = edited(site, own, {"Budget in money": amount})
 
-    assert re.match(r'Enter an amount such as|Invalid value: "0": must be greater than 0', hint)
+    assert mentions(page.error_at("Budget in money"), fact)
 
 
 def test_an_admin_is_warned_of_a_budget_that_would_delete_clusters(site) -> None:
     page = edited(site, "quotas/share", {"Budget in money": "0.5", "When it is spent": "Expire"})
 
-    assert "the clusters that spend it will be deleted" in page.text()
+    page.shows(EFFECT, "budget", "clusters", "deleted")
     assert "Save anyway" in page.text()
 
 

@@ -20,6 +20,7 @@ from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from quotaapi.console.web.application import FORM_VIEWS, LIVE_VIEWS
 from quotaapi.console.web.live import MAX_STREAMS_PER_VISITOR
 from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
+from tests.facts import mentions
 from tests.frontproxy.scene import kubeconfig
 from tests.ui.browser import Browser
 from tests.ui.installation import ADMIN, Installation, fetch, running_ui
@@ -203,7 +204,7 @@ def test_users_are_offered_what_they_may_do_and_see_no_other_namespace(site) -> 
         *(f"{GRANT}/withdraw", f"{CLUSTER}/extend", "/clusters/garden-blue/demo/extend"),
         *(VIEWS[view][1] for view in ("fit", "fit-amounts", "ask", "withdraw")),
     }
-    assert "needs a decision" in editor[REQUEST]
+    Reader(site.url, USER, REQUEST).shows("form .empty", "administrator", "garden-trial/share")
     assert "<button" not in editor[REQUEST]
     assert not re.search("garden-(green|red|gold)", "".join(editor.values()))
 
@@ -299,7 +300,7 @@ def test_a_form_with_too_many_fields_is_refused(site) -> None:
 
     answer = fetch("POST", f"{site.url}/quotas/new-for-account", ADMIN, data=form, headers=headers)
 
-    assert (answer.status_code, answer.text) == (400, "The form has too many fields.")
+    assert (answer.status_code, mentions(answer.text, "fields")) == (400, True)
 
 
 @pytest.mark.parametrize("charset", ["utf-8", "unknown", "unicode_escape"])

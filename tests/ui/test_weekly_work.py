@@ -11,9 +11,11 @@ from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
 from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
+from tests.facts import mentions
 from tests.harness.api import path_of
 from tests.ui.hostile import HOSTILE
 from tests.ui.installation import ADMIN, Installation, fetch
+from tests.ui.notices import ERROR, SUCCESS, WARNING
 from tests.ui.reader import Reader, text_of
 from tests.waiting import until
 
@@ -111,7 +113,7 @@ def test_the_start_page_has_all_that_needs_attention(site, user) -> None:
 def test_the_start_page_is_calm_if_nothing_needs_attention(site, own) -> None:
     page = start(site, f"view@{own}", own)
 
-    assert page.text("attention").startswith("Nothing needs attention.")
+    assert page.select("#attention.calm")
     assert "20 left" in page.text()
 
 
@@ -140,7 +142,7 @@ def test_a_namespace_is_asked_for_once_and_no_page_lacks_a_right(site) -> None:
 def test_the_namespace_of_an_approver_is_found_without_asking(site) -> None:
     page = Reader(site.url, site.user("approver@lab"))
 
-    assert "Overview of lab" in page.text()
+    page.shows("h1", "Overview", "lab")
 
 
 def test_a_remembered_namespace_gives_another_person_nothing(site) -> None:
@@ -149,7 +151,8 @@ def test_a_remembered_namespace_gives_another_person_nothing(site) -> None:
 
     page.open("/")
 
-    assert page.text().startswith("Choose a namespace")
+    assert page.control("Namespace").get("name") == "namespace"
+    assert not page.select("#attention")
 
 
 def test_an_admin_without_the_role_of_an_approver_is_told_how_to_get_it(site) -> None:
@@ -250,14 +253,14 @@ def test_a_user_extends_a_cluster_in_three_clicks_until_its_lifetime_ends(site, 
 
     page.press("Extend")
     last = page.control("Last day").attrib["max"]
-    for day, fault in (("2999-01-01", f"The last possible day is {last}"), ("2001-01-01", "after")):
+    for day, fault in (("2999-01-01", last), ("2001-01-01", "after")):
         page.fill({"Last day": day})
         page.press("Extend the cluster")
-        assert fault in page.hint("Last day")
+        assert mentions(page.error_at("Last day"), fault)
     page.fill({"Last day": last})
     page.press("Extend the cluster")
     page.press("Extend")
-    assert f"The quota {own}/share lets clusters live 14 days" in page.text()
+    page.shows(WARNING, f"{own}/share", "14 days")
     page.press("Request a longer lifetime")
     assert page.status == 200
 
@@ -282,12 +285,12 @@ def test_the_objects_of_another_namespace_are_refused_and_not_shown_as_empty(sit
 
 
 def test_a_pasted_deployment_is_sent_to_the_check_of_amounts(site, own) -> None:
-    form = {"manifest": "kind: Deployment"}
-    origin = {"Origin": site.url}
+    page = Reader(site.url, ADMIN, f"/namespaces/{own}/fit")
 
-    answer = fetch("POST", f"{site.url}/namespaces/{own}/fit", ADMIN, data=form, headers=origin)
+    page.fill({"Manifest": "kind: Deployment"})
+    page.press("Check the manifest")
 
-    assert "This is not a cluster. For pods and other objects" in answer.text
+    assert mentions(page.error_at("Manifest"), "pods", "amounts")
 
 
 def test_amounts_do_not_fit_because_their_binding_has_just_been_deleted(site, own) -> None:
@@ -298,7 +301,8 @@ def test_amounts_do_not_fit_because_their_binding_has_just_been_deleted(site, ow
     page.fill({"cpu": "1000000"})
     page.press("Check")
 
-    assert "This binding has been changed" in page.text()
+    page.shows(ERROR, "binding", "deleted")
+    assert not page.select("#verdict")
 
 
 def test_an_open_form_does_not_extend_a_new_cluster_of_the_same_name(site, own) -> None:
@@ -310,7 +314,8 @@ def test_an_open_form_does_not_extend_a_new_cluster_of_the_same_name(site, own) 
 
     page.press("Extend the cluster")
 
-    assert "The cluster was replaced by a new one" in page.text()
+    assert page.status == 409
+    page.shows(ERROR, "replaced")
     assert expiration(site, own) == before
 
 
@@ -324,7 +329,7 @@ def test_a_spent_budget_stops_a_user_but_not_the_admin(site, own) -> None:
     path = f"/clusters/{own}/demo/extend"
 
     assert "Budget spent" in start(site, f"edit@{own}", own).text("attention")
-    assert f"The budget of {own}/share is spent" in Reader(site.url, f"edit@{own}", path).text()
+    Reader(site.url, f"edit@{own}", path).shows(WARNING, "budget", f"{own}/share", "spent")
     Reader(site.url, ADMIN, path).press("Extend the cluster")
     assert expiration(site, own) == deadline + timedelta(days=7)
 
@@ -361,4 +366,4 @@ def test_tables_search_and_extend_work_by_keyboard_among_hostile_names(site, bro
     assert browser.violations() == []
     browser.press("Extend")
     browser.press("Extend the cluster")
-    browser.sees("The cluster was extended.")
+    browser.shows(SUCCESS, "extended")
