@@ -1,7 +1,13 @@
 """The storage keys of this API group's objects and internal records.
 
-`apis.meta.storage.keys` defines the general form of a key. A ledger is an internal record that stores the
-current usage of a namespace or a binding. The internal records have these keys:
+`apis.meta.storage.keys` defines the general form of a key. This module uses the following terms:
+
+* A *binding* is a secret binding. It attaches quotas to the Shoots (Gardener clusters) and claims that use it.
+* A *ledger* is an internal record that stores the current usage of a namespace or a binding.
+* A *grant* is a quota increase from an approved QuotaRequest.
+* An *account* says whose spending is recorded: a namespace's, or a namespace's under one quota.
+
+The internal records have these keys:
 
     .ledger/bindings/{resource}/{namespace}/{name}    a binding's ledger
     .ledger/quotas/{namespace}/{name}                 the number of bindings and grants that refer to a quota
@@ -107,18 +113,23 @@ def day_key(day: date, account: str) -> str:
 
 
 def parse_day_key(key: str) -> tuple[date, str]:
-    """Parses the key of a spending history record into its date and account name."""
+    """Parses a key of the form `~days/{date}/{account}` into (date, account).
+
+    The account says whose spending the record stores. For example, it can be the name of a namespace.
+    """
     day, _, account = key.removeprefix(DAYS).partition("/")
     return date.fromisoformat(day), account
 
 
 def account_index_prefix(day: date, quota: str = "") -> str:
-    """Returns the key prefix of a quota's index entries for one month. `day` is any day in that month.
+    """Returns the key prefix for the index of who has spent under a quota in one month.
 
-    The index lists the accounts that have spent under the quota (see `admission.quota.history`). Each account
-    has one entry. The entry's key is the quota's prefix followed by the account name.
+    The spending history is stored by account. An account is either a namespace, or one namespace's share of a
+    quota. The index has one entry for each account that has spent under the quota. The entry's key is this
+    prefix followed by the account's name.
 
-    `quota` is given as `namespace/name`. If `quota` is empty, the prefix covers all quotas.
+    `day` is any day in the month. `quota` is given as `namespace/name`. If `quota` is empty, the prefix
+    covers all quotas.
     """
     month = f"{ACCOUNT_INDEX}{day:%Y-%m}/"
     return f"{month}{quota}/" if quota else month
@@ -141,21 +152,25 @@ def refusals_key(day: date, namespace: str = "") -> str:
 
 
 def count_marker_key(resource: str, namespace: str) -> str:
-    """Returns the key of a marker record, which makes concurrent create requests conflict.
+    """Returns the key of a marker record, which keeps concurrent creates from exceeding a limit on object
+    counts.
 
-    A core ResourceQuota can limit how many objects of `resource` a namespace has. In that case, every request
-    that creates such an object also writes the marker. Each resource has a fixed set of 1024 markers, and all
-    namespaces share them. Markers therefore never have to be cleaned up.
+    A core ResourceQuota can limit how many objects of `resource` a namespace has. In that case, every
+    transaction that creates such an object also writes the marker. If two of them run concurrently, they
+    conflict on the marker, so they can't both take the last free slot.
+
+    Each resource has a fixed set of 1024 markers, and all namespaces share them. Markers therefore never have
+    to be cleaned up.
     """
     return f"{INTERNAL}counts/{resource}/{crc32(namespace.encode()) % 1024}"
 
 
 def pending_lifetime_key(quota_key: str, binding_key: str = "") -> str:
-    """Returns the key of a work item for a quota's cluster lifetime.
+    """Returns the key of a reminder to apply a quota's lifetime limit to its Shoots (Gardener clusters).
 
-    A quota can limit how long its clusters live. The work item records that this limit has not been applied
-    to the clusters yet. By default, the work item covers all of the quota's clusters. If `binding_key` is
-    given, it only covers the clusters of that binding.
+    A quota can limit how long its Shoots live. The record under this key means that the limit has not been
+    applied to them yet. By default, it covers all of the quota's Shoots. If `binding_key` is given, it only
+    covers the Shoots that use that secret binding.
     """
     paths = [quota_key.removeprefix(resource_prefix("quotas"))]
     if binding_key:
@@ -166,7 +181,7 @@ def pending_lifetime_key(quota_key: str, binding_key: str = "") -> str:
 def parse_pending_lifetime_key(key: str) -> tuple[str, str]:
     """Parses a key from `pending_lifetime_key` into (quota key, binding key).
 
-    The binding key is empty if the work item covers all of the quota's clusters.
+    The binding key is empty if the record covers all of the quota's Shoots.
     """
     namespace, name, *binding = key.removeprefix(PENDING_LIFETIMES).split("/")
     return object_key("quotas", namespace, name), object_key(*binding) if binding else ""

@@ -28,9 +28,10 @@ class Subresource:
 class ApiGroup:
     """The kinds in one API group and version. Discovery lists them in the order of `resources`.
 
-    `subresources` and `tables` are keyed by the resource's plural name. If `tables` has an entry for a kind,
-    its Tables are rendered from that Resource instead of the one in `resources`. This lets the kind's columns
-    depend on the server's configuration.
+    `tables` lets a kind's `kubectl get` columns depend on the server's configuration, such as its currency.
+    It contains a replacement Resource for such a kind, which is only used to render Tables.
+
+    `subresources` and `tables` are keyed by the resource's plural name.
     """
 
     resources: Sequence[Resource]

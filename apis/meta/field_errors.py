@@ -52,10 +52,11 @@ MAX_DESCRIBED_DEFAULTS: Final = 10
 def explain_defaults(
     errors: Sequence[FieldError], defaulted: Mapping[str, str]
 ) -> list[FieldError]:
-    """Adds a note to each error about a defaulted field. The note says where the default value came from.
+    """Returns the errors, with a note added to those that are about a value that the server filled in.
 
-    Without the note, users would see an error about a value that they never wrote. `defaulted` is keyed by
-    field path, and names the object that supplied each default.
+    Without the note, users would see an error about a value that they never wrote. `defaulted` maps the path
+    of each such field to the object that supplied its default. The note reads "this is the default of
+    <object>".
     """
     return [
         FieldError(error.type, error.field, f"{error.message}; this is the default of {by}")

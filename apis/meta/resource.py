@@ -24,9 +24,9 @@ Writers = Literal["edit", "admin", "claimant", "operator"]
 class Column:
     """A column in the output of `kubectl get`.
 
-    `cell` computes the value from the object and its stored header. `type` is an OpenAPI type, or `date` for
-    an RFC 3339 time that is displayed as an age. Columns with a `priority` above 0 are only shown with `-o
-    wide`.
+    `cell` computes the value. It receives the object and its `Header`, which is server-side data that is
+    stored with the object. `type` is an OpenAPI type, or `date` for an RFC 3339 time that is displayed as an
+    age. Columns with a `priority` above 0 are only shown with `-o wide`.
 
     Set `as_of` if the value changes over time. It takes the result of `cell` and the current time, and
     returns the value to display.
@@ -48,18 +48,18 @@ class Resource:
     * `singular` is the singular name in discovery. It is empty if a kind in another group already uses that
       name.
     * `has_status` adds the /status subresource.
-    * `max_bytes` limits the object's size as JSON, excluding its status. Regular users may use only part of
-      this limit (see `admission.plugins.storage_limits`).
+    * `max_bytes` limits the object's size as JSON, excluding its status. Ordinary users are only allowed a
+      fraction of this size, which leaves space for data that administrators and the server add later.
     * `max_content_bytes` limits the object's size as JSON, excluding its metadata. If it is 0, only the
       store's limit applies.
     * `verbs` are the operations that clients may use, as listed in discovery.
-    * `readers` and `writers` name the least privileged users who have read and write access. The RBAC roles
-      are derived from them.
+    * `readers` and `writers` say who gets read and write access, such as users with the `view` or the `edit`
+      role. The RBAC roles are derived from them.
     * `server_status` names the top-level fields of `status` that only the server writes.
     * `initial_status` returns the status of a new object, given its creator's name and its creationTimestamp.
     * `in_use_finalizer` is a finalizer that keeps a deleted object until it is no longer in use. The final
       admission step raises `InUseError` if the object is still in use.
-    * `released_finalizer` is a finalizer that is removed by a delete request with `releaseFinalizer=true`.
+    * `released_finalizer` is the finalizer to remove if a delete request has `releaseFinalizer=true`.
       This lets the controller that owns the finalizer delete an object in a single request.
     * `watch_instead` tells clients what to watch instead, if the kind can be listed but not watched.
     * `list_parameters` declares the kind's own query parameters for lists. It maps each name to an OpenAPI

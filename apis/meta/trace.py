@@ -18,7 +18,8 @@ class Trace:
     * `reference` is the audit event's `objectRef`, if it has one.
     * `records_body` is true if the audit level is at least Request, in which case annotations may quote the
       object.
-    * `writes` is true while a write is in progress. The write continues even if the client disconnects.
+    * `writes` is true while the request is writing to storage. That write continues even if the client
+      disconnects.
     * `on_written` is called when that write finishes, with its error or None.
     """
 

@@ -70,15 +70,15 @@ _NOUNS_OF_CLASSES = {
 
 
 def metric_noun(metric: str, among: Iterable[str] = (), before: str = "") -> str:
-    """Returns a metric's friendly name, such as `GPUs` or `memory`. The name is meant for use inside a
-    sentence.
+    """Returns a metric's friendly name for use inside a sentence, such as `GPUs` or `memory`.
 
     If the metric has no friendly name, its real name is returned.
 
     `among` lists the other metrics that are displayed. If one of them has the same friendly name, the real
     name is added, as in `CPUs (requests.cpu)`.
 
-    `before` is a noun to put the name in front of. For example, `before="budget"` gives `GPU budget`.
+    `before` is a noun to append, which makes the name singular. For example, `before="budget"` gives `GPU
+    budget`.
     """
     name = canonical_metric(metric) or metric
     noun, detail = _noun_and_class(name)
@@ -182,11 +182,12 @@ def decimal_text(nanos: int, *, is_money: bool = False) -> str:
 def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
     """Formats a limit and some amounts in the same unit, so that they are easy to compare.
 
-    The amounts are given in nanos. The result starts with the limit, as in [`1024Gi`, `80Gi`] or [`10`,
-    `0.5`]. The limit's suffix decides whether the unit is binary or decimal.
+    The amounts are given in nanos (10^-9). The result is a list that starts with the limit, such as
+    [`1024Gi`, `80Gi`] or [`10`, `0.5`]. The limit's suffix decides whether the unit is binary or decimal.
 
-    The unit normally suits the smallest amount. However, it is never more than one step below the unit that
-    suits the largest amount. For example, if the largest amount is 2Ti, the unit is Gi or Ti.
+    The smallest value normally decides the unit, so 1Ti and 80Gi are both shown in Gi. But the unit is at
+    most one step below the unit of the largest value. So 2Ti and 512Mi are also shown in Gi, rather than in
+    Mi.
 
     A rounded amount starts with a tilde. Money has no unit, and has at least two decimals.
     """
@@ -207,11 +208,12 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
 def rounded_parts(amounts: Sequence[int], step: int, total: int | None = None) -> list[int]:
     """Rounds amounts to multiples of `step`, so that the results add up to the rounded total.
 
-    The rounded total is the exact sum, rounded half up. If an earlier rounding has already determined the
-    total, pass it as `total`.
+    For example, with a step of 10, [14, 13, 13] becomes [20, 10, 10], which still adds up to 40. All amounts
+    are first rounded down. The ones that lost the most are then rounded up instead, until the total is
+    reached. Amounts can be negative.
 
-    All amounts are first rounded down. The ones that lost the most are then rounded up instead, until the
-    total is reached. Amounts may be negative.
+    By default, the total is the exact sum, rounded half up. Pass `total` if the results must add up to a
+    number that has already been rounded elsewhere.
     """
     rounded = [amount - amount % step for amount in amounts]
     wanted = sum(amounts) if total is None else total

@@ -1,11 +1,11 @@
 """The Bill kind, which reports the spending of namespaces over a range of days. It is computed on demand and
 never stored.
 
-There are three ways to request a bill. They differ only in the permission that they require and in what they
-may show:
+There are three ways to request a bill. They differ only in the permission that they require and in the
+spending that they cover:
 
     bills                                         all namespaces
-    namespaces/NS/bills                           one namespace, since it was created
+    namespaces/NS/bills                           one namespace, from its creation onward
     namespaces/NS/quotas/NAME/usage?include=bill  the spending under one quota
 """
 

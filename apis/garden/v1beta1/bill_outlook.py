@@ -1,6 +1,6 @@
-"""The schemas of a Bill's `teams` and `outlook` fields, which the overview displays.
+"""The schemas of a Bill's `teams` and `outlook` fields.
 
-`teams` lists the teams and their limits. `outlook` contains the forecast for the month.
+`teams` lists the teams and their limits. `outlook` contains the spending forecast for the month.
 """
 
 from typing import Final

@@ -157,17 +157,17 @@ def budget_status(doc: str) -> Struct:
 
 
 def budget_metrics(obj: object, *path: str) -> Mapping[str, Any]:
-    """Returns an object's `budget.metrics`, or an empty mapping if there is no budget.
+    """Returns the `metrics` of an object's budget, or an empty mapping if there is no budget.
 
-    `path` leads to the parent of `budget`, such as `spec`.
+    `path` says where the budget is. For example, `budget_metrics(quota, "spec")` reads `spec.budget.metrics`.
     """
     return dict_at(obj, *path, "budget", "metrics")
 
 
 def period_of(obj: object, *path: str) -> Period:
-    """Returns an object's `budget.period`. The default is `Month`.
+    """Returns the `period` of an object's budget. The default is `Month`.
 
-    `path` leads to the parent of `budget`, such as `spec` or `status`.
+    `path` says where the budget is. For example, `period_of(quota, "spec")` reads `spec.budget.period`.
     """
     return Period(at(obj, *path, "budget", "period") or Period.MONTH)
 
@@ -186,9 +186,9 @@ def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
     """Returns whether a Quota has `whenSpent: Evict` but is being deleted. Such a quota no longer evicts
     pods.
 
-    Deleting a quota ends its grants, and that can suddenly exhaust its budget. A finalizer can then keep the
-    quota around for any length of time. If the quota still evicted pods during that time, its deletion would
-    cause evictions.
+    When a quota is deleted, it loses any extra budget that was granted through QuotaRequests. The remaining
+    budget might already be spent. A finalizer can then keep the quota around for any length of time. If the
+    quota still evicted pods during that time, deleting it would cause evictions.
     """
     is_terminating = bool(at(quota, "metadata", "deletionTimestamp"))
     return is_terminating and declared_when_spent(quota) is WhenSpent.EVICT
@@ -266,9 +266,10 @@ def unit_suffix(metric: str, currency: str = "") -> str:
 
 
 def quote_numbers(obj: object, *path: str) -> None:
-    """Converts the JSON numbers in `budget.metrics` to strings, in place.
+    """Converts the JSON numbers in a budget's `metrics` to strings, in place.
 
-    `path` leads to the parent of `budget`. Values of other types are left for validation to check.
+    `path` says where the budget is, for example `"spec"` for `spec.budget`. Values of other types are left
+    for validation to check.
     """
     if type(amounts := at(obj, *path, "budget", "metrics")) is dict:
         amounts.update({name: coerce(value) or value for name, value in amounts.items()})

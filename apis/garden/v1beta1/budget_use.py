@@ -37,11 +37,13 @@ least this many steps between zero and the budget.
 
 @valueclass
 class BudgetUse:
-    """The state of one metric's budget at one point in time. `name` is the metric's name as written in the
-    quota.
+    """The state of one metric's budget at one point in time.
 
-    `hard` and `spent` are in nanos (10^-9) of the metric times hours, and `rate` is in nanos of the metric.
-    `runs_out` is None if the budget will last until it renews.
+    * `name` is the metric's name as written in the quota.
+    * `hard` is the budget, and `spent` is how much of it has been spent. Both are in nanos (10^-9) of the
+      metric multiplied by hours.
+    * `rate` is the amount that is being spent per hour, in nanos.
+    * `runs_out` is the time at which the budget will be used up, or None if it will last until it renews.
     """
 
     name: str
@@ -145,7 +147,11 @@ def _runs_out(start: datetime, renewal: datetime, hard: int, rate: int) -> datet
 
 
 def budget_index(obj: Object) -> tuple[str, ...]:
-    """Returns the values of `BUDGET_INDEX` for a Quota or QuotaUsage."""
+    """Returns the values under which a Quota or QuotaUsage is listed in the watch cache's `BUDGET_INDEX`.
+
+    An object with a budget status is listed under ANY_BUDGET. If one of its budgets is spent, it is also
+    listed under EXHAUSTED.
+    """
     states = {
         text_at(entry, "state") for entry in dict_at(obj, "status", "budget", "metrics").values()
     }

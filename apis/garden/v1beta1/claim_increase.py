@@ -1,15 +1,16 @@
-"""An annotation with which a meter declares new usage in a claim, even if the claim's charge stays the same.
+"""The annotation that tells the server that a claim has new usage, even though its amounts haven't increased.
 
-A claim is named after its object. When a StatefulSet replaces the pod `web-0`, the claim may still be charged
-for the previous pod. The new pod then doesn't increase the charge. That is correct for limits, because the
-two pods never exist at the same time. But a spent budget still has to refuse the new pod. The meter therefore
-lists the new pod's metrics in an annotation. The annotation's value starts with an ID that is unique to the
-request:
+A claim is named after its object. When a StatefulSet replaces the pod `web-0`, the new pod can therefore find
+the previous pod's claim still in place, with the same amounts. That is correct for limits, because the two
+pods never exist at the same time. But a spent budget still has to refuse the new pod.
+
+So the meter lists the new pod's metrics in an annotation on the claim. The value starts with an ID that is
+unique to the API request, so that it differs from the previous value:
 
     quota.garden.sapcloud.io/increase: 5f0c9a41d2e7:cost,pods,requests.cpu
 
-If an update changes the annotation, the budgets for these metrics are checked. The update is refused if one
-of them is spent.
+If an update changes the annotation, the server checks the budgets for these metrics. It refuses the update if
+one of them is spent.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,8 @@
-"""Finds the Meter and the Shoot that a claim belongs to. The server releases the claim if either of them is deleted."""
+"""Finds a claim's owners: the Meter that counts its object, and the Shoot (Gardener cluster) in
+`spec.shootRef`.
+
+If either owner is deleted, the server releases the claim.
+"""
 
 from typing import Final, NamedTuple
 
@@ -69,10 +73,11 @@ def shoot_owner(namespace: str, ref: object) -> Owner:
 
 
 def owner_index(claim: Object) -> tuple[str, ...]:
-    """Returns the values under which a claim is listed in `OWNER_INDEX`: its Meter and its Shoot.
+    """Returns the values under which a claim is listed in the watch cache's `OWNER_INDEX`: its Meter and its
+    Shoot.
 
-    The result is empty if the claim is terminating and no longer has the meter's finalizer. Such a claim has
-    nothing left to release.
+    The index finds the claims to release when a Meter or a Shoot is deleted. A claim that is already
+    terminating, and no longer has the meter's finalizer, doesn't need to be released. Its result is empty.
     """
     if "deletionTimestamp" in claim["metadata"] and not is_metered(claim):
         return ()

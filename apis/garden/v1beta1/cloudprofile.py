@@ -1,5 +1,6 @@
-"""The CloudProfile kind, which lists a provider's machine and volume types. A cluster's charge is computed
-from them.
+"""The CloudProfile kind, which lists a cloud provider's machine and volume types.
+
+The server uses these types to compute how much quota a Shoot (a Gardener cluster) uses.
 """
 
 from collections.abc import Iterator

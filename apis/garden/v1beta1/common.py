@@ -226,7 +226,10 @@ PROTECTED = "protected"
 
 
 def is_protected(obj: Object) -> bool:
-    """Returns whether a quota or binding is terminating, but is being kept because it is still in use."""
+    """Returns whether a quota or secret binding is being deleted, but still has the `IN_USE` finalizer.
+
+    That finalizer keeps the object for as long as it is in use.
+    """
     metadata = obj["metadata"]
     return "deletionTimestamp" in metadata and IN_USE in metadata.get("finalizers", ())
 
@@ -258,7 +261,7 @@ ACTION = String(
 
 
 def action_of(quota: ReadOnlyObject) -> Action:
-    """Returns the action of a Quota or an AppliedQuota."""
+    """Returns the `spec.action` of a Quota or an AppliedQuota. The default is `Deny`."""
     return Action(text_at(quota, "spec", "action") or Action.DENY)
 
 

@@ -1,7 +1,7 @@
-"""The Correction kind, which raises or lowers a namespace's spending for one day.
+"""The Correction kind, which changes the amount that a namespace is billed for one day.
 
-`admission.quota.write_rules.correction_change` checks a Correction against the bill. It also applies the
-Correction to budgets.
+This module only declares the kind. `admission.quota.write_rules.correction_change` checks a new Correction
+against that day's spending, and applies it to the budgets too.
 """
 
 from collections.abc import Iterator

@@ -1,9 +1,9 @@
-"""The DivisibleQuota kind, which lists the quotas under which the caller may create child quotas. It is never
-stored.
+"""The DivisibleQuota kind, which lists the quotas under which the caller is allowed to create child quotas.
+It is never stored.
 
-A department admin has the `divide` permission on one specific quota, but may not list the quotas in its
-namespace. Kubernetes also offers no way to ask for your permissions across all namespaces. Without this kind,
-someone would have to tell the admin the quota's name.
+For example, a department admin has the `divide` permission on one specific quota, but isn't allowed to list
+the quotas in its namespace. Kubernetes offers no way to ask for your own permissions across all namespaces.
+So without this kind, someone would have to tell the admin the quota's name.
 """
 
 from typing import Final

@@ -191,9 +191,10 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def _ready(meter: Object, _header: Header) -> object:
-    """Formats the Ready column, for example `2/3` or `3/3 (1 skipped)`.
+    """Formats the Ready column, which shows how many of the Meter's clusters are ready: `2/3`, or `3/3 (1
+    skipped)`.
 
-    A cluster counts as ready only if its meter has applied the current spec.
+    A cluster only counts as ready if it reports `Ready` for the Meter's current generation.
     """
     clusters = clusters_of(meter)
     generation = meter["metadata"].get("generation")

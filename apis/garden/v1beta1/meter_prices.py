@@ -127,9 +127,12 @@ def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
     """Yields an error for each price in a Meter that rises more than tenfold, unless the update confirms the
     increase.
 
-    The check doesn't compare the lists entry by entry. Instead, it compares the old and the new rate on every
-    possible node. That way it also catches indirect increases, which come from changing `per` or from adding,
-    removing or reordering entries. If a metric had no price before, it is not checked.
+    A metric can have several entries in `spec.prices`, for nodes with different labels. A node gets the price
+    of the first entry that matches it. So a price can also rise because entries are added, removed or
+    reordered, or because `per` changes. To catch all of these, the check compares the old and the new price
+    for every possible set of node labels.
+
+    A metric that had no price before is not checked.
     """
     if at(new, "spec", "prices") == at(old, "spec", "prices"):
         return
@@ -154,10 +157,11 @@ def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:
 
 
 def _steeply_replaced(entry: _Entry, new: list[_Entry], old: list[_Entry]) -> _Entry | None:
-    """Checks whether `entry` raises a price more than tenfold. Returns the old entry for that price, or None.
+    """Returns an old price entry that `entry` replaces with a price more than ten times as high, or None.
 
-    `entry` is only compared with the old entries that it replaces. It replaces an old entry if some possible
-    node used to get its price from the old entry, and now gets it from `entry`.
+    `old` and `new` are one metric's entries before and after the update. A node gets its price from the first
+    entry that matches its labels. `entry` replaces an old entry if there could be a node that used to get the
+    old entry's price, and now gets the price of `entry`.
     """
     for candidate in old:
         if is_steep(candidate.rate, entry.rate):

@@ -1,9 +1,10 @@
 """The status of a Meter.
 
-The status has one entry for each cluster. The server derives an overall `Ready` condition from these entries.
+One Meter can apply to several clusters, each of which runs the `quotaapi meter` program. The status has one
+entry for each cluster. The program writes only its own cluster's entry, using server-side apply on /status
+with its own field manager.
 
-Each cluster's meter writes only its own entry. It uses server-side apply on /status, and has its own field
-manager.
+The server derives an overall `Ready` condition from these entries.
 """
 
 from collections.abc import Mapping, Sequence

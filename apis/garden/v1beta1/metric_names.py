@@ -1,8 +1,8 @@
 """Defines the valid metric names, which fall into three groups:
 
-* The metrics that Shoots are charged, listed in `METRICS`. To add one, list it here and add its evaluator in
-  `admission.shoots.prices`. `<class>` in a name stands for the class of a volume type in a CloudProfile, as
-  in `storage.premium`.
+* The metrics for Shoots (Gardener clusters), listed in `METRICS`. `<class>` in a name stands for the class of
+  a volume type in a CloudProfile, as in `storage.premium`. To add a metric, list it here, and add the function
+  that computes it to `admission.shoots.prices`.
 * The unqualified names used by core ResourceQuota, such as `requests.cpu` and `pods`, plus the meter's
   `nodes.*` metrics and the number of QuotaClaims.
 * Any qualified name, such as `example.com/licenses`, `count/deployments.apps` or `requests.nvidia.com/gpu`.
@@ -185,20 +185,21 @@ def _qualified(name: str) -> QuotaMetric:
 
 
 def count_names(names: Iterable[str]) -> int:
-    """Counts canonical metric names, giving more weight to long ones. The count is used to limit a ledger's
-    size.
+    """Returns a weighted count of canonical metric names, for limiting the size of a stored usage record (a
+    ledger).
 
     A name of up to 128 characters counts as 1, a name of up to 256 counts as 2, and so on. Built-in names
-    count as 0.
+    count as 0, because there is only a short, fixed list of them.
     """
     return sum(ceil(len(name) / _CHARACTERS_PER_NAME) for name in names if not is_fixed_name(name))
 
 
 def is_fixed_name(metric: str) -> bool:
-    """Returns whether a metric is built in.
+    """Returns whether a metric is built in, like `requests.cpu`, as opposed to a name that a client can make
+    up.
 
-    Built-in metrics come from a short, fixed list, so clients can't invent new ones. They are always charged
-    and billed, even if no quota or price mentions them.
+    Built-in metrics come from a short, fixed list. Their usage is always counted and billed, even if no quota
+    or price mentions them.
     """
     return metric in _PLAIN or metric in _BUILT_IN_QUALIFIED
 

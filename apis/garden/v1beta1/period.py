@@ -14,7 +14,11 @@ from apis.meta.types.times import month_around
 
 
 class Period(StrEnum):
-    """The values of `spec.budget.period`. Ledgers store one column for each, in this order."""
+    """The values of `spec.budget.period`.
+
+    Their order is part of the storage format, because spending is stored as one number per period, in this
+    order.
+    """
 
     DAY = "Day"
     WEEK = "Week"

@@ -1,9 +1,10 @@
 """The Quota kind, which sets limits and budgets.
 
-A quota is attached in one of two ways:
+There are two ways to say what a quota applies to:
 
 * The quota selects namespaces. It then applies to those namespaces.
-* Bindings refer to the quota. It then applies to the shoots and claims that use these bindings.
+* A secret binding lists the quota. Such a binding gives a namespace access to a cloud provider account. The
+  quota then applies to the Shoots (Gardener clusters) and claims that use the binding.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -358,10 +359,11 @@ def _lifetime(obj: Object, _header: Header) -> object:
 
 
 def _used(obj: Object, _header: Header) -> object:
-    """Formats the Used column, which shows the usage and the limits. The limits include grants.
+    """Formats the Used column, which shows the usage and the limits, as in `cpu: 18/20`.
 
-    A quota with `scope: project` keeps its usage and grants in QuotaUsages. For such a quota, the column
-    shows only the declared limits.
+    The limits include the increases that were granted through QuotaRequests. With `scope: project`, however,
+    each namespace has its own usage and increases, which are stored in its QuotaUsage. The column then shows
+    only the limits from the spec.
     """
     limits = dict_at(obj, "spec", "metrics")
     currency = text_at(obj, "spec", "currency")

@@ -58,19 +58,21 @@ STATE_DOC: Final = (
 def charged_of(claim: Object) -> dict[str, str]:
     """Returns the amounts that a claim counts against quotas, keyed by canonical metric name.
 
-    For each metric, this is the larger of `spec.metrics` and `status.observed`. Zero amounts are omitted.
-    Invalid entries are omitted too, because validation reports them.
+    For each metric, this is the larger of the requested amount (`spec.metrics`) and the amount that actually
+    exists (`status.observed`). Zero amounts are omitted. Invalid entries are omitted too, because validation
+    reports them.
     """
     return _largest(claim, _ASKED, _OBSERVED)
 
 
 def running_of(claim: Object) -> dict[str, str] | None:
-    """Returns the amounts in a claim's `status.running`. These amounts count against budgets.
+    """Returns the amounts in a claim's `status.running`, keyed by canonical metric name. They count against
+    budgets.
 
-    The result has the same format as that of `charged_of`.
+    Zero amounts and invalid entries are omitted.
 
-    Returns None if the claim doesn't represent an object in a cluster. Such a claim has no `status.running`,
-    and its whole charge counts against budgets.
+    Only a claim for an object in a cluster, such as a pod, has `status.running`. For any other claim, the
+    result is None, and all of the claim's amounts count against budgets.
     """
     return _largest(claim, _RUNNING) if _is_of_a_cluster(claim) else None
 
@@ -111,10 +113,10 @@ def binding_of(claim: Object) -> tuple[str, str] | None:
 
 
 def _complete_status(claim: Object) -> None:
-    """Sets a claim's `status.charged`, and removes status fields that no longer apply.
+    """Fills in a claim's `status.charged`, and removes status fields that no longer apply.
 
-    For example, if a pod has finished, `status.running` is removed. A single update therefore both lowers the
-    pod's charge and stops its spending.
+    `status.charged` contains the amounts that count against quotas. When these amounts show that a pod has
+    finished, `status.running` is removed. So the update that frees the pod's quota also stops its spending.
     """
     # Validation refuses larger maps, and its error message should not point at `charged`.
     if all(len(dict_at(claim, *path)) <= MAX_CLAIMED_METRICS for path in (_ASKED, _OBSERVED)):
@@ -153,10 +155,12 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def _metered_errors(ref: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Yields the errors in the `spec.objectRef` of a meter's claim.
+    """Yields the errors in the `spec.objectRef` of a claim that the meter maintains.
 
-    The reference must name a resource, and that name must be valid for a Meter. The reference must also name
-    a cluster. The cluster name is what protects the claim from changes by other users.
+    `resource` is required. It and `group` must be DNS subdomains, because they form the name of a Meter.
+
+    `cluster` is required too. Changing a claim that has this field needs an extra permission, which keeps
+    ordinary users from changing the meter's claims.
     """
     for field in ("cluster", "resource"):
         if not ref.get(field):
@@ -184,10 +188,11 @@ def _metric_errors(
 
 
 def _is_of_a_cluster(claim: Object) -> bool:
-    """Returns whether a claim represents an object in a cluster.
+    """Returns whether a claim represents an object in a cluster, which is the case if it has
+    `spec.objectRef.cluster`.
 
-    The amounts in such a claim were computed by a meter, and must be accepted even if they look wrong. For
-    example, a pod may request 200m of memory.
+    The meter takes the amounts in such a claim from a real object, so they must be accepted even if they look
+    wrong. For example, Kubernetes lets a pod request 200m of memory, which is a fifth of a byte.
     """
     return bool(text_at(claim, "spec", "objectRef", "cluster"))
 

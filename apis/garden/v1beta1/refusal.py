@@ -1,10 +1,10 @@
 """The Refusal kind, which reports API requests that exceeded a limit or a budget.
 
-The server records refusals, and clients can only list them. As with the bill, there are three ways to do
-that. They differ only in the permission that they require and in what they may show:
+The server records refusals, and clients can only list them. There are three ways to do that. They differ only
+in the permission that they require and in the refusals that they cover:
 
     refusals                                          all namespaces
-    namespaces/NS/refusals                            one namespace, since it was created
+    namespaces/NS/refusals                            one namespace, from its creation onward
     namespaces/NS/quotas/NAME/usage?include=refusals  one quota and its descendants
 """
 

@@ -10,8 +10,8 @@ webhook's Status. So the amounts are encoded in the message, as exact canonical 
     BudgetTooSmall  namespace/name[metric]  requested=90k,budget=1k,currency=EUR
     Objection                               a sentence giving any other reason for the same refusal
 
-docs/reference/api.md promises this form. The sentence for people may change at any time, except for the words
-`exceeded quota`.
+This format is part of the API (docs/reference/api.md), so it must not change. The sentence for people can be
+reworded at any time, as long as it keeps the words `exceeded quota`.
 """
 
 import re
@@ -148,9 +148,10 @@ class ExhaustedBudget(_QuotaMetric):
 
 @valueclass
 class TooFastForBudget(_QuotaMetric):
-    """A budget that a single request would use up entirely within a minute.
+    """The reason for refusing an object that would, on its own, spend a whole budget within a minute.
 
-    `requested` is in nanos (10^-9) of the metric, and `budget` is in nanos of the metric multiplied by hours.
+    This usually means that the amount or its unit is a mistake. `requested` is the object's amount, in nanos
+    (10^-9) of the metric. `budget` is in nanos of the metric multiplied by hours.
     """
 
     reason: ClassVar[str] = BUDGET_TOO_SMALL
@@ -229,13 +230,14 @@ def refusal_message(
 ) -> str:
     """Builds the message for a quota refusal. This is the text after "is forbidden: ".
 
-    The message gives each quota's `namespace/name` after the amounts, because the quota is usually in a
-    different namespace from the refused object. If `with_advice` is set, the message ends by explaining how
-    to get more quota.
+    `shortages` are the exceeded limits and budgets, and `objections` are sentences that give any other
+    reasons. The message names each quota as `namespace/name`, because the quota is usually in a different
+    namespace from the refused object. If `with_advice` is set, the message ends by explaining how to get more
+    quota.
 
-    If the request would use up a whole budget within a minute, waiting won't help it succeed. The message
-    then leaves out all other limits and budgets. Mentioning them would add the words `exceeded quota`, and
-    these words make clients wait and retry.
+    Some clients wait and retry when they see the words `exceeded quota`. Retrying is pointless for an object
+    that would spend a whole budget within a minute. For such an object, the message avoids these words by
+    leaving out all other limits and budgets.
     """
     if mistakes := [shortage for shortage in shortages if isinstance(shortage, TooFastForBudget)]:
         return "; ".join(

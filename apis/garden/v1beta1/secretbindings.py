@@ -1,10 +1,13 @@
-"""The three binding kinds. A binding attaches quotas to the secret of a cloud provider account.
+"""The three kinds of secret binding, which come from Gardener.
+
+A binding refers to a secret, which holds the credentials of a cloud provider account. It also lists quotas.
+These quotas apply to the Shoots (Gardener clusters) and claims that use the binding.
 
 A PrivateSecretBinding refers to a secret in its own namespace. A CrossSecretBinding refers to a secret in
 another namespace. A SecretBinding can do either.
 
-The owner of a secret decides which quotas apply to it. So if the secret is in another namespace, the
-binding's quotas must be in the secret's namespace too.
+If the secret is in another namespace, the binding's quotas must be in that namespace too. This keeps the
+quotas under the control of the secret's owner.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -56,7 +59,7 @@ def quotas_of(binding: Object) -> list[tuple[str, str]]:
 
 
 def allows_missing(binding: Object | None) -> bool:
-    """Returns whether the binding may name a secret or quotas that do not exist yet."""
+    """Returns whether a binding has the annotation that allows it to refer to a missing secret or missing quotas."""
     return text_at(binding, "metadata", "annotations", ALLOW_MISSING) == "true"
 
 

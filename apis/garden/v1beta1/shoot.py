@@ -195,7 +195,10 @@ def _binding_keys(obj: Object) -> tuple[str, ...]:
 
 
 def _charge(obj: Object, header: Header) -> object:
-    """Formats the Charge column. It omits the `shoots` metric, which is always 1."""
+    """Formats the Charge column, which shows the amounts that a shoot counts against quotas.
+
+    It omits the `shoots` metric, which is always 1.
+    """
     charge = header.charge or {}
     return amounts_text(
         {name: amount for name, amount in charge.items() if name != "shoots"},

@@ -121,9 +121,11 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def _default_errors(path: str, limited: str, amounts: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Yields an error for each default that can't be written into a worker group.
+    """Yields an error for each default in a ShootLimitRange that couldn't be applied to a shoot.
 
-    This happens if worker groups have no field for the metric, or if the amount is not valid for that field.
+    A default is applied by filling in a field of the shoot's worker groups, such as `volumeSize`. So there
+    must be a field for the metric, and the amount must be valid for that field. `limited` is the limit's
+    `type`.
     """
     for metric, text in amounts.items():
         canonical = canonical_metric(metric)

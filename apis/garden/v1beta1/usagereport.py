@@ -4,8 +4,8 @@ subresource.
 `quotas/NAME/usage` reports on all namespaces, and `appliedquotas/NAME/usage` only on the namespace of the
 request.
 
-`quotas/NAME/usage` can also include the quota's bill or its refusals. This helps people who may read the
-quota's usage, but have no access to the namespaces under the quota.
+`quotas/NAME/usage` can also include the quota's bill or its refusals. This helps people who are allowed
+to read the quota's usage, but have no access to the namespaces under the quota.
 """
 
 from typing import Final
@@ -293,15 +293,19 @@ def is_grouping(text: str) -> bool:
 
 
 def is_group(text: str) -> bool:
-    """Returns whether a string is a valid value for the `within` parameter."""
+    """Returns whether a string is a valid value for the `within` parameter, such as `creator=ada`.
+
+    That parameter restricts a report to one group of objects.
+    """
     group_by, equals, _ = text.partition("=")
     return bool(equals) and is_grouping(group_by)
 
 
 def revealed(obj: Object, *fields: str) -> Object:
-    """Returns the parts of an object that a report may show.
+    """Returns a copy of an object with only the parts that a usage report is allowed to show.
 
-    The result is a copy that contains only the public metadata and the given top-level fields.
+    These are the top-level fields in `fields`, and the metadata in METADATA_FIELDS. Labels and annotations
+    are left out, because they are private to the object's namespace.
     """
     metadata = {name: obj["metadata"][name] for name in METADATA_FIELDS if name in obj["metadata"]}
     return {"metadata": metadata} | {name: obj[name] for name in fields if name in obj}

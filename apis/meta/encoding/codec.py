@@ -4,9 +4,9 @@ Request bodies are decoded with orjson, which fails to report three kinds of err
 each of them, which costs a few microseconds for an ordinary body. If a check finds something, the standard
 library decodes the body again. That is slow but exact.
 
-* *Duplicate fields.* The decoded value is encoded again. If a field was dropped, the result contains fewer
-  colons than the body. A body that contains `\\u003a`, the escape sequence for a colon, is always decoded
-  again.
+* *Duplicate fields*, of which orjson keeps only one. To detect them, the decoded value is encoded again. Each
+  field has a colon, so if one was dropped, the result contains fewer colons than the body.
+  A body that contains `\\u003a`, the escape sequence for a colon, is always decoded again.
 * *Integers that don't fit in 64 bits*, which orjson turns into floats. These contain at least 19 consecutive
   digits.
 * *Nesting that orjson can decode but not encode.* This is detected by encoding the value.
@@ -100,9 +100,13 @@ def decode_leniently(data: bytes) -> Any:
     """Decodes JSON from kube-apiserver leniently, so that one unusual object doesn't make a whole list
     unreadable.
 
-    kube-apiserver stores values that orjson rejects, for example in `managedFields`. Numbers that don't fit
-    in 64 bits become finite floats, and invalid Unicode is replaced. If the document is nested deeper than
-    MAX_DEPTH (kube-apiserver allows 10,000 levels), its deepest parts become null. Raises DecodeError.
+    kube-apiserver accepts values that our usual decoder, orjson, rejects. This function replaces them:
+
+    * A number that doesn't fit in 64 bits becomes a finite float.
+    * Invalid Unicode becomes a replacement character.
+    * If the document is nested deeper than MAX_DEPTH, its deepest parts become null.
+
+    Raises DecodeError if the data still can't be decoded.
     """
     try:
         return _loads_bounded(data)

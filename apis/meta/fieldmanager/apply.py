@@ -187,19 +187,15 @@ def _joined(messages: list[str]) -> str:
 def _pruned(
     kind: ObjectType, merged: Object, *, last: FieldSet, applied: FieldSet, owned: list[FieldSet]
 ) -> Object:
-    """Removes the fields that the manager applied last time but no longer applies, unless another manager
-    owns them.
+    """Returns `merged` without the fields that the manager used to apply but no longer does.
 
-    `last` and `applied` are the fields of the manager's previous and new configurations. `owned` contains the
-    field sets of all managers, including `applied`. There are three steps:
+    `merged` is the live object with the new configuration merged in. `last` and `applied` are the fields of
+    the manager's previous and new configurations. `owned` contains the field sets of all managers, including
+    `applied`.
 
-    1. Remove everything in `last`.
-    2. Restore the fields that are in `owned`.
-    3. Compare the result with `merged` to see which fields are missing. Remove those from `merged`, but only
-       if they are in `last` and nobody owns them.
-
-    An undeclared field, a map key or a list item is always removed as a whole. That is true even if another
-    manager has updated some of its contents, and so owns them.
+    A field is kept if another manager owns it. But owning a part of a list item isn't enough to keep the
+    item. For example, if one manager stops applying an item, the whole item is removed, even if another
+    manager has updated one of its fields. The same goes for map entries and undeclared fields.
     """
     if not field_set.difference(last, applied):
         return merged

@@ -101,10 +101,11 @@ class ManagedFieldsUpdater:
         return in_order(capped(rest))
 
     def taken_from(self, entries: Iterable[Entry], changed: FieldSet, removed: FieldSet) -> Entries:
-        """Returns `entries` without the fields in `changed` and `removed`. The previous owners lose these
-        fields.
+        """Returns the managedFields `entries` without the fields in `changed` and `removed`.
 
-        An entry is dropped if its API version isn't served, because its fields can't be interpreted.
+        This is how managers lose the fields that a request changes or removes. An entry with no fields left
+        is dropped. So is an entry for an API version that isn't served, because its fields can't be
+        interpreted.
         """
         left = []
         for entry in entries:
@@ -154,11 +155,10 @@ class ManagedFieldsUpdater:
 
 
 def keep_times(new: Object, old: Object) -> None:
-    """Copies the managedFields from `old` to `new` if the two objects differ only in the managedFields
-    timestamps.
+    """Restores the old managedFields in `new`, if their timestamps are the only difference from `old`.
 
-    The update then changes nothing at all. This case arises when a server-side apply makes changes and the
-    server reverts them.
+    For example, a server-side apply changes a field, which updates the timestamp of its managedFields entry.
+    The server then reverts the field. With the old timestamp restored too, the update changes nothing at all.
     """
     before = old["metadata"].get("managedFields")
     after = new["metadata"].get("managedFields")

@@ -50,9 +50,11 @@ class OpenAPIConfig:
 def build_v2(config: OpenAPIConfig) -> Object:
     """Builds the OpenAPI v2 (Swagger) document, which kube-apiserver merges into the cluster's own document.
 
-    Shared types such as ObjectMeta use the same names as in Kubernetes itself. kube-apiserver merges
-    definitions of the same name if they are identical, and renames them if they differ. The shared types must
-    not have x-kubernetes-group-version-kind, because Kubernetes' own definitions already declare these kinds.
+    When both documents define the same name, kube-apiserver keeps one definition if they are identical, and
+    renames one otherwise.
+
+    Our document gives shared types, such as ObjectMeta, the same names as Kubernetes does. It must not set
+    x-kubernetes-group-version-kind on them, because Kubernetes' own definitions already declare these kinds.
     """
     paths: Object = {}
     for operation in _operations(config):
@@ -251,13 +253,14 @@ def _swagger_operation(operation: OpenAPIOperation) -> Object:
 
 
 def _swagger_consumes(operation: OpenAPIOperation) -> tuple[str, ...]:
-    """Returns the media types that OpenAPI v2 lists as accepted by an operation.
+    """Returns the media types that the OpenAPI v2 document lists for an operation's request body.
 
-    If a kind preserves unknown fields, strategic merge patch is left out. The v2 schema of such a kind has no
-    properties, so it has no merge keys either. kubectl would compute its patches from that schema, and assume
-    that lists are replaced. That would be wrong, because the server merges them.
+    Strategic merge patch is left out for a kind that preserves unknown fields. Our v2 schema for such a kind
+    has no properties, so it doesn't say which lists are merged. kubectl would build its patches as if every
+    list were replaced, but the server would merge them.
 
-    These kinds still offer strategic merge patch in v3. kubectl has preferred v3 since version 1.29.
+    The v3 document does list strategic merge patch for these kinds. kubectl has preferred v3 since version
+    1.29.
     """
     resource = operation.resource
     if resource is None or not preserves_unknown(resource.schema.declaration):

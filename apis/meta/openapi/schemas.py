@@ -4,9 +4,9 @@ The v3 schema contains everything that is declared. In v2, however, a struct tha
 published without its properties. This is because old versions of kubectl validate against v2, and would
 reject any field that isn't listed. kube-apiserver does the same for custom resources.
 
-Terraform also reads v2. If a struct has no properties there, Terraform expects to get back exactly the value
-that it sent. A default or a canonical form would change the value, so no field in such a struct may have one
-(decision 53).
+Terraform also reads v2. For a struct without properties, it fails unless it gets back exactly the value that
+it sent. The server must therefore store such a struct as written. None of its fields is allowed to have a
+default, or to be converted to a canonical form (docs/decisions/0053).
 """
 
 from dataclasses import dataclass

@@ -1,8 +1,10 @@
 """Parses the bodies of PATCH requests that use JSON merge patch (RFC 7386) or JSON patch (RFC 6902).
 
-A patch is parsed once, but after a conflict it is applied again to the newest object. To keep the patch
-reusable, the patched object never shares values with it. After a merge patch, the patched object does share
-its unchanged values with the original object.
+A patch is parsed once, but can be applied several times: after a conflict, the server applies it again to the
+newest object. So values are copied out of the patch, and changing the result can't change the patch.
+
+The values that a merge patch leaves unchanged are not copied. The result shares them with the original
+object.
 """
 
 from collections.abc import Callable

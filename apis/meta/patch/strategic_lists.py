@@ -141,13 +141,12 @@ def _check_order(changes: Items, order: Items, key: str) -> None:
 
 
 def _sorted(merged: Items, order: Items, current: Items, key: str) -> Items:
-    """Sorts a merged list.
+    """Sorts a merged list by `order`, and fits in the items that `order` doesn't mention.
 
-    The items form two groups. Those that appear in `order` are sorted by it. The others keep their order from
-    `current`.
+    For example, if `current` is [a, x, b] and `order` is [a, b, c], the result is [a, x, b, c].
 
-    The two groups are then interleaved. At each step, the next items of the two groups are compared. The item
-    that isn't in `order` goes first only if it came before the other item in `current`.
+    The unmentioned items keep their order from `current`. Each of them is placed before the next item from
+    `order` only if it also came before that item in `current`.
     """
     places = _places(order, key)
     before = _places(current, key)

@@ -1,8 +1,10 @@
 """Strategic merge patch, which is a merge patch that merges lists according to the kind's schema.
 
-Lists of type map are merged item by item, matching items by their first key. Sets are merged by taking their
-union, and atomic lists are replaced. As in a merge patch, objects are merged, and null deletes a field. These
-directives are supported:
+Lists of type map are merged item by item. Items are matched by a key field, such as `name`. If the schema
+declares several key fields, only the first is used. Sets are merged by taking their union, and atomic lists
+are replaced. As in a merge patch, objects are merged, and null deletes a field.
+
+These directives are supported:
 
     $patch: replace | delete             replaces or deletes an object or a list item
     $setElementOrder/<list>: [...]       sets the order of the merged list

@@ -9,8 +9,8 @@ following is true:
 * It differs only in case, dashes, underscores or a plural s.
 * It has one extra or missing letter, or two adjacent letters are swapped.
 * One letter is different, and the listed name has at least LONG letters.
-* It has two of these differences but the same first letter, and the listed name has at least 2 * LONG
-  letters.
+* It has two such typos (an extra, missing, swapped or different letter), but starts with the same letter.
+  This only applies if the listed name has at least 2 * LONG letters.
 
 Short names are compared more strictly, because many similar names have their own meaning (such as `tpu`).
 """

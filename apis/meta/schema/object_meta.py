@@ -78,9 +78,9 @@ def validate_object_meta(
     Call this after the name has been generated and the namespace has been filled in. For an update, `old` is
     the stored metadata.
 
-    The server's own annotations can push an object over the size limit for annotations. An update of such an
-    object is still accepted, as long as the annotations don't grow. Without this exception, nobody could
-    update the object.
+    Annotations have a total size limit. A stored object can exceed it, because the server adds annotations of
+    its own. An update of such an object is accepted as long as the annotations don't grow. Otherwise, nobody
+    could update the object.
     """
     errors = _validate_names(metadata, namespaced, path)
     if labels := metadata.get("labels"):

@@ -60,8 +60,8 @@ class Struct(SchemaNode):
     """The schema of an object with declared fields.
 
     * Undeclared fields are dropped unless `preserve_unknown` is set.
-    * `closed` makes the OpenAPI schema disallow undeclared fields. Set it if the struct only preserves them
-      so that a validation rule can reject them.
+    * `closed` makes the OpenAPI schema disallow undeclared fields. Use it with `preserve_unknown` if a
+      validation rule rejects undeclared fields. They have to be preserved for that rule to see them.
     * An `atomic` object has a single owner in server-side apply, and is replaced as a whole.
     * `aliases` maps a declared field to other names that users might try by mistake. Unknown fields that
       resemble any of these names are reported (see `near_misses`).

@@ -6,5 +6,6 @@ commits them.
     transactor.py    the interface that storage implements and admission uses
 
 *Revision* always means an etcd revision. A *resourceVersion* is `revision * 1000 + position`, where the
-position identifies a write within its etcd transaction.
+position is the index of a write within its etcd transaction. All writes in a transaction share one revision,
+so the position is needed to give each of them its own resourceVersion.
 """

@@ -28,7 +28,8 @@ Grants = Mapping[str, Grant]
 class InconsistentRecord(ValueError):
     """A stored record contradicts other records, or can only be interpreted by a newer release.
 
-    Inconsistent ledgers are repaired by a resync.
+    If the record is a ledger (a stored sum of usage), the resync controller repairs it by recounting the
+    objects.
     """
 
 
@@ -36,20 +37,22 @@ class InconsistentRecord(ValueError):
 class Header:
     """Server-side data that is stored with an object, but isn't part of the API object.
 
-    * `charge`: the amounts that the object counts against quotas. For a quota or a ledger (a record of a
-      quota's usage), it is the exact sum of the objects' charges. Entries whose names begin with a sign
-      describe spending rather than a metric (see `admission.quota.spending`).
+    A *ledger* is a record that adds up the quota usage of many objects, such as all claims in a namespace.
+
+    * `charge`: the amounts that the object counts against quotas. For a quota or a ledger, it is the sum of
+      the objects' charges. An entry that starts with `+` or `-` only affects spending. For example, a pending
+      pod has `cpu: 4, -cpu: 4`, because it reserves 4 CPUs but spends nothing yet.
     * `count`: the number of objects that a ledger counts.
-    * `prices`: the price list that applied when the object was admitted. The object may use a type that has
-      since been removed from its CloudProfile. With this list, the server can still recompute the charge.
+    * `prices`: the price list that applied when the object was admitted. If the object's machine or volume
+      type is later removed from its CloudProfile, the server can still recompute the charge from this list.
     * `grants`: the extra quota that has been granted through QuotaRequests. It is stored in the ledger whose
       limits it raises.
     * `spending`: the cumulative totals of a budget (see `admission.quota.spending`).
     * `books`: daily spending that hasn't been moved to the history yet (see `admission.quota.books`).
 
-    The rest of the generic server knows nothing about quotas. This class is the exception. Every write reads
-    these fields, so it is worth giving them types. Storage uses only the methods and constants below, so
-    adding a field doesn't affect any other generic code.
+    This class is the only part of the generic API server code that knows about quotas. It declares these
+    fields because every write reads them, so it is worth giving them types. The storage code never uses a
+    field by name, so it doesn't have to change when you add one.
     """
 
     charge: Charge | None = None
@@ -95,11 +98,13 @@ Such a header is unlikely to equal any other, so it isn't worth caching for othe
 
 @valueclass
 class Record:
-    """The value of a key at one revision. It is immutable and may be shared between tasks.
+    """The value of an etcd key at one revision. It is immutable, so tasks can share it.
 
-    `body` is the object's JSON without `resourceVersion`. In it, `metadata` directly follows `apiVersion` and
-    `kind` (see `encode_body`), so that the version can be inserted without decoding the JSON. Ledgers that
-    aren't API objects have the body `{}`.
+    `body` is the object's JSON without `resourceVersion`. It always starts with `apiVersion`, `kind` and
+    `metadata`, so the version can be inserted without decoding the JSON.
+
+    An internal record that isn't an API object, such as a namespace's usage ledger, has the body `{}`. Its
+    data is in the header.
     """
 
     key: str

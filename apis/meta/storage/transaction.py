@@ -4,7 +4,7 @@ A transaction consists of guards and writes. A *guard* is a precondition: it req
 changed since it was read.
 
 When admission allows a request, the decision becomes one transaction. Its guards cover all data that the
-decision was based on. Its writes update the objects and their ledgers.
+decision was based on. Its writes update the objects, and also the ledgers, which are stored sums of usage.
 """
 
 from collections.abc import Mapping, Sequence
@@ -27,9 +27,9 @@ class Put:
 class Delete:
     """A write that deletes `key`.
 
-    The transaction must have a guard that requires the key to exist. This is because the resourceVersion of a
-    deletion is derived by counting the transaction's etcd events. Deleting a missing key produces no event,
-    so the count would be wrong.
+    The transaction must have a guard that requires the key to exist. The reason is that a deletion's
+    resourceVersion is computed from its position among the transaction's etcd events. Deleting a missing key
+    produces no event, so the positions would be wrong.
     """
 
     key: str
@@ -43,11 +43,11 @@ class Transaction:
     """A set of writes that are applied atomically, provided that none of the guarded keys has changed.
 
     `guards` maps each key to the mod_revision that it must have, where 0 means that the key must not exist.
-    Every written key must be guarded, and no key may be written twice.
+    Every written key must be guarded, and must be written only once.
 
-    Guards alone don't prevent a transaction from being applied twice. For example, if a transaction creates a
-    key and someone deletes that key, the guard holds again. `storage.etcd.group_commit` prevents such a
-    repeat.
+    Guards alone don't make it safe to send a transaction twice. For example, a transaction creates a key, and
+    someone then deletes that key. The guard "must not exist" is now true again, so a second attempt would
+    also succeed. `storage.etcd.group_commit` prevents this.
     """
 
     guards: Mapping[str, int]

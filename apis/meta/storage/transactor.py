@@ -18,14 +18,17 @@ class Lock(Protocol):
 class Transactor(Protocol):
     """Locks keys, reads them and commits transactions on behalf of every writer in this process.
 
-    It is implemented in `storage.cached_transactor`. A writer locks its object (`lock_object`), reads the
-    newest values, makes its decision, and commits. Admission decides on several writes at once, in a batch,
-    and also locks the other keys that those decisions depend on (`try_lock`). If that fails, the batch tries
-    again when keys are released (`on_release`).
+    It is implemented in `storage.cached_transactor`. A write goes through these steps:
+
+    1. The writer locks its object with `lock_object`, and reads the newest values.
+    2. Admission decides on several writes at once, in a batch. With `try_lock`, it locks the other keys that
+       these decisions depend on. If that fails, it tries again when keys are released (`on_release`).
+    3. The transaction is committed.
 
     Two rules prevent deadlocks. First, no task waits for a key while it holds a lock from `try_lock`. Second,
-    a task that holds a lock may only wait for keys that come later in the *lock order*: charged object <
-    binding < profile < quota < ledger, and by key within each kind.
+    a task that holds a lock only waits for keys that come later in the *lock order*. That order is: an object
+    that uses quota (such as a claim), a secret binding, a CloudProfile, a quota, a ledger (a stored sum of
+    usage). Within each of these groups, the order is by key.
     """
 
     def lock_object(self, key: str) -> AbstractAsyncContextManager[None]:

@@ -8,8 +8,8 @@ conversion. There are four kinds of path element:
     f:<name>   a field                      k:<json object>  a list item, identified by its keys
     v:<json>   a value in a set             i:<index>        a list item, identified by its index
 
-An empty node is a member of the set. A node with children is a member only if it contains ".". The nodes {}
-and {".": {}} are therefore equivalent, and only the first form is written.
+A path is a member of the set if its node is empty or contains ".". In the example, `.spec` is a member, but
+`.spec.metrics` is not. The nodes {} and {".": {}} are equivalent, and only the first form is written.
 
 Sets are immutable, and the functions here may return sets that share nodes with their arguments. Each level
 is sorted as in kube-apiserver: "." comes first, followed by fields, keys, values and indexes.
@@ -149,9 +149,9 @@ def _in_order(level: FieldSet) -> FieldSet:
 def sorted_elements(elements: Iterable[str]) -> list[str]:
     """Sorts the path elements at one level of a field set, in the same order as kube-apiserver.
 
-    Alphabetical order is nearly always correct, so it is tried first. However, kube-apiserver sorts elements
-    that contain JSON by their decoded value. That gives a different result if they contain numbers, or
-    characters that sort before a quotation mark. Only then are the elements decoded and sorted again.
+    Some elements contain JSON, and kube-apiserver sorts those by their decoded value. For example, `v:9`
+    comes before `v:10`. Alphabetical order gives the same result unless the JSON contains numbers, or
+    characters that sort before a quotation mark. So the elements are only decoded in those cases.
     """
     keys = sorted(elements)
     if len(keys) > 1 and keys[-2][0] in "ikv":

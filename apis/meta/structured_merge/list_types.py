@@ -216,13 +216,10 @@ class MapListType(AssociativeListType):
 def _interleaved(live: Sequence[str], config: Sequence[str]) -> Iterator[str]:
     """Yields the items of the live list and the applied configuration in their merged order.
 
-    Items from the configuration keep their order. Items that are only in the live list stay after the item
-    that they used to follow, as far as the two orders are compatible. At each step:
+    Items from the configuration keep the configuration's order. An item that is only in the live list stays
+    after the item that it used to follow, as far as the two orders are compatible.
 
-    1. If both lists are at the same item, take it.
-    2. If the live item is also in the configuration, skip it. The exception is the configuration's next
-       shared item, which is never skipped.
-    3. Take the live items that aren't in the configuration, and then the configuration's next item.
+    For example, if `live` is [a, x, b] and `config` is [a, b, c], the result is a, x, b, c.
     """
     on_both_sides = set(live)
     configured = set(config)

@@ -38,9 +38,10 @@ class MergeType(Protocol):
         ...
 
     def compare(self, old: Any, new: Any, at: str, *, changed: FieldSet, removed: FieldSet) -> None:
-        """Compares two values, and records the differences in no particular order.
+        """Compares two values, and adds the paths that differ to the field sets `changed` and `removed`.
 
-        Added and modified fields go into `changed[at]`, and removed fields go into `removed[at]`.
+        `at` is the values' path element within their parent, such as `f:spec`. Added and modified fields go
+        into `changed[at]`, and removed fields go into `removed[at]`. They are not sorted.
         """
         ...
 

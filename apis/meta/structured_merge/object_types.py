@@ -189,9 +189,9 @@ def _contains_ignored(owner: MergeType, value: Any) -> bool:
 
 
 def _leaf_or_type(owner: MergeType | None) -> Any:
-    """Returns LEAF if `owner` is a leaf type, and otherwise `owner` itself.
+    """Returns the field set LEAF if `owner` is a LeafType, and otherwise `owner` itself.
 
-    The paths of a leaf type are the same for every value.
+    This is a shortcut. A LeafType's `all_paths` returns LEAF for every value, so callers can skip that call.
     """
     return LEAF if isinstance(owner, LeafType) else owner
 

@@ -1,8 +1,8 @@
 """Resource quantities, represented exactly as an integer number of *nanos* (billionths of a unit).
 
-As in apimachinery, a fraction of a nano is rounded away from zero. Unlike in Go, large values don't overflow
-or saturate at 8Ei. The limits on length and exponent only bound the cost of absurd input, and are hundreds of
-orders of magnitude above any real resource.
+As in apimachinery, a fraction of a nano is rounded away from zero. Unlike in apimachinery, large values don't
+overflow and aren't capped at 8Ei. The parser does limit a quantity's length and exponent, but only so that
+absurd input stays cheap to process. Real amounts never come near these limits.
 
 Arithmetic is done on the integers. A parsed quantity remembers the format in which it was written.
 """

@@ -8,5 +8,6 @@ The schema of each kind remains the source of truth and documents the fields. A 
 A field is `Required` here if the schema requires it or gives it a default. mypy lets you index an optional field too,
 so use `get` unless you know that the server sends the field in answer to your request.
 
-mypy reports `claim["sepc"]` directly. It gives `claim.get("sepc")` the type `object`, which fails where the value is used.
+For example, mypy reports the typo in `claim["sepc"]` as an error. It accepts `claim.get("sepc")`, but gives the result
+the type `object`, so the error appears where that result is used.
 """
