@@ -43,13 +43,15 @@ class HiddenIndex:
     """Defines an index for the hidden records whose keys start with `prefix`. Pass it to
     `Reader.by_hidden_index`.
 
-    Hidden records are internal records, such as ledgers, that API clients never see. Declare each index as a
-    constant.
+    Hidden records are internal records that API clients never see, such as the running sums of quota usage.
+    Declare each index as a constant.
 
-    `values` and `source` are functions. `values` returns a record's index values. These depend on only one
-    part of the record, and `source` returns that part. `values` is called again only if that part changes.
+    `values(record)` returns the values under which a record is indexed. `source(record)` returns the part of
+    the record that those values depend on, such as its body. When a record is updated, it is only indexed
+    again if that part has changed.
+
     `source` must be cheap, because hidden records can change thousands of times per second. Neither function
-    may raise an exception.
+    is allowed to raise an exception.
     """
 
     prefix: str

@@ -2,14 +2,16 @@
 
 Conflicts between replicas are detected by the compares in etcd transactions. Within one process, such
 conflicts are avoidable, so a writer locks keys before it reads them. It takes an exclusive lock on the keys
-that it writes, and a shared lock on the keys that it only guards (requires to be unchanged).
-`apis.meta.storage.transactor.Transactor` describes the two ways to lock, and the lock order that prevents
+that it writes, and a shared lock on the keys that it only requires to be unchanged.
+
+There are two ways to lock. `lock_object` waits for a single key. `try_lock` never waits, and takes either all
+of its keys or none. `apis.meta.storage.transactor.Transactor` describes the lock order that prevents
 deadlocks.
 
 *No starvation.* While a task is waiting for a key in `lock_object`, `try_lock` fails for that key. So no new
 locks are taken on the key, and the existing ones are eventually released. The task that releases the last one
-hands the key directly to the first waiter. Fairness among admission batches is the job of their scheduler
-(`admission.quota`): a batch that has waited too long queues for its keys with `lock_object`.
+hands the key directly to the first waiter. Callers of `try_lock` have no such guarantee. So if a batch of API
+requests has waited too long, its scheduler (`admission.quota`) switches to `lock_object`.
 
 *Cancellation.* A task that is cancelled while it is waiting leaves the queue. If it has already been handed
 the key but hasn't run yet, the key goes to the next waiter. In both cases, nothing stays locked.

@@ -5,12 +5,13 @@ times as much memory as the records in it. The number of keys per page is theref
 records in the previous page.
 
 **Time.** Regardless of the limit, etcd counts all keys up to the end of the requested range. If every request
-extended to the end of a long range, reading that range would take quadratic time, so requests use a closer
-end key where possible. Keys are paths, and when all keys in a page share a prefix, more keys with that prefix
-usually follow. The reader finishes that prefix before it returns to the wider range, much like a walk through
-a directory tree. Each such prefix is a *branch* of the range. As a result, etcd counts the keys of the wide
-range about twice per branch, instead of once per page. The number of branches is limited: there is at most
-one for each character that can follow the range's prefix.
+extended to the end of a long range, reading that range would take quadratic time. So requests use a closer
+end key where possible.
+
+Suppose that the range is `shoots/`, and that all keys in a page start with `shoots/a`. More keys with that
+prefix usually follow, so the next requests end at `shoots/b`. When those keys run out, the reader returns to
+the whole range. etcd then counts the whole range about twice for each character that can follow `shoots/`,
+instead of once per page.
 """
 
 from collections.abc import AsyncIterator, Sequence

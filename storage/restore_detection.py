@@ -80,8 +80,9 @@ class RestoreDetector:
     def newest_write(self, guards: Mapping[str, int]) -> SeenWrite | None:
         """Returns the newest known write to any of the keys in `guards`, or None if none is known.
 
-        The etcd transaction checks that the written key still has the same write ID. This check makes the
-        transaction fail if etcd was restored.
+        `guards` maps keys to the revisions that a transaction requires them to have. The caller makes the
+        transaction conditional on the ID of the returned write too. It then fails if etcd was restored and
+        has reused the revision for another write.
         """
         known = (self._writes.get(key) for key in guards)
         guarded = (write for write in known if write and write.revision == guards[write.key])
@@ -104,8 +105,9 @@ class RestoreDetector:
     ) -> bool:
         """Returns whether a transaction failed because etcd was restored, and calls `on_restore` if it was.
 
-        `compared` is the write that `newest_write` chose for the transaction. `found` contains its guarded
-        keys, as read at revision `current`.
+        `guards` maps keys to the revisions that the transaction required. `found` shows the same keys after
+        the failure, as read at revision `current`. `compared` is the write whose ID the transaction also
+        checked (see `newest_write`).
         """
         went_back = any(at > current or 0 < found[key].revision < at for key, at in guards.items())
         if went_back or compared is None:

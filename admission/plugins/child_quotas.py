@@ -1,13 +1,16 @@
-"""Limits the number and size of a quota's children.
+"""Limits the number and size of a quota's children, which are the quotas that name it in `spec.parentRef`.
 
-It also warns if a child's parent is missing, or if the children add up to more than their parent.
+The plugin also warns if a child's parent is missing, or if the children's limits add up to more than the
+parent's.
 
-The refusal and the warnings reveal information about the parent and its other children. So the checks only
-run for a user who has the verb `divide` on the parent. Other users can only change the child's amounts.
-Similarly, the approver of a grant is only warned if they have `divide` on the parent, or may read the
-parent's usage.
+These messages reveal information about the parent and its other children. So a child is only checked against
+its parent if the user has the RBAC verb `divide` on the parent. Users without that verb can neither create a
+child nor change its selector.
 
-If several children are created at the same time, they may all pass the check and exceed the maximum number.
+Approving a QuotaRequest for a child can also make the sum too large. The approver is only warned if they have
+`divide` on the parent, or are allowed to read the parent's usage.
+
+If several children are created at the same time, they might all pass the check and exceed the maximum number.
 The newest children then select no namespaces (`admission.quota.division`).
 """
 
@@ -40,7 +43,7 @@ _MAX_WARNINGS: Final = 10
 class ChildQuotas:
     """Checks quotas against their parents and children.
 
-    It also warns if a grant makes the children add up to more than their parent.
+    It also warns if approving a QuotaRequest makes the children's limits add up to more than their parent's.
     """
 
     def __init__(self, tree: QuotaTree, clusters: MeteredClusters, rights: Rights) -> None:
@@ -96,11 +99,11 @@ class ChildQuotas:
             )
 
     async def _check_grant(self, attributes: Attributes, request: Object) -> None:
-        """Warns if a grant to a child quota would make the children add up to more than their parent's limit
-        or budget.
+        """Warns if approving `request` would make a parent's child quotas add up to more than its limit or
+        budget.
 
-        The children may already add up to more. In that case, there is only a warning if the grant makes the
-        excess larger.
+        If the children already add up to more, there is only a warning if the approval makes the excess
+        larger.
         """
         grant = grant_of(request)
         if grant is None or grant == grant_of(attributes.old):
@@ -122,14 +125,14 @@ class ChildQuotas:
         attributes.warnings.extend(f"with this grant, {warning}" for warning in warnings)
 
     async def _share(self, quota: QuotaView, unsettled: Object | None = None) -> Share:
-        """Returns a quota together with its grants and namespaces.
+        """Returns the data that is needed to add up child quotas: a quota, its approved increases and its
+        namespaces.
 
-        These are needed to add up the limits of child quotas.
+        The namespaces normally come from stored records. But it takes a moment to update those records after
+        a selector has changed, and tools often apply several children at once. So while a selector is new,
+        the namespaces are found by their labels instead.
 
-        The namespaces normally come from the stored ledgers. But a new selector takes a moment to reach the
-        ledgers, and tools often apply several children at once. So while a selector is new, the namespaces
-        are found by their labels instead. If the current request sets the selector, pass the new Quota as
-        `unsettled`.
+        If the current request sets the selector, pass the new Quota as `unsettled`.
         """
         share = self._tree.share(quota)
         if quota.scope.has_total:

@@ -1,8 +1,10 @@
 """Refuses a new claim whose Meter or Shoot does not exist.
 
-Otherwise, `quotaapi.controllers.claim_release` would delete the claim, and a meter that is still running
-would create it again, forever. The check is not transactional, but that controller also releases any claims
-that slip through.
+A controller (`quotaapi.controllers.claim_release`) deletes such claims. Without this plugin, a meter that is
+still running would create the claim again after each deletion, forever.
+
+The Meter or Shoot can still be deleted between this check and the moment when the claim is stored. The
+controller then removes the claim.
 """
 
 from admission.attributes import Attributes, CreateAttributes

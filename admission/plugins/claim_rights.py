@@ -24,13 +24,14 @@ class ClaimRights:
     the meter does, and choose its finalizers, owners, expiration or Shoot. Any of those fields could end the
     charge while the object still exists.
 
-    In a terminating namespace, ordinary permission to delete claims is enough to delete a meter's claims. The
-    namespace controller has no other permission. A claim that must survive the namespace's deletion needs a
-    finalizer, and only an observer can remove that finalizer. A delete request with `releaseFinalizer=true`
-    removes it too, so only observers may send one.
+    There is one exception. In a terminating namespace, ordinary permission to delete claims is enough to
+    delete a meter's claims, because that is the only permission that the namespace controller has. The
+    exception doesn't cover finalizers. Only an observer is allowed to remove one, whether by an update or by
+    a delete request with `releaseFinalizer=true`. So a claim with a finalizer survives the deletion of its
+    namespace.
 
-    When an observer creates a claim that asks for nothing, this plugin also marks the request with
-    `FOR_OBSERVATION`.
+    An observer can also create a claim that asks for nothing, in order to report usage in its status. This
+    plugin marks such a request with `FOR_OBSERVATION`, which exempts it from the quota checks.
     """
 
     def __init__(self, rights: Rights, namespaces: NamespaceLookup) -> None:

@@ -1,8 +1,11 @@
 """Warns about a quota or a Meter that would not enforce what its author expects.
 
-The author of a quota is told what its `Enforced` condition will say (`admission.enforcement`). They are also
-warned about metric names that are probably mistakes, even though programs may claim any name. A name is
-suspicious if it is spelled as in a ResourceQuota, or if it closely resembles the name of a charged metric.
+If a quota won't be enforced, its author gets the message that its `Enforced` condition will show
+(`admission.enforcement`).
+
+They are also warned about metric names that are probably mistakes, such as `cpu` instead of `requests.cpu`,
+or a name that closely resembles one that a Meter counts. An unknown name is not an error, because other
+programs can create claims with any metric.
 """
 
 from collections.abc import Iterator, Sequence
@@ -126,11 +129,11 @@ def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
 
 
 def _for_pods(metric: str, metrics: Sequence[str]) -> str:
-    """Suggests a metric that limits pods, as a replacement for `metric`.
+    """Returns advice for an author who probably meant `metric` to limit pods, or an empty string if there is
+    none.
 
-    For example, `cpu` only counts Shoots and claims, so the suggestion is `requests.cpu`.
-
-    `metrics` are all metrics of the quota. Returns an empty string if there is nothing to suggest.
+    For example, the metric `cpu` doesn't count pods, so the advice is "use requests.cpu". `metrics` are all
+    metrics of the quota.
     """
     if meter_for(metric) or f"requests.{metric}" in metrics:
         return ""

@@ -1,16 +1,16 @@
-"""Requires the verb `evict` to change a quota, if the change could get a pod evicted.
+"""Requires the RBAC verb `evict` to change a quota, if the change could get a pod evicted.
 
-Setting `whenSpent: Evict` is only the most obvious way to do that. Once an administrator has set it, someone
-who may edit the quota could lower its budget, add a metric, widen its selector, lengthen its period, shorten
-its grace period or change its action to `Deny`. A list of harmless edits would have to be revisited for every
-new field, so the rule is simpler: any change to the spec needs the verb if the new spec has `Evict`. Removing
-`Evict` or deleting the quota doesn't.
+The obvious case is setting `whenSpent: Evict`. But once that is set, many other edits can cause evictions
+too, such as lowering the budget, widening the selector or changing `spec.action` to `Deny`. A list of
+harmless edits would have to be revisited for every new field. So any change to the spec needs the verb if the
+new spec has `Evict`. Removing `Evict` or deleting the quota doesn't need it.
 
-A quota also determines which namespaces its descendants select. Suppose that a descendant has `Evict`.
-Creating its missing parent, or widening the parent's selector, exposes more namespaces to eviction. So the
-user needs the verb on that descendant. This applies even if the descendant has `action: Warn`. An
-administrator may later switch the descendant to `Deny`. They couldn't tell from its spec that it now selects
-more namespaces.
+Changing a parent quota can also cause evictions, because its descendants only apply to namespaces that it
+selects too. So a user who sets or changes a quota's selector needs the verb on every descendant that has
+`Evict`. That includes creating a parent that was missing.
+
+Descendants with `action: Warn` count too. Otherwise, a user could widen the parent's selector, and an
+administrator could later switch the descendant to `Deny` without knowing that it now covers more namespaces.
 """
 
 from collections.abc import AsyncIterator

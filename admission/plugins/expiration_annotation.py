@@ -1,4 +1,8 @@
-"""Annotates a shoot with its expiration time, and enforces the lifetime and the budget that its quotas allow."""
+"""Sets and checks the annotation that says when a shoot (a Gardener cluster) expires and is deleted.
+
+The shoot's quotas limit that time in two ways. They can set a maximum lifetime, and a spent budget can make
+the shoot expire early.
+"""
 
 from collections.abc import Callable, Sequence
 from datetime import datetime

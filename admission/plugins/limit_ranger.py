@@ -133,10 +133,11 @@ def _ranges(names: list[str]) -> str:
 def _defaults(
     attributes: Attributes, found: Mapping[str, LimitViolation], obj: Object
 ) -> Mapping[str, str]:
-    """Returns the defaulted fields that may have caused the refusal. The error message lists them.
+    """Returns the fields that were filled in with defaults and might have caused the refusal, for the error
+    message.
 
-    If a worker pool violates a limit, its defaulted fields are returned. If the shoot as a whole violates a
-    limit, the defaulted fields of all pools are returned.
+    The result maps each field path to the ShootLimitRange that supplied the default. It only covers the
+    worker pools that violate a limit. If the shoot as a whole violates a limit, it covers all pools.
     """
     refused = {item.worker for item in found.values()}
     paths = {

@@ -46,12 +46,11 @@ class LimitRanges(Protocol):
 
 class Lifetimes(Protocol):
     async def lifetimes_of(self, namespace: str, kind: str, name: str) -> Sequence[QuotaLifetime]:
-        """Returns the cluster lifetimes that a binding's quotas allow in this namespace.
+        """Returns how long a shoot is allowed to exist in this namespace, according to each quota of its
+        secret binding.
 
-        They are in the same order as the quotas.
-
-        `kind` and `name` identify the binding. The result is empty if there is no such binding, in which case
-        other checks refuse the request.
+        `kind` and `name` identify the binding. The lifetimes are in the same order as its quotas. The result
+        is empty if there is no such binding, in which case other checks refuse the request.
         """
 
 
@@ -73,7 +72,7 @@ class Accounts(Protocol):
 
 class NamespaceQuotas(Protocol):
     async def requestable_quotas(self, namespace: str) -> Mapping[tuple[str, str], Object]:
-        """Returns the quotas that a QuotaRequest in this namespace can raise.
+        """Returns the quotas for which a QuotaRequest in this namespace can ask for an increase.
 
         All of them apply to the namespace. The result is keyed by each quota's (namespace, name).
         """
@@ -84,7 +83,9 @@ class QuotaTree(Protocol):
         """Returns the quotas whose `spec.parentRef` refers to this namespace and name. The result may be stale."""
 
     def share(self, quota: QuotaView) -> Share:
-        """Returns a quota together with its stored grants and the namespaces that it selects. These may be stale."""
+        """Returns a quota together with its approved increases and the namespaces that it selects. These may
+        be stale.
+        """
 
     async def if_not_ready(self, quota: QuotaView) -> Object | None:
         """Returns the stored Quota if its selector hasn't been applied yet, and None otherwise.
@@ -120,8 +121,8 @@ class LimitedUsage:
     The amounts belong to `namespace`. If that field is empty, they are the total across the quota's
     namespaces.
 
-    An update may make the quota select additional namespaces. `joining` then contains the metrics that those
-    namespaces use.
+    If an update makes the quota select additional namespaces, `joining` contains the names of the metrics
+    that those namespaces use.
     """
 
     namespace: str

@@ -15,8 +15,9 @@ from apis.meta.resource import Resource
 class NamespaceSelectors:
     """Requires an extra permission to set or change a quota's `spec.namespaceSelector`.
 
-    A child quota needs the verb `divide` on its parent, and any other quota needs `update` on quotas in all
-    namespaces. The parent is not looked up, so a refusal does not reveal whether it exists.
+    For a child quota, the user needs the RBAC verb `divide` on its parent. For any other quota, they need
+    permission to `update` quotas in all namespaces. The parent is not looked up, so a refusal does not reveal
+    whether it exists.
     """
 
     def __init__(self, rights: Rights) -> None:

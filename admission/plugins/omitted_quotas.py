@@ -1,10 +1,11 @@
-"""Finds bindings that use a cloud account but leave out the account's quota.
+"""Finds secret bindings that use a cloud account but leave out the account's quota.
 
-The account's quota is one that has `scope: secret`.
+A binding refers to the secret of a cloud account, and lists the quotas that apply when the secret is used
+through it. A quota with `scope: secret` is meant to cover the whole account, but it only counts usage through
+the bindings that list it.
 
-Such a quota only counts usage through the bindings that refer to it. It doesn't count other uses of the
-secret. Leaving the quota out of a binding is allowed, but is usually a mistake, because the account then has
-more usage than the quota shows. So an omission is reported with a warning and a metric.
+Leaving that quota out of a binding is allowed. It is usually a mistake, though, because the account then has
+more usage than the quota shows. So it is reported with a warning and a metric.
 """
 
 from collections import Counter
@@ -29,18 +30,14 @@ def is_total(quota: QuotaView) -> bool:
 def omissions(
     bindings: Sequence[BindingView], totals: Container[str]
 ) -> tuple[str, list[BindingView]]:
-    """Finds the bindings that leave out their cloud account's quota.
+    """Returns the key of a cloud account's quota, and the bindings that leave that quota out.
 
-    All `bindings` refer to the same secret. `totals` contains the keys of the quotas that are meant to cover
-    a whole account (see `is_total`). Of those, the account's quota is the one that the bindings use most
-    often.
+    All `bindings` refer to the account's secret. `totals` contains the keys of the quotas with `scope:
+    secret`. The one that the most bindings list is taken to be the account's quota. If they list none, both
+    results are empty.
 
-    Returns that quota's key, and the bindings that don't refer to it. Both are empty if no binding uses any
-    quota in `totals`.
-
-    A cloud account may deliberately be split between several quotas. This is assumed if more than one binding
-    leaves out the account's quota. In that case, a binding is not reported if it uses another quota in
-    `totals`.
+    If several bindings leave the quota out, the account might be split between quotas on purpose. The result
+    then only includes the bindings that list no quota from `totals` at all.
     """
     named = Counter(key for binding in bindings for key in binding.quota_keys if key in totals)
     if not named:

@@ -1,7 +1,8 @@
-"""Prevents users from removing the finalizers that provisioners have set.
+"""Prevents users from removing the finalizers of *provisioners*, the controllers that run the clusters of
+Shoots.
 
-Without its finalizer, a deleted Shoot would disappear before a provisioner had seen the deletion. Its charge
-would be released, but its machines would keep running.
+Without its finalizer, a deleted Shoot would disappear before a provisioner had seen the deletion. It would no
+longer count against its quotas, but its machines would keep running.
 """
 
 from collections.abc import Collection

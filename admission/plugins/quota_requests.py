@@ -41,7 +41,7 @@ class QuotaRequests:
         The quota must apply to the request's namespace. The error is the same whether the quota is missing or
         just doesn't apply. This way, requesters can't find out which quotas exist.
 
-        The quota must also have a limit for everything that the request wants to raise.
+        The quota must also have a limit for everything that the request asks to increase.
         """
         wanted = quota_of(attributes.obj)
         known = await self._quotas.requestable_quotas(attributes.namespace)

@@ -1,16 +1,18 @@
-"""Checks the references in a request. Each referenced object must exist, and the user must be allowed to read
-it.
+"""Checks the references from a secret binding to its secret and quotas, and from a shoot to its CloudProfile.
 
+The referenced objects must exist, and the author of a binding must be allowed to read its secret and quotas.
 In an update, only the changed references are checked. So a binding can still be labelled after its secret has
-been deleted. The request's transaction is conditional on the existence of quotas and bindings, so no race can
-leave a dangling reference.
+been deleted.
 
-Secrets are stored elsewhere, so the transaction cannot depend on them. A binding with the annotation
-`ALLOW_MISSING` may be created before its secret. The secret must then exist by the time the binding is used.
-This is checked whenever a shoot or claim is created or increases its usage.
+Quotas and bindings are stored in this server's etcd. The transaction that stores an object checks that they
+still exist, so no race can leave a dangling reference. That isn't possible for secrets, which are stored
+elsewhere.
 
-Any other binding had a secret when it was created. If that secret is gone, the client only gets a warning. A
-cached answer is good enough for this warning.
+A binding's secret is looked up again whenever a shoot or claim that uses the binding is created or increases
+its usage. If the secret is missing then, the result depends on the binding:
+
+* An ordinary binding had its secret when it was created. The client only gets a warning.
+* A binding with the annotation `ALLOW_MISSING` can be created before its secret. The request is refused.
 """
 
 from admission.attributes import Attributes

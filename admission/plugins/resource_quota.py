@@ -1,8 +1,8 @@
 """Enforces the object count limits in the cluster's ResourceQuotas.
 
-kube-apiserver's plugin makes a reservation in `status.used`. This plugin counts the stored objects instead,
-and quota admission repeats the check in the transaction that stores the new object
-(`admission.quota.write_rules.object_counts`).
+In Kubernetes, the ResourceQuota plugin reserves a place for a new object in `status.used`. This server
+doesn't do that. It counts its stored objects instead, once in this plugin, and again as part of the
+transaction that stores the new object (`admission.quota.write_rules.object_counts`).
 """
 
 from collections.abc import Sequence

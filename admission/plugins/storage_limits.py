@@ -1,18 +1,18 @@
-"""Limits how much a namespace can store.
-
-Each kind has a maximum object size, and the number of objects is limited too.
+"""Limits the size of objects, and the number of objects in a namespace.
 
 Every replica keeps all objects in memory, so a single namespace could otherwise exhaust that memory for
 everyone.
 
-Some kinds belong to teams. An *ordinary user* is someone who may write such an object, but may not update its
-status. Ordinary users may only use a fraction of the kind's maximum size. The rest is reserved for data that
-quota owners, provisioners and the server add later. This way, an ordinary user can't block those additions.
-Anyone who may update one of a Shoot's quotas counts as a quota owner. The status is not counted, and requests
-to subresources are not checked.
+Each kind has a maximum size. The status doesn't count towards it, and requests to subresources are not
+checked.
 
-Department admins write quotas, but are trusted no more than ordinary users. So the same rule applies to
-quotas.
+*Ordinary users* are limited to an eighth of that size. The rest is reserved for data that administrators,
+controllers and the server add later, so that a user can't block those additions by filling the object up. An
+ordinary user is anyone who isn't allowed to update the object's status. That can include a department admin
+who writes a Quota.
+
+The lower size limit has two exceptions. It doesn't apply to the other kinds that only the server's operator
+writes. And for a Shoot, it doesn't apply to users who are allowed to update one of the Shoot's quotas.
 """
 
 from dataclasses import replace

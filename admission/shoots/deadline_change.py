@@ -28,15 +28,14 @@ from apis.meta.values import Object
 
 
 class DeadlineChange(ExpirationChange):
-    """A change that updates a shoot's budget deadlines.
+    """A change that adds and removes a shoot's budget deadlines.
 
-    A *deadline* is the time at which the shoot is deleted because a budget is spent. For each quota in
-    `quotas` whose budget is spent, the change adds a deadline at the time `deadline`. It also removes
-    existing deadlines that no longer apply.
+    A *deadline* is the time at which the shoot is deleted because a budget is spent. Each quota in `quotas`
+    whose budget is spent gets the deadline `deadline`, unless it has already set one for this shoot.
 
-    A deadline applies as long as the budget is spent and the shoot is charged for the budget's metric. This
-    is true even if the quota no longer covers the shoot. Otherwise, a user could escape the deadline by
-    changing the binding or the namespace's labels.
+    A deadline is removed when the budget is no longer spent, or when the shoot no longer uses the budget's
+    metric. It is not removed just because the quota stops applying to the shoot. Otherwise, a user could
+    escape the deadline by changing the shoot's secret binding or the namespace's labels.
     """
 
     def __init__(

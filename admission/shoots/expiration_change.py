@@ -1,4 +1,4 @@
-"""The base class for changes to a stored shoot's expiration. The leader makes these changes."""
+"""The base class for the server's own updates of a stored shoot's expiration. Only the leader replica makes them."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
@@ -28,9 +28,9 @@ _MANAGED_FIELDS: Final = ManagedFieldsUpdater(SHOOT)
 class ExpirationChange(ABC):
     """A change that sets a shoot's expiration annotations based on stored records, such as its quotas.
 
-    It works in two steps. `propose` computes the updated shoot, so that validating admission can check it,
-    and `apply` then stores it. If the records have changed in between and now give a different result,
-    `apply` stores nothing and sets `outdated`.
+    First, `propose` computes the updated shoot, so that validating admission can check it. Then `apply`
+    computes the annotations again, because the records might have changed in between. If the result is the
+    same, it stores the shoot. Otherwise it stores nothing and sets `outdated`.
     """
 
     goes_alone = False
@@ -52,8 +52,9 @@ class ExpirationChange(ABC):
     def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
         """Returns the storage keys that `_annotations` reads.
 
-        `known` contains the records that have been read so far. If more are needed to determine the keys, the
-        result lists them in `missing`.
+        Some keys can only be found by reading other records. For example, a secret binding lists the shoot's
+        quotas. `known` contains the records that have been read so far, and the result's `missing` lists the
+        keys to read next.
         """
 
     @abstractmethod

@@ -1,14 +1,14 @@
 """Charges Shoots against quotas (`admission.quota.charged_kind`), and reprices stored shoots.
 
-The profile's prices may have risen since a shoot was charged. An update of that shoot is then still charged
-at the old prices. But its increase must fit into the quotas at both the old and the new prices. `Repricing`
-later raises the charge to the new prices.
+A shoot's prices come from its CloudProfile. When they go up, `Repricing` updates the shoot's charge a little
+later. If a user updates the shoot before then, it is still charged at the old prices. But whatever the update
+adds must fit into the quotas at both the old and the new prices.
 
-A terminating Shoot may shrink but not grow. Otherwise, its owner could add a finalizer and keep using the
-Shoot normally after its lifetime has ended.
+A terminating Shoot is allowed to shrink but not to grow. Otherwise, its owner could add a finalizer and keep
+using the Shoot normally after its lifetime has ended.
 
-A profile can be deleted while it is in use. Protecting it would require a ledger, and that ledger would have
-to be updated whenever any Shoot is written.
+A CloudProfile can be deleted while shoots use it. To prevent that, the server would need a stored count of
+those shoots, and would have to update it whenever any Shoot is written.
 """
 
 from collections.abc import Iterator, Mapping, Sequence, Set
@@ -168,11 +168,13 @@ def _check_lifetimes(attributes: Attributes, accounts: Sequence[QuotaAccount]) -
 
 
 def repriced_header(record: Record, shoot: Object, profile: Record | None) -> Header | None:
-    """Recomputes a stored shoot's charge at the current prices in `profile`, and returns its new storage
-    header.
+    """Recomputes a stored shoot's charge at the current prices in `profile`.
 
-    Returns None if nothing changes. A machine or volume type that the profile no longer lists keeps its
-    stored price. If the profile is gone or cannot price the shoot, all prices stay the same.
+    Returns a new `Header`, which is the part of the stored record that contains the charge and the prices.
+    Returns None if neither changes.
+
+    A machine or volume type that the profile no longer lists keeps its stored price. If the profile is gone
+    or cannot price the shoot, all prices stay the same.
     """
     stored = record.header
     try:

@@ -1,9 +1,11 @@
-"""Finds the maximum number of machines that a worker group may have if the rest of its shoot stays the same.
+"""Finds the maximum number of machines that a worker group can have if the rest of its shoot stays the same.
 
-Apart from surge, a charge is linear in the number of machines, so the answer can be calculated from the price
-of one machine. The real admission code then confirms that this number is admitted and the next one is
-refused. If the answer depends on surge or on other rules, such as ShootLimitRanges, it is found by binary
-search.
+Each machine normally adds the same amounts to the shoot's usage. So the number is first estimated from the
+remaining quota and the usage of one machine. The real admission code then confirms that this number is
+admitted and the next one is refused.
+
+The estimate can be wrong, because it ignores ShootLimitRanges and changes in the number of extra machines for
+rolling updates (`maxSurge`). The answer is then found by binary search.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator
@@ -57,9 +59,10 @@ class ReviewedShoot:
     """A shoot in a QuotaReview, together with all the state that is needed to decide whether it would be
     admitted.
 
-    `allowed` is true if the shoot would be admitted unchanged. `bounds` is None if the namespace has no
-    ShootLimitRanges. `follows` contains the indexes of the worker groups that omit autoScalerMin. In those
-    groups, autoScalerMin always equals autoScalerMax.
+    `allowed` is true if the shoot would be admitted as it is. `bounds` checks the namespace's
+    ShootLimitRanges, and is None if there are none. `follows` contains the indexes of the worker groups that
+    omit autoScalerMin. When another autoScalerMax is tried for such a group, autoScalerMin is set to the same
+    number.
     """
 
     shoot: Object

@@ -24,16 +24,16 @@ from apis.meta.values import Object
 
 
 class LifetimeChange(ExpirationChange):
-    """A change that brings a stored shoot's expiration forward, if the shoot would outlive a quota's current
-    lifetime.
+    """A change that moves a stored shoot's expiration to an earlier time, if the shoot would outlive the
+    lifetime that a quota now allows.
 
-    The transaction fails if the quota, its grants or the shoot's binding have changed. So the change never
-    applies an outdated lifetime, or the lifetime of a quota that the binding no longer refers to.
+    The transaction fails if the quota, its approved extensions or the shoot's secret binding change in the
+    meantime. So an outdated lifetime is never applied.
 
     If the shoot has no expiration yet, the change uses the shortest lifetime of all the binding's quotas.
-    This matters when two quotas get a lifetime at the same time. Suppose that the longer lifetime were
-    applied first. `was_extended` would mistake the new expiration for a deliberate extension, and the shorter
-    lifetime would never be applied.
+    Suppose that two quotas get lifetimes of 30 and 7 days at the same time, and that the 30 days were applied
+    first. `was_extended` would then mistake the new expiration for a deliberate extension, and the 7 days
+    would never be applied.
     """
 
     def __init__(
@@ -86,7 +86,8 @@ class LifetimeChange(ExpirationChange):
     def _expiration(self, read: Read) -> str | None:
         """Returns the shoot's new expiration, or None if the current one is already early enough.
 
-        It is computed from the shortest lifetime among the quotas, including any days that grants have added.
+        It is computed from the shortest lifetime among the quotas, including any days that approved
+        QuotaRequests have added.
         """
         lifetimes = []
         for quota in filter(None, map(read, self._quota_keys(read(self._binding)))):
@@ -129,14 +130,14 @@ class LifetimeApplied:
 def was_extended(shoot: Object, before: Object | None) -> bool:
     """Returns whether a shoot's expiration has been set or postponed since its earlier version, `before`.
 
-    `before` is None if the shoot didn't exist yet, and the result is then true.
+    `before` is the shoot as it was when a quota's lifetime was shortened. It is None if the shoot didn't
+    exist yet, and the result is then true.
 
-    An extended shoot must not be shortened. Admission has already checked its new expiration against the
-    current lifetime. If the expiration is later than the lifetime allows, a *sponsor* (a user who may update
-    the quota) must have set it.
+    If the result is true, the caller must leave the expiration alone, because admission has already checked
+    it against the shortened lifetime. Either it is within that lifetime, or it was set by a user who is
+    allowed to update the quota.
 
-    Bringing an expiration forward doesn't count as an extension, because admission doesn't check such a
-    change.
+    Moving an expiration to an earlier time doesn't count, because admission doesn't check such a change.
     """
     if before is None or before["metadata"]["uid"] != shoot["metadata"]["uid"]:
         return True

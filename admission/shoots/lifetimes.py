@@ -159,9 +159,10 @@ def with_deadlines(
     nor remove one, but they can ask to postpone one by setting a later expiration. Returns the merged
     annotations, and the deadlines that the client is trying to postpone.
 
-    If the client has changed the expiration, it must be a valid time. If the new expiration postpones no
-    deadline, it becomes the shoot's regular expiration. That means that it still applies after the budget has
-    renewed.
+    If the client sets an expiration that postpones no deadline, the shoot keeps that expiration even after
+    the budget has renewed.
+
+    If the client has changed the expiration, it must be a valid time.
     """
     deadlines = deadlines_of(old_annotations)
     given = annotations.get(EXPIRATION)

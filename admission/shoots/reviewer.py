@@ -30,7 +30,9 @@ One attempt may not be enough, because a record can refer to other records that 
 @valueclass
 class Reviewed:
     """The result of reviewing a request. `revision` is the etcd revision that the review is based on.
-    `judgement` is None if the shoot's charge cannot be computed.
+
+    `judgement` is the result of checking the request against the quotas. It is None if the shoot's charge
+    cannot be computed.
     """
 
     revision: int

@@ -1,9 +1,9 @@
 """Serves lists at an exact resourceVersion, even if that version is in the middle of an etcd revision.
 
-One etcd revision can contain several writes, and each of them has its own resourceVersion. A list at such a
-version must include the writes up to that one, but not the later writes of the same revision. Otherwise it
-would contain objects that are newer than the list itself, and a watch from the list's version would deliver
-them again.
+In Kubernetes, a resourceVersion is an etcd revision. In this server, one revision can contain several writes,
+and each of them has its own resourceVersion. Suppose that a revision contains the writes A, B and C. A list
+at B's version must include A and B, but not C. Otherwise, a watch that starts at the list's version would
+deliver C a second time.
 
 etcd can only read whole revisions. This module therefore reads the whole revision, and then undoes the later
 writes.

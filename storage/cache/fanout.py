@@ -1,9 +1,12 @@
 """Distributes the watch cache's events to the open watches.
 
-A watcher joins at a certain version. The cache keeps a *window* of recent events, and the ones after that
-version become the watcher's backlog. New events go into the watcher's queue. No event is missed or repeated
-between the backlog and the queue. That is because a watcher joins in one synchronous step. Likewise, new
-events are added to the window and the queues in one synchronous step (see `storage.cache.reflector`).
+The cache keeps a *window* of recent events. A watcher joins at a certain version. It first receives its
+*backlog*, which consists of the events in the window after that version. It then receives new events through
+its queue.
+
+No event is missed or repeated between the backlog and the queue, because neither joining nor publishing an
+event contains an `await`. An event is added to the window and to the queues in the same step (see
+`storage.cache.reflector`).
 
 An event is offered to the watchers of its resource and to the watchers of its namespace. This takes two
 lookups, no matter how many other watchers there are. Selectors are applied before the event is queued, so a
@@ -12,9 +15,8 @@ queue contains only events that its watcher will receive.
 A queue that reaches its size limit accepts no more events. `next` returns the queued events and then raises
 QueueFull. The watch can get the remaining events from the window or from etcd's history.
 
-A full queue costs just a few kilobytes, because it only references events that are also in the window. That
-would no longer be true if the window dropped a queued event. In that case, the queue is emptied at once and
-treated as full.
+A full queue costs just a few kilobytes, because it only references events that the window keeps in memory
+anyway. If the window drops an event that is still queued, the queue is emptied at once and treated as full.
 """
 
 import asyncio
@@ -109,9 +111,11 @@ class CacheWatcher:
         self._wake()
 
     def release(self, floor: int) -> None:
-        """Ends the watcher with QueueFull if it hasn't delivered all its events up to the version `floor`.
+        """Ends the watcher with QueueFull if it still has undelivered events at or before the version
+        `floor`.
 
-        The cache has dropped those events, and a slow watcher must not keep them in memory.
+        Call this when the cache has dropped the events up to `floor`, so that a slow watcher doesn't keep
+        them in memory.
         """
         waiting = self._backlog or self._queue
         if waiting and waiting[0].resource_version <= floor:

@@ -9,21 +9,20 @@ older than the window. This module supplies its events until it has caught up wi
 The events are read on demand rather than when the cache is loaded. This keeps loading fast, and lets a watch
 resume from as far back as etcd's compaction allows.
 
-*The etcd watch.* Events are read by watching the whole prefix from a past revision. This etcd watch includes
-the previous value of each changed key, because selectors are evaluated on both the old and the new value. It
-also includes hidden keys, because the position of a delete is its index among all events of its revision.
+*The etcd watch.* Events are read by watching all of the server's keys from a past revision. This etcd watch
+includes the previous value of each changed key, because selectors are evaluated on both the old and the new
+value. It also covers internal keys that clients never see. They are needed because the resourceVersion of a
+delete depends on how many events come before it in its revision.
 
-etcd silently omits a previous value that has been compacted. Suppose that the client resumes at the version
-V. Every event that it needs is later than V, so the event's previous value existed at V or later. That value
-is available as long as V hasn't been compacted. (If V is in the middle of a revision, the revision before it
-is needed too.) A missing value therefore means that V has been compacted in the meantime, and the watch ends
-with Expired.
+etcd silently omits a previous value that has been compacted. That can only happen if the version at which the
+client resumes has been compacted too, so the client's watch then ends with Expired. (If that version is in
+the middle of a revision, the revision before it must not have been compacted either.)
 
-*Segments.* Events are read in segments of consecutive revisions. A segment exceeds SEGMENT_EVENTS or
-SEGMENT_BYTES by at most one revision. A client's watch doesn't keep a segment. It takes some events, and then
-asks again with the version that it has reached. A slow client therefore only costs the memory of the events
-that it was given, however far behind it is. Recent segments are cached, up to CACHE_BYTES in total. They are
-dropped once none has been used for CACHE_SECONDS.
+*Segments.* Events are read in segments of consecutive revisions. A segment ends with the revision in which it
+reaches SEGMENT_EVENTS or SEGMENT_BYTES, if not earlier. A client's watch doesn't keep a segment. It takes
+some events, and then asks again with the version that it has reached. A slow client therefore only costs the
+memory of the events that it was given, however far behind it is. Recent segments are cached, up to
+CACHE_BYTES in total. They are dropped once none has been used for CACHE_SECONDS.
 
 *Sharing.* After a server starts, all of its clients resume at once, from similar versions. Only one segment
 is read at a time, so a watch may have to wait for its turn. It then checks whether the new segment already
@@ -94,10 +93,11 @@ class Segment:
 
 
 def start_of(version: int) -> int:
-    """Returns the last etcd revision that is complete at `version`.
+    """Returns the etcd revision after which the history must be read, for a watch that resumes at `version`.
 
-    A watch that resumes at `version` has to read the history after that revision. If `version` marks the end
-    of a revision, the result is that revision. Otherwise it is the previous one.
+    The version of a list comes after all writes of its revision, so the result is that revision. The version
+    of a single write might be followed by more writes in the same revision, so the result is the previous
+    revision.
     """
     revision = revision_of(version)
     return revision if position_of(version) == LAST_POSITION else max(revision - 1, 0)
@@ -202,8 +202,8 @@ class Replay:
 class _SegmentBuilder:
     """Decodes past events and collects them into a segment.
 
-    If a key changes several times, each of its values is decoded only once: the `Facts` from one event are
-    reused as the `previous_facts` of the next.
+    If a key changes several times, the new value of one event is the previous value of the next. Each such
+    value is decoded only once.
     """
 
     extracts: Mapping[str, Extract]

@@ -1,7 +1,8 @@
 """Serves one client watch. It first delivers the past events that the client has missed, and then new events
 as they occur.
 
-The source of the events depends on how far the watch is behind the cache's *window* of recent events:
+The cache keeps a *window* of recent events, and the *fan-out* puts each new event into the queues of the
+watches that have joined it. Where a watch gets its events from depends on how far it has come:
 
     before the window     events are read from etcd's history (see `replay`)
     within the window     events are read from the window, a few at a time

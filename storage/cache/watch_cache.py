@@ -6,10 +6,12 @@ each later revision (`apply`). After each call, the cache contains the state at 
 has a `Window`, which contains every event after a certain version. That version is called the window's
 *floor*. A watch that resumes at any version between the floor and `revision` therefore misses nothing.
 
-Objects of registered resources can be listed, indexed and watched. All other keys are *hidden*. Examples are
-ledgers, the server's own keys, and resources that only another release of the server knows. They are cached
-because writers need their newest values, but are never sent to watches. Keys under `UNCACHED` aren't cached
-at all.
+Objects of registered resources can be listed, indexed and watched. For that, the cache keeps each object's
+`Facts`, which are its labels, fields and index values.
+
+All other keys are *hidden*. Examples are the running sums of quota usage, the server's own keys, and
+resources that only another release of the server knows. They are cached because writers need their newest
+values, but are never sent to watches. Keys under `UNCACHED` aren't cached at all.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

@@ -19,7 +19,11 @@ Records can share a short header, but each long one takes up its own memory.
 
 
 def value_bytes(record: Record | None, facts: Facts | None) -> int:
-    """Estimates the memory use of a record and its `Facts` in bytes. Returns 0 if either is None."""
+    """Estimates how many bytes of memory a record uses, together with its extracted labels and fields
+    (`facts`).
+
+    Returns 0 if either is None.
+    """
     if record is None or facts is None:
         return 0
     entries = record.header.entry_count()

@@ -1,6 +1,8 @@
-"""Sends a group of transactions to etcd as a single Txn, and determines whether it was applied.
+"""Sends a group of the server's transactions to etcd, and determines whether it was applied.
 
-The protocol is explained in `group_commit`.
+The whole group is merged into a single etcd transaction, which is called a *Txn*. Each transaction has
+*guards*, the revisions that it requires certain keys to have. They become the Txn's conditions, which etcd
+calls *compares*. The full protocol is explained in `group_commit`.
 """
 
 import asyncio
@@ -32,14 +34,13 @@ _LONGEST_PAUSE_SECONDS = 1.0
 
 
 class Epoch:
-    """A fencing key, which lets a commit queue invalidate all the etcd Txns that it has sent so far.
+    """A key that lets a commit queue invalidate all the etcd transactions (Txns) that it has sent so far.
 
-    Every Txn from the queue has a compare that requires this key to be unchanged. Writing the key begins a
-    new *epoch*. From then on, no earlier Txn can be applied, even if its request is still somewhere in the
-    network.
+    Every Txn from the queue is conditional on this key being unchanged. Writing the key begins a new *epoch*.
+    From then on, no earlier Txn can be applied, even if its request is still somewhere in the network.
 
     The key doesn't exist until it is first written. It is never deleted, because Txns that expected it to be
-    absent would then become valid again. This costs about 150 bytes for each queue that has ever written.
+    absent would then become valid again. So each queue can leave a key of about 150 bytes behind.
 
     `name` is the full key in base64. `revision` is its mod_revision, or 0 while the key doesn't exist.
     """
@@ -218,9 +219,11 @@ class Attempt:
     def _raise_conflicts(
         self, found: Mapping[str, wire.Message], revision: int
     ) -> Sequence[Pending]:
-        """Sets a TransactionConflict as the outcome of each transaction that guards a changed key.
+        """Fails each transaction that required one of the keys in `found` to be unchanged. Returns the other
+        transactions.
 
-        Returns the other transactions. `found` contains the changed keys, as read at `revision`.
+        `found` contains the keys that have changed, as read at `revision`. The failed transactions get a
+        TransactionConflict as their outcome. This method doesn't raise it.
         """
         moved = {key: self._store.snapshot(key, answer) for key, answer in found.items()}
         again = []
@@ -299,7 +302,10 @@ class Attempt:
         raise Unavailable("etcd's events ended")
 
     def _is_of_this_txn(self, revision: RawRevision) -> bool:
-        """Returns whether this Txn created `revision`. All of its puts carry the same ID, so checking one is enough."""
+        """Returns whether the events in `revision` were written by this Txn.
+
+        Every value that a Txn writes contains the Txn's ID, so checking one value is enough.
+        """
         _, events = revision
         for event in events:
             if event.get("type") != "DELETE":
@@ -309,13 +315,13 @@ class Attempt:
     async def _handle_no_space(self, full: NoSpace, *, outstanding: bool) -> None:
         """Determines the Txn's outcome after etcd has responded with "database space exceeded".
 
-        The error doesn't prove that the Txn failed. etcd also returns it for the write that filled the
-        database, and that write is applied.
+        The error doesn't prove that the Txn failed, because etcd applies the write that fills the database
+        and still returns this error. So the keys are read, and the transactions succeed if a value contains
+        the Txn's ID. Otherwise they fail with NoSpace.
 
-        Usually the error is the response to the Txn itself. But if that response was lost, the server has
-        tried to bump the epoch, and the error is the response to that request. `outstanding` is then true,
-        which means that the Txn could still be applied later. In that case, the outcome is unknown unless the
-        stored values show that the Txn was applied.
+        `outstanding` is true if the Txn's own response was lost, and the error came from the later attempt to
+        invalidate the Txn. The Txn could then still be applied, so the transactions fail with OutcomeUnknown
+        instead of NoSpace.
         """
         self._store.space_alarm.raised()
         try:

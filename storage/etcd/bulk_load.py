@@ -1,9 +1,9 @@
 """Fills an empty store with records, for `quotaapi import`.
 
-The records don't fit into one etcd transaction, and a partly filled store is inconsistent: a server that
-started on it would "repair" every ledger whose objects haven't arrived yet. So the load first writes a marker
-whose value is deliberately not a valid record. A server that finds an unreadable value doesn't become ready
-and changes nothing. The marker is removed only after the last record has been written.
+The records don't fit into one etcd transaction, and a partly filled store is inconsistent. A server that
+started on it would recount the quotas' usage, and leave out the objects that haven't arrived yet. So the load
+first writes a marker whose value is deliberately not a valid record. A server that finds an unreadable value
+doesn't become ready and changes nothing. The marker is removed only after the last record has been written.
 
 The marker contains an ID that identifies the data, and the number of records that have been written. Each
 transaction updates that number, so an interrupted load can continue where it stopped. Starting from the
@@ -114,8 +114,8 @@ async def _begin(store: EtcdStore, data_id: str) -> int:
 def _batches(data: Iterable[Record]) -> Iterator[list[tuple[str, bytes]]]:
     """Splits records into batches that each fit into one transaction.
 
-    Each record becomes a (key, encoded value) pair. The value still lacks its write ID, which is added when
-    the batch is sent.
+    Each record becomes a (key, encoded value) pair. The value still lacks its first bytes, the *write ID*,
+    which is added when the batch is sent.
     """
     batch: list[tuple[str, bytes]] = []
     size = 0

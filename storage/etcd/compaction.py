@@ -6,9 +6,10 @@ hasn't changed for a whole interval, a replica writes it. That replica then comp
 previous revision, which is at least one interval old. The other replicas see the new revision and start
 waiting again.
 
-The key is under the server's prefix, so every live watch receives an event when the key is written. etcd is
-compacted to the revision of one of these writes, so a live watch has already reached that revision. That
-holds even if almost all revisions come from other tenants of the same etcd.
+Compaction doesn't overtake the server's own etcd watches, even if almost all revisions come from other
+tenants of the same etcd. The shared key is under the server's prefix, so every live watch receives an event
+when it is written. By the time etcd is compacted to the revision of that write, the watches have already
+reached it.
 """
 
 import asyncio

@@ -40,18 +40,19 @@ creates it again. The original request must therefore be invalidated before the 
 4. If the first two steps fail, they are retried until the deadline, because etcd may be restarting. After the
    deadline, or if the events have been compacted, the result is OutcomeUnknown.
 
-*A duplicated Txn.* A proxy or a library may send the same request twice. The duplicate always fails its
-compares, even if the keys have been deleted in the meantime. If the Txn overwrites a value, that value's
-revision has changed. A Txn that overwrites no value bumps the epoch instead, so the duplicate fails its
+*A duplicated Txn.* A proxy or a library might send the same request twice. Once one copy has been applied,
+the other must fail its compares. If the Txn overwrites a value, that happens by itself, because the value's
+revision has changed. If it overwrites no value, the Txn also bumps the epoch, so the second copy fails its
 compare on the epoch (`txn_merging.Group.bumps_epoch`).
 
-The server may receive only the response to the duplicate, which reports a failed compare. The values that it
-then reads contain this Txn's ID, which shows that the Txn was applied after all. If those values are
-inconclusive (see `guard_state`), the outcome is determined in the same way as after a lost response.
+The server might receive only the response to the second copy, which reports a failed compare. As after any
+failed compare, it reads the guarded keys. If a value contains this Txn's ID, the Txn was applied after all.
+If the values are inconclusive (see `guard_state`), the server proceeds as after a lost response.
 
-*A full database.* The error "database space exceeded" also leaves the outcome open, because etcd returns it
-even for the write that filled the database, which is applied. A full database can't bump the epoch, but it
-doesn't have to, because nothing is in flight any more. The server reads the written keys instead.
+*A full database.* The error "database space exceeded" also leaves the outcome open, because etcd applies the
+write that fills the database and still returns this error. The server can't bump the epoch in a full
+database. It doesn't have to, because the Txn has been answered and is no longer in flight. It reads the
+written keys instead, and looks for the Txn's ID.
 
 *Overload.* At most `max_waiting` transactions can wait, and further ones are refused. A transaction that has
 waited `deadline_seconds` to be sent or resent fails with Unavailable, which means that nothing was written.

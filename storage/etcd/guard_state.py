@@ -1,11 +1,13 @@
-"""Works out whether an etcd Txn was applied, after etcd has reported that its compare failed.
+"""Works out whether an etcd transaction (Txn) was applied, after etcd has reported that its conditions
+weren't met.
 
-A failed compare doesn't settle the question, because a proxy or a library may have sent the same request
-twice. The other request may have been applied already, or may still arrive. The Txn then does take effect, so
-its callers must not be told that it failed.
+That response doesn't settle the question, because a proxy or a library might have sent the same request
+twice. The other copy might have been applied already, or might still arrive. The Txn's callers must then not
+be told that it failed.
 
-This module draws its conclusions from a later read of the Txn's guarded keys and its epoch key. See
-`group_commit` for these terms and for the protocol.
+So the server reads the keys that the Txn was conditional on, and this module draws conclusions from them.
+They are the *guarded keys*, which the Txn's callers required to be unchanged, and the *epoch key*, which the
+server rewrites to invalidate all Txns that it has sent. `group_commit` describes the whole protocol.
 """
 
 from collections.abc import Mapping, Sequence

@@ -3,10 +3,12 @@
     {"v":5,"p":"007","t":"0123456789abcdef","charge":{...},"count":3,"prices":{...}}
     {"apiVersion":...}
 
-The first 39 bytes are the *write ID*. It contains the data that isn't known until an etcd Txn is assembled:
-`p`, the write's position in the Txn, and `t`, the Txn's ID. Its length is fixed and a multiple of 3, so the
-base64 encoding of a value is simply the encoded write ID followed by the encoded remainder. The remainder
-therefore has to be encoded only once, even if the transaction is sent several times.
+The first 39 bytes, up to and including `t`, are the *write ID*. `t` is the ID of the etcd transaction (Txn)
+that stored the value, and `p` is the write's position in that Txn. Both are only known once the Txn is
+assembled, and can change if the write is sent again.
+
+etcd's gateway needs values in base64. Because 39 is a multiple of 3, the write ID and the rest of the value
+can be encoded separately and then joined. So the rest is encoded only once, however often it is sent.
 
 `v` is the format version, a single digit. The server rejects a record that has a different format or an
 unknown header field, because reading only part of it could miss a charge. A server that encounters such a
@@ -49,7 +51,7 @@ def write_id(position: int, txn_id: bytes) -> bytes:
 
 
 def empty(position: int, txn_id: bytes) -> bytes:
-    """Returns a placeholder value like `EMPTY`, but with the given position and Txn ID."""
+    """Returns a value with an empty header and body, for a key that is only written to change its revision."""
     return write_id(position, txn_id) + _EMPTY_REST
 
 
@@ -72,9 +74,11 @@ def txn_id_of(value: bytes) -> bytes:
 
 
 def write_id_of(value: bytes) -> bytes:
-    """Returns a stored value's write ID, or empty bytes if the value isn't a record.
+    """Returns the bytes that identify the write that stored `value`, or empty bytes if the value isn't a
+    record.
 
-    The result leaves out the quote at the end of the write ID.
+    They run from the start of the value to the last digit of the Txn's ID. That is one byte less than
+    `write_id` returns, so only compare the result with other results of this function.
     """
     return value[: _TXN_ID.stop] if value.startswith(_START) else b""
 

@@ -127,7 +127,9 @@ class EtcdStore:
         return Snapshot(key, self._record(kvs[0]) if kvs else None)
 
     def _record(self, kv: wire.Message, *, is_cached: bool = False) -> Record:
-        """Decodes one of etcd's key-value pairs, and remembers its write ID."""
+        """Decodes one of etcd's key-value pairs. It also remembers which write stored the value, to detect a
+        later restore of etcd.
+        """
         key = self.relative_key(wire.unb64(kv["key"]))
         revision = wire.number(kv, "mod_revision")
         value = wire.value_of(kv)
@@ -250,7 +252,11 @@ class EtcdStore:
                 )
 
     async def _write_id_at(self, key: str, revision: int) -> bytes:
-        """Returns the write ID that `key` had at `revision`. See `storage.restore_detection.ReadWriteId`."""
+        """Returns the ID of the write that gave `key` the value that it had at `revision`.
+
+        The result is empty if the key or the revision doesn't exist. Raises Expired if the revision has been
+        compacted.
+        """
         try:
             return seen_write(key, await self._get(key, revision)).write_id
         except FutureRevision:

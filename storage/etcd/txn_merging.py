@@ -1,8 +1,12 @@
-"""Merges several transactions into a group that is sent as one etcd Txn. This module does no I/O and uses no
-clock.
+"""Merges several of the server's transactions into a group that is sent as one etcd transaction, called a
+*Txn*.
+
+A transaction *guards* a key if it requires that key to have a certain revision. Each guard becomes one of the
+Txn's conditions, which etcd calls *compares*. Every Txn is also conditional on the *epoch key*, so writing
+that key invalidates all Txns that were sent before (see `group_commit`).
 
 Everything that doesn't depend on the group is encoded once, when a transaction arrives, so assembling the
-request for a group only has to concatenate bytes.
+request for a group only has to concatenate bytes. This module does no I/O and uses no clock.
 """
 
 from asyncio import Future
@@ -42,9 +46,9 @@ class TxnLimits:
     def writes(self) -> int:
         """The maximum number of writes per Txn.
 
-        Each write needs its own position in the revision (see `storage.versioner`). Two positions are
-        reserved. One is for the epoch key (see `group_commit`), and the other is used in the resourceVersions
-        of lists.
+        A write's position in its Txn becomes the last three digits of its resourceVersion (see
+        `storage.versioner`). Two of those 1,000 positions are reserved: one for writing the epoch key, and
+        one for the resourceVersions of lists.
         """
         return min(self.guards, POSITIONS - 2)
 
@@ -127,8 +131,8 @@ def compare(name: bytes, revision: int) -> bytes:
 def compare_write_id(name: bytes, write_id: bytes) -> Sequence[bytes]:
     """Returns the etcd compares that require a key's value to begin with `write_id`.
 
-    etcd can only compare whole values, so this takes two compares. The value must be greater than the write
-    ID, and less than the write ID followed by a byte that never occurs in JSON.
+    etcd has no test for a prefix, so this takes two compares. The value must be greater than `write_id`, and
+    less than `write_id` followed by the byte 0xff, which never occurs in JSON.
     """
     return [
         b'{"key":"%b","target":"VALUE","result":"%b","value":"%b"}'
@@ -155,14 +159,14 @@ class Group:
 
     @property
     def bumps_epoch(self) -> bool:
-        """Whether the Txn must also write the epoch key, so that it can't be applied twice.
+        """Whether the Txn must also write the epoch key, which every Txn requires to be unchanged.
 
-        This is needed unless the group overwrites an existing value. A group that only creates keys could be
-        applied again after someone has deleted them. A group that only deletes keys would leave no Txn ID
-        behind to show that it was applied. Overwriting a value solves both problems, because the old revision
-        never comes back, and the new value contains the ID.
+        This is needed if the group only creates or deletes keys, and it solves two problems. If the group
+        creates keys and someone deletes them, a duplicate of the request could create them again. And if the
+        group only deletes keys, no stored value would contain the Txn's ID to show that it was applied.
 
-        The epoch key is written after all other keys.
+        A group that overwrites a value has neither problem, because the old revision never comes back, and
+        the new value contains the ID.
         """
         return bool(self.written) and not self.replaces
 

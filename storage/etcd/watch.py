@@ -133,7 +133,9 @@ class EtcdWatch:
     async def _check_silence(self) -> Sequence[RawRevision]:
         """Checks whether a silent watch is still alive, and raises Unavailable if it isn't.
 
-        Each call performs the next of the three steps that are described in the module docstring.
+        If the watch has reached etcd's current revision, that revision is returned as progress. If it is
+        behind, the first call only notes this. The second call writes a key, which a live watch must report.
+        If the watch stays silent, the third call raises.
         """
         if self._expected_revision:
             self._stream.avoid_endpoint()

@@ -1,7 +1,8 @@
-"""The CEL macros that bind variables: comprehensions with one or two variables, `optMap` and `optFlatMap`.
+"""The CEL macros that bind variables, such as `all`, `exists`, `map`, `filter` and `optMap`.
 
-Each macro receives an iterator called `steps`. Advancing it binds the macro's variables to the next element,
-and yields the value of the first variable.
+The function that implements a macro receives an iterator called `steps`. For `items.all(x, x > 0)`, each step
+binds `x` to the next item and yields that item. The function then evaluates `x > 0`. If the macro has two
+variables, a step binds both, and yields the value of the first.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -20,8 +20,9 @@ _ANY: Final = "*"
 class RuleWithOperations:
     """A rule that matches requests. In every field, `*` stands for all values.
 
-    Resources have the form `<plural>/<subresource>`: `pods/`, `pods/status`, `*/` or `*/*`. If `names` is empty,
-    the rule matches objects of any name.
+    Each entry of `resources` has the form `<plural>/<subresource>`, such as `pods/status`. The slash is there
+    even without a subresource, so `pods` is stored as `pods/`. If `names` is empty, the rule matches objects
+    of any name.
     """
 
     operations: frozenset[str]

@@ -1,18 +1,20 @@
 """Applies the defaults of ShootLimitRanges to a shoot.
 
-The order of precedence is the one that Kubernetes documents for LimitRange:
+A worker group's autoScalerMax is treated like a container's limit, and its autoScalerMin like a container's
+request. The order of precedence is the one that Kubernetes documents for LimitRange:
 
     limit (autoScalerMax)      the shoot's value, else `default`, else `max`
     request (autoScalerMin)    the shoot's value, else the shoot's limit, else `defaultRequest`, else
                                `default`, else `max`, else `min`
 
-The size of a volume is both a request and a limit, and its order is `default`, `defaultRequest`, `max`,
-`min`. If several ranges have a default, the first one by name wins. If none has one, the strictest bound
-among all ranges is used, because it satisfies every other bound of the same kind.
+The size of a volume comes from `default`, else `defaultRequest`, else `max`, else `min`.
+
+If several ranges have a default, the first one by name wins. If none has one, the lowest `max` or the highest
+`min` is used, because that value also satisfies the `max` or `min` of the other ranges.
 
 Kubernetes copies `max` into a missing `default` when it stores a LimitRange. Lowering `max` later is then
-refused, because `default` may not exceed `max`. To avoid that, a ShootLimitRange is stored as it was written,
-and the defaults are derived for each Shoot.
+refused, because `default` must not exceed `max`. This server avoids that problem. It stores a ShootLimitRange
+as it was written, and derives the defaults for each Shoot.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

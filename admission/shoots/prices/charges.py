@@ -67,15 +67,15 @@ def charge(
     *,
     as_admitted: bool = False,
 ) -> ShootCharge:
-    """Computes the charge of a shoot. Raises TypesNotOffered if it uses machine or volume types that aren't
-    available.
+    """Computes the amounts that a shoot counts against quotas. Raises TypesNotOffered if it uses machine or
+    volume types that aren't available.
 
-    Types are normally priced according to `profile`, which is None if the CloudProfile has been deleted.
-    `stored_prices` are the prices at which an existing shoot was admitted. The profile may since have removed
-    one of the shoot's types, or marked it as not usable. The stored prices let the shoot keep using such a
-    type. A removed type keeps its stored price.
+    Prices normally come from `profile`, which is None if the CloudProfile has been deleted.
 
-    With `as_admitted`, the stored prices always take precedence over the profile.
+    An existing shoot also has `stored_prices`, the prices at which it was admitted. It can keep using the
+    types that are listed there, even if the profile has since removed them or marked them as not usable. A
+    removed type is charged at its stored price. With `as_admitted`, every type that has a stored price is
+    charged at that price.
     """
     demand = demand_of(shoot)
     pricing = Pricing(demand, _lists(profile), stored_prices, as_admitted=as_admitted)

@@ -2,8 +2,8 @@
 
 The demand does not depend on prices.
 
-A pool is identified by the resources that it asks for, so renaming a pool is the same as replacing it. Its
-autoScalerMin, labels, annotations and position do not matter to quotas.
+Quotas only look at the resources that a pool asks for. The pool's name, autoScalerMin, labels, annotations
+and position in the list do not matter to them.
 """
 
 from collections.abc import Collection, Mapping
@@ -140,9 +140,11 @@ def forbidden_machine_types(
 
 
 def grown_types(shoot: Object, old: Object | None) -> set[TypeName]:
-    """Returns the machine and volume types of which `shoot` uses more than before.
+    """Returns the machine types whose number of machines has increased, and the volume types whose storage
+    has.
 
-    `old` is the previous version of the shoot, or None for a new shoot.
+    Each is a pair such as `("machineType", "m4.large")`. `old` is the previous version of the shoot, or None
+    for a new shoot.
     """
     before = ({}, {}) if old is None else _totals(demand_of(old))
     fields = zip(("machineType", "volumeType"), _totals(demand_of(shoot)), before, strict=True)

@@ -29,9 +29,11 @@ class Machine:
 class MetricEvaluator:
     """Defines how to compute a shoot's usage of one metric, in nanos (10^-9).
 
-    `per_machine` is multiplied by the number of machines in a pool, and `per_shoot` counts once. In a
-    metric's name, `<class>` is replaced by the class of the machine's volume. Such a metric is skipped if the
-    machine has no volume.
+    The result of `per_machine` is multiplied by the number of machines in a pool, and the result of
+    `per_shoot` counts once.
+
+    `<class>` in a metric's name stands for the class of the machine's volume, so `storage.<class>` can become
+    `storage.standard`. Such a metric is skipped if the machine has no volume.
     """
 
     metric: str

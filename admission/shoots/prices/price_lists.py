@@ -136,12 +136,12 @@ def _list(provider: Mapping[str, Any] | None) -> PriceList:
 
 
 def _precedence(price: VolumePrice) -> tuple[bool, bool, int]:
-    """Returns the sort key that decides which volume type stands for its whole class. The type that sorts
-    last wins.
+    """Returns a sort key for volume types. The last type of each class in this order sets the price of the
+    class.
 
-    A shoot may name a volume class instead of a type. Naming the class must never be cheaper than naming the
-    type. So a class costs as much as its most expensive usable type. If one of its usable types has no price,
-    the class has none either. A class is usable as long as one of its types is.
+    A shoot can name a volume class instead of a type, and that must never be cheaper. So a class costs as
+    much as its most expensive usable type. If one of its usable types has no price, the class has none
+    either. A class is usable as long as one of its types is.
     """
     return price.usable, price.per_gibi_hour is None, price.per_gibi_hour or 0
 
