@@ -1,13 +1,14 @@
 """Keeps long computations from blocking the event loop, in one of two ways.
 
 *Large objects are processed in a thread.* Decoding, defaulting, validation and patching take a few
-milliseconds per 10 KiB. For a typical object, that is cheaper than switching to a thread, but a one-megabyte
-object would block the loop for a second:
+milliseconds per 10 KiB, so a one-megabyte object would block the loop for a second. A typical object is
+small, and is processed directly, because switching to a thread would cost more than the work itself. This
+call chooses between the two:
 
     found = await offload.run_if_large(size, function, obj)
 
-The function must be self-contained: it may modify only the object of its own request, and must not use locks
-or caches that belong to the event loop. Expensive CEL expressions run in the same threads.
+The function must be self-contained: it is only allowed to modify the object of its own request, and must not
+use locks or caches that belong to the event loop. Expensive CEL expressions run in the same threads.
 
 *Long lists are processed in chunks*, and other tasks get to run in between:
 
@@ -69,10 +70,10 @@ class ThreadOffload:
     async def begin(
         self, size: int, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Like `run`, but first checks that the pool has capacity for a new request.
+        """Runs a function in a thread for a new request of `size` bytes, unless the server is overloaded.
 
-        Raises a 429 error if the large requests in progress already use too much memory, and a 503 error
-        after `close`.
+        Raises a 429 error if the large requests in progress already use too much memory, and a 503 error if
+        the pool has been closed.
         """
         if self._closed:
             raise errors.service_unavailable("the server is shutting down")
@@ -83,10 +84,11 @@ class ThreadOffload:
     async def run(
         self, size: int, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Runs a function in a thread and returns its result.
+        """Runs a function in a thread and returns its result. Raises ConnectionError if the pool has been
+        closed.
 
-        Until the function returns, `waiting_bytes` is increased by `size`. `begin` uses that counter to limit
-        the pool's backlog. Raises ConnectionError if the pool has been closed.
+        Until the function returns, `size` bytes count towards the memory limit for large requests. This
+        method doesn't enforce that limit. Only `begin` does.
         """
         with self.count_waiting(size):
             async with self._free_threads:
@@ -118,9 +120,10 @@ class ThreadOffload:
 
     @contextmanager
     def count_waiting(self, size: int) -> Iterator[None]:
-        """Adds `size` to `waiting_bytes` for the duration of the `with` block.
+        """Counts `size` bytes towards the memory limit for large requests, for the duration of the `with`
+        block.
 
-        This accounts for the memory that a large request holds while it waits for a thread, a lock or etcd.
+        Use this while a large request holds its memory and waits for a thread, a lock or etcd.
         """
         self.waiting_bytes += size
         try:

@@ -1,8 +1,13 @@
 """Parses and validates the files in `--admission-manifests-dir`. This module does no I/O.
 
-These objects haven't been checked by kube-apiserver, and a mistake must not silently turn off a policy. So an
-unknown field is an error. An unused object is an error too, and so is a binding whose policy is missing.
-Configuration that is valid but has no effect produces a warning.
+These objects haven't been checked by kube-apiserver, and a mistake must not silently turn off a policy. So
+each of the following is an error:
+
+* An unknown field.
+* An object of a custom kind that isn't the `paramKind` of any policy.
+* A policy binding whose policy is missing.
+
+Configuration that is valid but has no effect, such as a policy without a binding, produces a warning.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,8 +1,10 @@
 """Caches the cluster's namespaces for the admission plugins that need them.
 
 The cache can lag behind the cluster. Like kube-apiserver's NamespaceLifecycle plugin, we therefore ask the
-cluster directly in two cases: when a namespace isn't in the cache, and when a namespace was recently
-terminated but the cache shows it as active again.
+cluster directly in two cases:
+
+* The namespace isn't in the cache. It might have just been created.
+* The namespace was terminating or deleted within the last 30 seconds, and now the cache shows it as active.
 """
 
 from collections.abc import Callable, Mapping

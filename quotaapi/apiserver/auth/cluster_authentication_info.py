@@ -39,8 +39,9 @@ unreachable.
 class ClusterAuthenticationInfo:
     """The cluster's authentication settings.
 
-    `client` contains the CAs for users, and `proxy` contains the CAs for kube-apiserver's front proxy. The
-    settings also name the headers that the proxy sets.
+    `client` contains the CAs that sign users' certificates. `proxy` contains the CAs that sign the
+    certificate of the front proxy, which is the part of kube-apiserver that forwards requests to this server.
+    The settings also name the headers in which the proxy passes on the user's identity.
     """
 
     client: Authorities

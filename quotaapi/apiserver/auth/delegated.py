@@ -65,9 +65,10 @@ class DelegatedAuth:
     ) -> None:
         """Sets up the authenticators and the authorizer.
 
-        `spawn` starts a task for each TokenReview or SubjectAccessReview. `trust_in_tls` tells the TLS layer
-        which CAs to trust for client certificates. It is called with those CAs in DER format. Raises OSError
-        or TokenFileError if the token file is unusable.
+        `spawn` starts a task for each TokenReview or SubjectAccessReview. `trust_in_tls` is called with CAs
+        in DER format, and makes the TLS layer trust them for client certificates.
+
+        Raises OSError or TokenFileError if `--token-auth-file` is set and that file is unusable.
         """
         self._token_file = config.token_auth_file
         self._trust_in_tls = trust_in_tls

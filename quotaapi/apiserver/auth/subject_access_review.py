@@ -1,6 +1,7 @@
 """Delegates authorization to kube-apiserver by sending it SubjectAccessReviews.
 
-This covers both API requests and the references that one object makes to another.
+Reviews are used to authorize API requests. Admission plugins use them too, for example to check that a user
+who refers to a secret in an object is allowed to read that secret.
 """
 
 from collections.abc import Callable
@@ -139,9 +140,10 @@ def _ttl_seconds(review: Review) -> float:
 
 
 def _weight(review: Review) -> int:
-    """Returns how many cache slots a review uses.
+    """Returns how many entries a review counts as in the cache of decisions.
 
-    A slot holds 1,000 characters. That is at most 4 KB of memory.
+    A review counts as one entry, plus one for every 1,000 characters, so that long reviews can't use too much
+    memory. 1,000 characters take at most 4 KB.
     """
     return 1 + review.length // 1000
 

@@ -138,7 +138,8 @@ class DynamicClientCA:
 class DynamicEtcdCertificate:
     """The TLS settings for connections to etcd, which are reloaded when their files change.
 
-    Once a CA has been loaded, it stays trusted until the server restarts.
+    A reload adds CAs to the existing TLS context, and never removes any. So a CA that is removed from the
+    file stays trusted until the server restarts.
     """
 
     def __init__(self, config: Config) -> None:

@@ -4,9 +4,9 @@ rejects.
 There are two such cases: a CA with an Ed25519 key, and X.509 version 1 certificates. `openssl x509 -req`
 issues version 1 certificates when it is given no extensions.
 
-kube-apiserver verifies certificates with Go, so this module follows the same rules. There are exceptions: it
-rejects a certificate that has name constraints or unknown critical extensions. Decision 11 lists the other
-differences.
+This module mostly follows the rules of Go's verifier, which kube-apiserver uses. However, it rejects any
+certificate that has name constraints or unknown critical extensions. The other differences are listed in
+`docs/decisions/0011-*.md`.
 """
 
 from collections.abc import Sequence

@@ -6,11 +6,11 @@ Shutdown happens in the following order, so that no accepted change is lost:
 
 1. /readyz starts failing. The controllers stop, so another replica can become the leader. Watches end with a
    final bookmark. No new connections are accepted, and open ones have one second to send a last request.
-2. Running requests get `--shutdown-grace` to finish, and then their connections are closed. If mutating
-   requests are still running after that, they get a second grace period of the same length. The Helm chart
+2. Running requests get `--shutdown-grace` to finish, and then their connections are closed. Mutating requests
+   continue without their connections, and get a second grace period of the same length. The Helm chart
    relies on these two grace periods.
-3. Admission finishes the changes that it is still processing. Then the server cancels the tasks that use
-   etcd.
+3. The background task that admits and stores changes finishes its remaining work. Then the server cancels
+   the tasks that use etcd.
 4. The connections to etcd are closed, and the embedded etcd is stopped.
 """
 

@@ -1,4 +1,8 @@
-"""Builds the dependencies that are shared by all registry stores. There is one store for each kind of object."""
+"""Builds the dependencies that are shared by all of the registry's `Store` objects.
+
+As in kube-apiserver, the *registry* is the layer between the HTTP handlers and storage. It has one `Store`
+for each kind, which implements create, update and the other API verbs.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
@@ -26,7 +30,7 @@ deletecollection request makes 32 calls at a time.
 
 @dataclass(frozen=True, slots=True)
 class Registry:
-    """The dependencies that stores and admission plugins need in any API group."""
+    """The dependencies that every `Store` and the admission plugins need, whichever API group is served."""
 
     resources: Sequence[Resource]
     stack: Stack

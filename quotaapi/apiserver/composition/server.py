@@ -1,14 +1,18 @@
 """Constructs the components of a generic API server and connects them. `lifecycle` then runs them.
 
-A server is built for one `ApiGroup`. The code that defines the group takes the finished `Server` and builds
-an `Implementation` from it. In Go, the equivalent step is building the storages for InstallAPIGroup.
+A server is built for one `ApiGroup`, in two steps. First, `build` creates a `Server`, which has the generic
+components. Then the group's own code uses those components to build its handlers and hooks, and returns them
+as an `Implementation`. In k8s.io/apiserver, the second step corresponds to building the storages for
+InstallAPIGroup.
 
 A create request takes the following path to etcd:
 
 1. `quotaapi.https.listener` reads the request and calls the filters (`filters.handler_chain`).
-2. `endpoints.routes` finds the request's handler, which calls the registry store for the kind.
-3. The store runs the admission plugins. The last step, called the final admission, combines the object and
-   everything that depends on it into one transaction. `storage` writes that transaction to etcd.
+2. `endpoints.routes` finds the request's handler. The handler calls the kind's `Store`, which implements the
+   API verbs.
+3. The `Store` runs the admission plugins, and then a last check that is called the *final admission*.
+4. The final admission puts the object and all related changes, such as a quota's usage, into one
+   transaction. `storage` writes that transaction to etcd.
 
 The resulting event comes back through a single etcd watch. That watch feeds the watch cache, which in turn
 feeds `endpoints.watch`.
@@ -95,12 +99,13 @@ class Server:
 class Implementation:
     """The handlers and hooks that an API group provides to the server.
 
-    * `rests` and `subresources` serve the requests. See `Api`.
+    * `rests` maps each resource's plural name to the object that implements its API verbs.
+    * `subresources` maps a name such as `deployments/scale` to its handler.
     * `post_start` is called with the port number once the port is open. It is the first thing cancelled at
       shutdown.
-    * `admission` is a background task for the last step of admission, if the group needs one.
-    * `close_admission` is called at shutdown, once all requests have ended. `admission` must return soon
-      afterwards.
+    * `admission` runs in the background while the server runs. A group needs it if the last step of
+      admission, which stores the changes, has a task of its own.
+    * `close_admission` tells that task to finish. It is called at shutdown, once all requests have ended.
     * `collectors` provide metrics, and are read on the event loop for each scrape.
     * `slow_metrics` provides the metrics that take longer to compute. Its result is iterated in a thread.
     """

@@ -1,7 +1,11 @@
 """Builds the storage layers and connects them to each other, without starting them.
 
-The lowest layer is the etcd client, and the store is built on it. Above the store is the group commit, which
-combines several changes into one etcd transaction. At the top are the watch cache and the transactor.
+From the bottom up, the layers are:
+
+1. The etcd client.
+2. `EtcdStore`, which uses the client to read and write keys.
+3. The group commit, which combines several changes into one etcd transaction.
+4. The watch cache, which serves reads, and the transactor, which locks keys and commits changes.
 """
 
 import random

@@ -14,7 +14,8 @@ from quotaapi.apiserver.endpoints.response import respond
 def page(state: CollectorRegistry, slow: Callable[[], Iterable[Metric]]) -> Handler:
     """Returns the handler for /metrics.
 
-    It reports the process-wide metrics, this server's metrics in `state`, and the metrics that `slow` yields.
+    The response combines Prometheus' global registry, this server's own registry `state`, and the metrics
+    that `slow` yields. `state` is read on the event loop, and the other two are read in a thread.
     """
 
     async def handle(exchange: Exchange) -> web.StreamResponse:

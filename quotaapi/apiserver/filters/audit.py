@@ -133,11 +133,11 @@ def _reference(info: RequestInfo) -> Object:
 
 
 def _when_written(complete: Callable[[Exception | None], None]) -> None:
-    """Calls `complete` once the request has really finished. `complete` logs the final audit event.
+    """Calls `complete`, which logs the final audit event, once the server has stopped working on the request.
 
-    A mutating request keeps running after a timeout or a client disconnect. In that case, `complete` is only
-    called when the request ends. This way, the event includes any annotations that admission adds in the
-    meantime.
+    Usually that is right away. However, a mutating request keeps running after a timeout or a client
+    disconnect, and admission can still add audit annotations. In that case, the call is delayed until the
+    request ends, so that the event includes those annotations.
     """
     noted = trace.current()
     if noted is not None and noted.writes:

@@ -1,10 +1,16 @@
-"""Serves batches of API requests. The requests in a batch share one round trip through kube-apiserver.
+"""Serves batches. A *batch* is one HTTP request that carries several API requests, which are called its
+*items*.
 
-A batch is a POST to `COLLECTION/-/batch`. No object can be named `-`, and RBAC sees the request as a `create`
-on the `batch` subresource. That permission allows nothing by itself. Each item is treated as a separate
-request from the same user, and passes through every filter except authentication: it is logged, counted,
-audited, limited, authorized, timed and admitted on its own. Its audit ID is the batch's ID followed by the
-item's index.
+Batches are this project's own addition to the Kubernetes API. They let the items share one round trip through
+kube-apiserver.
+
+A batch is a POST to `COLLECTION/-/batch`. The `-` takes the place of an object's name, and no real object can
+have that name. RBAC sees the POST as a `create` on the `batch` subresource. That permission only lets a user
+send a batch, because each item is authorized separately.
+
+Each item is treated as a separate request from the same user, and passes through every filter except
+authentication. For example, it has its own timeout and its own audit event. Its audit ID is the batch's ID
+followed by the item's index.
 
 There is one difference from an ordinary request. An item is authorized without its object name, so that one
 cached decision covers a verb for a whole namespace. The user therefore needs permission for all objects in
@@ -16,8 +22,8 @@ its result is sent as one line of the response. Here are a request body and a re
     [{"method": "PATCH", "path": "/apis/…/NAME?dryRun=All", "contentType": "…", "body": "{…}"}, …]
     {"index": 0, "code": 200, "warnings": ["299 - …"], "body": {…}}
 
-If no line arrives for an item, it may or may not have been carried out, just like a request that got no
-response.
+If no line arrives for an item, the client can't tell whether it was carried out, just as with any request
+that gets no response.
 """
 
 import asyncio

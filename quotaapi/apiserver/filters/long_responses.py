@@ -1,9 +1,11 @@
 """Sends large responses from inside the filter chain, so that the chain's limits also apply to slow clients.
 
-A request then counts towards the in-flight limit and the timeout until its response has been sent. This
-filter handles responses that were encoded in full for one client. Those are the results of mutating requests,
-and single objects that are sent as YAML or as a Table. Lists and stored objects are streamed by their own
-handlers.
+Normally, a response is sent after all filters have returned. This filter sends it earlier, so the in-flight
+limit and the timeout apply until the client has received it.
+
+The filter only handles responses that a handler returns fully encoded: the result of a mutating request, or a
+single object as YAML or as a Table. For lists, and for objects that are sent as stored, the handlers stream
+the response themselves.
 """
 
 from typing import Final

@@ -13,7 +13,11 @@ from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 
 
 class SpanRecorder(Protocol):
-    """The interface of `observability.tracing.spans.Spans`, which is only imported if tracing is configured."""
+    """Records spans. `observability.tracing.spans.Spans` implements this interface.
+
+    The filter can't refer to that class directly, because its module is only imported if tracing is
+    configured.
+    """
 
     def record(
         self,

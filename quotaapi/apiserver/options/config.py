@@ -16,7 +16,8 @@ class Config:
 
     * The server connects to a cluster if `kubeconfig` or `in_cluster` is set. If only `in_cluster` is set, it
       uses the pod's service account. If neither is set, it runs stand-alone.
-    * `stand_alone` records that the operator explicitly asked for stand-alone mode.
+    * `stand_alone` is true only if `--stand-alone` was given. A server can run stand-alone without that flag,
+      but then it can only listen on loopback addresses.
     * If `etcd_servers` is empty, the server runs an embedded etcd.
     * `audit_log_maxsize` is in MiB, and `audit_log_maxage` is in days.
     """

@@ -8,8 +8,10 @@ The steps are:
     store.validate    runs validating admission
     _store            locks the object, checks that its name is free, and runs the final admission
 
-The final admission is the last admission step, and is also the one that commits the object. `decode` and
-`after_admission` touch no shared state, so they run in a thread if the object is large.
+The *final admission* is a step that kube-apiserver doesn't have. It checks the quotas, and commits the object
+if it is allowed.
+
+`decode` and `after_admission` touch no shared state, so they run in a thread if the object is large.
 """
 
 from dataclasses import replace
@@ -113,9 +115,11 @@ def new_attributes(
     warnings: list[str],
     owners: FieldOwners,
 ) -> CreateAttributes:
-    """Sets the server-controlled metadata on a new object, and returns its admission attributes.
+    """Sets the server-controlled metadata on a new object. Returns the attributes, which describe the request
+    to the admission plugins.
 
-    `warnings` contains the warnings from decoding the body. They are passed on in the attributes.
+    The attributes include `warnings`, which come from decoding the body, and `owners`, which computes the
+    object's managedFields.
     """
     resource = store.resource
     sent = metadata.shallow_copy(obj)
@@ -160,8 +164,9 @@ async def create_object(store: StoreOptions, new: NewObject) -> Written:
 async def _check_name(store: StoreOptions, key: str) -> None:
     """Raises NameTakenError if an object with this key already exists.
 
-    If this process knows of such an object, it asks etcd to confirm that the object still exists. If it knows
-    of none, it doesn't ask etcd, so it can miss an object. The transaction then fails later with a conflict.
+    The object is looked up in this process's cache. If it is there, etcd is asked to confirm that it still
+    exists. If it isn't there, the name is assumed to be free. If that assumption is wrong, the commit fails
+    later with a conflict.
     """
     existing = await store.newest(key)
     if existing is not None and not await store.is_current(key, existing):
@@ -183,10 +188,11 @@ async def _store(store: StoreOptions, key: str, attributes: CreateAttributes) ->
 
 
 async def complete(store: StoreOptions, new: NewObject) -> CreateAttributes:
-    """Runs mutating admission, defaulting and validation on a new object, and returns its final attributes.
+    """Runs mutating admission, defaulting and validation on a new object. Raises StatusError if it is
+    invalid.
 
-    Use the returned attributes from here on, because a webhook may have changed the object's name. Raises
-    StatusError if the object is invalid.
+    Returns the attributes that describe the request to the remaining admission steps. Use them instead of
+    `new.attributes`, because a webhook might have changed the object's name.
     """
     attributes = new.attributes
     await store.mutate(attributes)

@@ -29,9 +29,8 @@ _SHOWN = 30
 def body_object(resource: Resource, body: Decoded) -> Object:
     """Returns the object in a request body.
 
-    The object must have a kind, and its apiVersion must be that of `resource`.
-
-    An incorrect kind is left to validation, which reports it like any other invalid field.
+    Raises an error if the object has no `kind`, or if its `apiVersion` isn't that of `resource`. A `kind`
+    that is present but wrong is accepted here. Validation reports it later, like any other invalid field.
     """
     value = body.value
     if not isinstance(value, dict):
@@ -108,9 +107,9 @@ def shape(
     Unknown and duplicate fields are warnings by default, and errors with strict field validation. Malformed
     metadata is always an error. Errors are built by `refusal` and then raised.
 
-    Likely misspellings of quota-relevant fields (see `near_misses`) are reported like unknown fields, but
-    stay in the object. For a patch, `base` is the stored object. Misspellings that are already in `base`
-    aren't reported.
+    Some kinds keep their unknown fields. If such a field looks like a misspelling of one that affects quotas,
+    such as `workerPools` for `workers`, it is reported too, but stays in the object. For a patch, `base` is
+    the stored object, and misspellings that it already contains aren't reported.
     """
     try:
         unknown = metadata.canonicalise(obj)
@@ -131,7 +130,8 @@ def shape(
 
 
 def near_misses(resource: Resource, obj: Object, base: Record | None = None) -> list[str]:
-    """Returns a message for each likely misspelling of a field that counts towards quotas.
+    """Returns a message for each likely misspelling of a field that affects quotas, such as `workerPools` for
+    `workers`.
 
     Misspellings that are already in the stored object `base` aren't reported.
     """

@@ -45,9 +45,11 @@ async def delete(
 ) -> Written:
     """Deletes an object, or marks it as terminating if it has finalizers.
 
-    If the object changes in the meantime, admission runs again. The cached object may be stale, so it is
-    checked against etcd before the request is refused or treated as a no-op. If `listed_uid` is given and the
-    object has a different uid, the object is treated as not found.
+    If the object changes before the deletion is stored, admission runs again. If the request would be refused
+    or would change nothing, etcd is first asked to confirm that the cached object is up to date.
+
+    When a collection is deleted, `listed_uid` is the uid that the object had in the list. If the object now
+    has a different uid, it is treated as not found.
     """
     resource = store.resource
 
@@ -99,8 +101,12 @@ async def _commit(
 ) -> Written | None:
     """Removes the object, or marks it as terminating if it has finalizers or is still in use.
 
-    Removal is attempted first, because only the final admission step can tell whether the object is in use
-    (see `admission.quota.write_rules.protection`). Returns None if `record` turned out to be stale.
+    An object such as a quota is in use while other objects refer to it. Only the final admission, the step
+    that stores the change, can tell whether that is so. This function therefore first tries the deletion as
+    if the object were unused. If that is refused, it marks the object as terminating, with a finalizer that
+    says that it is in use.
+
+    Returns None if `record` is no longer the latest version of the object.
     """
     finalizers = finalizers_after(
         attributes.old["metadata"].get("finalizers", ()), options.propagation

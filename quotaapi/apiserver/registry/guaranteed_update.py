@@ -1,28 +1,31 @@
 """The retry loop for all update and delete requests. It is named after its counterpart in kube-apiserver.
 
-Admission runs before the object is locked. An admission plugin may wait ten seconds for a webhook, and
-locking a quota for that long would block every request that needs the quota. The steps are:
+The steps are:
 
 1. Read the newest version of the object that this process knows about. A stored version is called a *record*.
-2. Run admission for the change.
-3. Lock the object. If it has changed, start over, because admission looked at a different version. This check
-   is done in memory, so changes made by this process never cause a conflict in etcd.
+2. Run the admission plugins for the change.
+3. Lock the object. If it has changed since step 1, start over, because the plugins looked at a different
+   version. This check is done in memory, so changes made by this process never cause a conflict in etcd.
 4. Commit. The transaction checks that no other replica has changed the record.
 
-When several requests for the same object have to start over, they do so one at a time. Otherwise each commit
-would send all the others back to step 1, and N concurrent patches would go through admission N²/2 times.
+The plugins run before the object is locked, because a webhook can take ten seconds. Locking a quota for that
+long would block every request that needs the quota.
 
-A busy quota's usage changes all the time. If that counted as a change, an update to the quota would never get
-past steps 3 and 4. So these steps ignore usage, and compare only the rest of the object
-(`Resource.stable_part`).
+*Concurrent requests.* When several requests for the same object have to start over, they do so one at a time.
+Otherwise each commit would send all the others back to step 1, and N concurrent patches would go through
+admission N²/2 times.
 
-A user could stop a controller from deleting an expired object. If the user updated the object during every
-webhook call, the deletion would keep starting over. To prevent that, the admission plugins only have to allow
-a controller's request a few times. Later attempts skip them. The request's preconditions and the final
-admission step still apply.
+*Busy quotas.* The usage in a quota's status can change all the time. If that counted as a change, an update
+to the quota would never get past steps 3 and 4. So these steps ignore usage, and compare only the rest of the
+object (`Resource.stable_part`).
 
-The record from step 1 may be stale. A commit would detect that, but a refused request never commits. So
-before a request is refused, the record is checked against etcd.
+*Controllers.* Suppose that a controller tries to delete an expired object, and a user updates the object
+during every webhook call. The deletion would start over forever. So once the plugins have allowed a
+controller's request three times, further attempts skip step 2. The request's preconditions still apply, and
+so do the checks that are part of the commit.
+
+*Refusals.* The record from step 1 might be outdated. A commit would detect that, but a refused request never
+commits. So before a request is refused, the record is checked against etcd.
 """
 
 import asyncio
@@ -75,7 +78,8 @@ async def guaranteed_update(
 ) -> T | None:
     """Changes an existing object: it runs admission, commits the change, and retries on conflicts.
 
-    Returns None if the object doesn't exist.
+    On each attempt, `admit` is called with the stored object. It runs admission, and returns a function that
+    commits the change. Returns that function's result, or None if the object doesn't exist.
     """
     key = store.key(namespace, name)
     deadline = time.monotonic() + RETRY_SECONDS
@@ -121,11 +125,11 @@ async def guaranteed_update(
 async def _commit(
     store: StoreOptions, commit: Commit[T], record: Record, deadline: float
 ) -> T | None:
-    """Commits a change that has passed admission.
+    """Commits a change that has passed admission, and returns the result.
 
-    If another replica has changed only the usage recorded in the object, the commit is simply retried. After
-    any other conflict, or once the deadline has passed, this returns None, and the caller has to run
-    admission again.
+    The commit can conflict with a change by another replica. If that replica changed only the usage in the
+    object's status, the commit is retried until the deadline. After any other conflict, or once the deadline
+    has passed, this returns None, and the caller has to run admission again.
     """
     while True:
         with suppress(TransactionConflict):

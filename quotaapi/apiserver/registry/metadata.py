@@ -134,8 +134,8 @@ def carry_over(new: Metadata, old: Metadata) -> None:
 def update_errors(new: Metadata, old: Metadata) -> list[FieldError]:
     """Returns an error for each forbidden change to an object's metadata.
 
-    For example, the name must not change. Only a mutating webhook can cause that particular error. If a
-    client tries to rename an object, its request is refused earlier.
+    The name, uid, deletionTimestamp and deletionGracePeriodSeconds must not change, and no finalizer can be
+    added to a terminating object.
     """
     found = []
     if "deletionTimestamp" in old:

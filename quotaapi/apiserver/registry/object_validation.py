@@ -68,10 +68,11 @@ def _identity_errors(resource: Resource, new: Object, old: Object | None) -> lis
 
 
 def _case_variant_errors(resource: Resource, new: Object, old: Object | None) -> list[FieldError]:
-    """Returns an error for each quota-relevant field that is spelled with the wrong case.
+    """Returns an error for each field that is spelled with the wrong case, such as `MaxSurge` for `maxSurge`.
 
-    Such a variant is dangerous. A client might use its value, while the quota is charged for the correctly
-    spelled field. Variants that are already in the stored object are tolerated.
+    This matters for kinds that keep unknown fields. A client that ignores case might use the value of
+    `MaxSurge`, while the quota only counts `maxSurge`. Misspelled fields that are already in the stored
+    object are tolerated.
     """
     variants = resource.schema.case_variants(new)
     if variants and old is not None:

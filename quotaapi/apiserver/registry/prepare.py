@@ -113,8 +113,10 @@ def keep_status(resource: Resource, new: Object, old: Object) -> None:
 
 
 def keep_server_status(resource: Resource, new: Object, old: Object) -> None:
-    """Copies the server-controlled `status` fields from the stored object to the new one. Clients may not set
-    these fields.
+    """Copies the `status` fields that only the server can set, such as a quota's `status.used`, from `old` to
+    `new`.
+
+    This keeps clients from changing those fields, even through the status subresource.
     """
     if not resource.server_status:
         return

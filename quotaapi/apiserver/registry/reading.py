@@ -38,9 +38,9 @@ async def _list_one(store: StoreOptions, key: str, predicate: Predicate | None) 
     """Serves a list request by reading a single object directly. This is used if the query can match no other
     object.
 
-    The function first determines the store's current resourceVersion. It then reads the object, as of that
-    version or a later one. The list is given the higher of the two versions, the store's or the object's.
-    This way, a watch that starts from the list's version neither misses nor repeats an event.
+    The function first gets etcd's current resourceVersion, and then reads the object. The object might have
+    changed in between, so the list gets either etcd's version or the object's, whichever is higher. This way,
+    a watch that starts from the list's version neither misses nor repeats an event.
     """
     version = await store.reader.current_version()
     record = await store.reader.get(key, resource_version=version)

@@ -39,7 +39,8 @@ class DeleteOptions:
     * `propagation` is empty, Background, Foreground or Orphan.
     * `condition` is an additional precondition that only controllers use. It is checked again whenever the
       object changes, so it is always true of the version that is actually deleted.
-    * If `release_finalizer` is set, the finalizer named by `Resource.released_finalizer` is removed as well.
+    * If `release_finalizer` is set, the request also removes the finalizer that the kind names in
+      `Resource.released_finalizer`. For a claim, that is the meter's finalizer.
     """
 
     dry_run: bool = False
@@ -73,10 +74,12 @@ Transform = Callable[[Object], Object]
 
 @valueclass
 class Written:
-    """The result of a create, update, patch or delete, which may have been a dry run.
+    """The result of a create, update, patch or delete, or of a dry run of one.
 
-    `resource_version` is 0 if nothing is stored under the object's name. `created` means that the response
-    should be a 201, `warnings` become Warning headers, and `removed` means that the object no longer exists.
+    * `resource_version` is 0 if the object was never stored, as after a dry run of a create.
+    * `created` means that the response should be a 201.
+    * `removed` means that the object no longer exists.
+    * `warnings` become Warning headers.
     """
 
     body: bytes

@@ -1,4 +1,7 @@
-"""The interface through which the HTTP endpoints call a resource's verbs. `store` implements it for stored kinds."""
+"""The interface through which the HTTP endpoints call a resource's verbs.
+
+For kinds that are stored in etcd, it is implemented by `store.Store`.
+"""
 
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
@@ -88,8 +91,8 @@ class Rest(Protocol):
     ) -> Written:
         """Patches an object.
 
-        `size` estimates the work involved, in bytes: the size of the patch, plus any data that it may add by
-        copying. Large patches are applied in a thread.
+        `size` estimates the work involved, in bytes. It includes the patch itself, and the data that a JSON
+        patch might add with `copy` operations. Large patches are applied in a thread.
         """
         ...
 

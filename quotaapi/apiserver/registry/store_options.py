@@ -1,7 +1,9 @@
-"""The dependencies of one resource's `Store`. The `composition` package assembles them.
+"""The dependencies of a `Store`, which implements the API verbs for one resource. The `composition` package
+assembles them.
 
-The registry doesn't import the admission implementation. It receives the plugin chain as callables. It calls
-the final admission step through a Protocol from `admission.interface`.
+Admission is one of these dependencies, so that this package doesn't have to import its implementation.
+`mutate` and `validate` run the admission plugins. `final_admission` then checks the quotas and stores the
+object.
 """
 
 import asyncio
@@ -76,7 +78,7 @@ class StoreOptions:
         """Asks etcd whether `record` is still the latest version of the object. Pass None to ask whether the
         object is still absent.
 
-        Call this before refusing a request or treating it as a no-op. A stale record is normally detected by
-        the commit, but these requests commit nothing.
+        Normally, the commit detects that a request was based on an outdated version. A request that is
+        refused or changes nothing has no commit, so call this before responding to such a request.
         """
         return await self.transactor.confirm({key: record.mod_revision if record else 0})

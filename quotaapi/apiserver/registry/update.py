@@ -90,7 +90,9 @@ async def update(store: StoreOptions, target: Target, body: Decoded) -> Written:
 
 
 async def replacement(store: StoreOptions, target: Target, body: Decoded) -> Build:
-    """Returns a `Build` that replaces the stored object with the one in `body`. Raises StatusError if the
+    """Prepares a PUT request, which replaces the stored object with the one in `body`.
+
+    Returns a function that takes the stored object and returns the desired one. Raises StatusError if the
     body is malformed.
     """
     resource = store.resource
@@ -257,9 +259,10 @@ def _finish(revision: _Revision) -> bool:
 async def _commit(
     store: StoreOptions, record: Record, attributes: UpdateAttributes, *, changed: bool
 ) -> Written | None:
-    """Stores the updated object. Returns None if the record turns out to be stale.
+    """Stores the updated object. Raises TransactionConflict if the commit conflicts with another change.
 
-    Raises TransactionConflict if the commit conflicts with another change.
+    If the update changes nothing, this only asks etcd whether `record` is still the object's latest version,
+    and returns None if it isn't.
     """
     new = attributes.obj
     write = admitted_write(attributes, record)
@@ -273,7 +276,7 @@ async def _commit(
 
 
 def admitted_write(attributes: UpdateAttributes, record: Record) -> ObjectWrite:
-    """Returns the `ObjectWrite` to pass to the final admission step.
+    """Describes the update as an `ObjectWrite`, which is the input of the admission step that commits it.
 
     An update that removes the last finalizer from a terminating object is turned into a delete.
     """
@@ -344,11 +347,13 @@ def _invalid_version(resource: Resource, name: str, value: object, why: str) -> 
 
 
 def _check_version(resource: Resource, wanted: Object, name: str, record: Record) -> None:
-    """Checks that the client's resourceVersion matches the stored record.
+    """Checks that the client's resourceVersion matches that of `record`, this server's copy of the object.
 
     Raises OutdatedError if the client's version is older. Raises StatusError if it is newer, missing or
-    malformed. If the client's version is newer, our own record may be stale. So `guaranteed_update` checks
-    the record against etcd before it sends a StatusError to the client.
+    malformed.
+
+    A newer version can mean that this server's copy is outdated. In that case, `guaranteed_update` reads the
+    object from etcd and tries again, instead of sending the error to the client.
     """
     text = wanted["metadata"].get("resourceVersion", "0")
     try:

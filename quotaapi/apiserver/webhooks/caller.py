@@ -57,7 +57,8 @@ class Invocation:
     """One call to a webhook.
 
     `round` is 0 for the first call, and 1 if the webhook is being reinvoked. `index` is the webhook's
-    position. Both numbers appear in the keys of the call's audit annotations.
+    position in the list of mutating or validating webhooks. Both numbers appear in the keys of the call's
+    audit annotations, as in `round_0_index_2`.
     """
 
     webhook: ConfiguredWebhook
@@ -90,9 +91,8 @@ class WebhookCaller:
         """Estimates how many API requests are waiting for a webhook. These requests are exempt from the
         in-flight limit.
 
-        The estimate is the number of unanswered calls to the busiest webhook. The calls to all webhooks
-        aren't added up, because one request can wait for several webhooks at once, and would be counted more
-        than once.
+        The estimate is the number of unanswered calls to the busiest webhook. A sum over all webhooks would
+        be too high, because one request can wait for several webhooks at once.
         """
         return max(self._unanswered.values()) if self._unanswered else 0
 

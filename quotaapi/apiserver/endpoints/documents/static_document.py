@@ -17,7 +17,11 @@ _LEAST_GZIPPED_BYTES: Final = 1400
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """A pre-encoded document. Its `etag` is the hash of its JSON form, even if `body` uses another encoding."""
+    """A pre-encoded document.
+
+    `etag` defaults to the hash of `body`. The caller can pass another value, for example to give the protobuf
+    and JSON forms of a document the same ETag.
+    """
 
     body: bytes
     content_type: str

@@ -1,9 +1,11 @@
 """Runs mutating requests in tasks that belong to the server rather than to the client's connection.
 
 A mutation (a create, update, patch or delete) must not be cancelled when its client disconnects. Its
-transaction may already be on its way to etcd. Other requests may also depend on it, because they are waiting
-for its locks or are in the same admission batch. So the handler starts the mutation in a separate task and
-waits for it. A disconnect cancels the wait, but not the mutation.
+transaction might already be on its way to etcd. Other requests can also depend on it: they might be waiting
+for its locks, or admission might be deciding on them and the mutation together.
+
+So the handler starts the mutation in a separate task and waits for it. A disconnect cancels the wait, but not
+the mutation.
 """
 
 import asyncio
@@ -126,8 +128,8 @@ class Mutations:
     def cut_off(self) -> None:
         """Cancels all running mutations and refuses new ones.
 
-        Call this at shutdown, once etcd is no longer reachable. A new request can still arrive at that point,
-        if its TLS handshake finished late. That is why new mutations have to be refused.
+        Call this at shutdown, once the server can no longer write to etcd. New mutations have to be refused
+        because a connection whose TLS handshake finished late can still deliver a request.
         """
         self._ended = True
         for write in self._writes:

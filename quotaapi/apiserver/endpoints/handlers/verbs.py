@@ -26,8 +26,8 @@ from quotaapi.apiserver.registry.rest import Rest
 class Api:
     """The dependencies that all handlers share.
 
-    `rests` maps each resource's plural name to its registry. `subresources` maps a name such as
-    `deployments/scale` to the handler for that subresource.
+    `rests` maps each resource's plural name to the `Rest` object that implements its API verbs.
+    `subresources` maps a name such as `deployments/scale` to the handler for that subresource.
     """
 
     group: ApiGroup

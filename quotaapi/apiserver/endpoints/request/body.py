@@ -49,7 +49,10 @@ async def read_object(exchange: Exchange, kind: str) -> Decoded:
 
 
 async def decode(exchange: Exchange, decoder: Callable[[bytes], T], data: bytes) -> T:
-    """Decodes a body, using a thread if that could be slow. Raises a 429 error if the thread pool's backlog is full."""
+    """Decodes a body, using a thread if that could be slow.
+
+    Raises a 429 error if it needs a thread and the large requests in progress already use too much memory.
+    """
     size = len(data)
     # A few YAML aliases can expand to a megabyte.
     is_large = size >= LARGE_BYTES or (decoder is codec.decode_yaml and b"&" in data)

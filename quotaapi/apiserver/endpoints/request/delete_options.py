@@ -1,11 +1,13 @@
 """Reads DeleteOptions from the body or the query string of a DELETE request.
 
-If there is a body, the options come from the body rather than the query string, as in kube-apiserver. Unlike
-kube-apiserver, we still use the query string for the following:
+If a request has a body, kube-apiserver takes the options from the body and ignores the query string. This
+server also takes them from the body, but still uses the query string in three ways:
 
-* It is validated, so that a partly invalid request deletes nothing.
+* The query string is validated, so that a partly invalid request deletes nothing.
 * A dry run can be requested in either place.
-* `releaseFinalizer` is only read from the query string, because Kubernetes' DeleteOptions has no such field.
+* `releaseFinalizer=true` is only read from the query string, because Kubernetes' DeleteOptions has no such
+  field. It is this project's own option, which deletes a claim and removes the meter's finalizer from it in
+  one request.
 """
 
 from collections.abc import Mapping, Sequence

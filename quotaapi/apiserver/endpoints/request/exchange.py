@@ -26,7 +26,9 @@ This is shorter than the request timeout, so that there is still time to send th
 
 @dataclass(frozen=True, slots=True)
 class BatchItem:
-    """The headers and body of one request within a batch (see `filters.batches`)."""
+    """The headers and body of one request within a batch. A batch is a single POST that carries several API
+    requests.
+    """
 
     headers: Mapping[str, str]
     body: bytes
@@ -40,9 +42,9 @@ class Exchange:
     * `audit` is None if the request isn't audited.
     * `warnings` are added to the headers of a streamed response. The handler must set them before streaming
       begins.
-    * `item` is set if this request is one item of a batch (see `filters.batches`). In that case, `request` is
-      the request for the whole batch, and the handler must return a complete response rather than write it to
-      the connection.
+    * `item` is set if this API request arrived in a batch, which is a single POST that carries several API
+      requests (see `filters.batches`). In that case, `request` is the POST for the whole batch. The handler must
+      then return a complete response rather than write it to the connection.
     """
 
     request: web.BaseRequest

@@ -24,8 +24,8 @@ class LongObject:
 
     * `long` is the name of that field.
     * `around` is the response object, with that field left empty.
-    * `make` builds the field's entries on demand. It takes a chunk of `records`, and returns the entries for
-      that chunk.
+    * `records` are the stored objects to list, still encoded as JSON.
+    * `make` takes a chunk of `records`, and returns the field's entries for that chunk.
     """
 
     around: Object
@@ -42,8 +42,9 @@ class LongObject:
         encode: Callable[[list[Object]], bytes],
         part_bytes: int = PIECE_BYTES,
     ) -> AsyncIterator[bytes]:
-        """Yields the encoded items, one chunk at a time. A record that is larger than a chunk is encoded in a
-        thread.
+        """Yields the encoded entries of the long field, one chunk at a time.
+
+        An object that is larger than `part_bytes` is encoded in a thread.
         """
         async for records in in_parts(self.records, max_bytes=part_bytes):
             if (size := len(records[0].body)) <= part_bytes:

@@ -34,7 +34,9 @@ _LARGE_JSON_BYTES: Final = 256 * 1024
 
 
 class Stored(Protocol):
-    """A stored object. It comes either from a `Record` or from the result of a mutating request."""
+    """An object as encoded JSON. It was either read from storage (`Record`) or returned by a mutating request
+    (`Written`).
+    """
 
     @property
     def body(self) -> bytes: ...
@@ -177,8 +179,10 @@ def _is_stored(exchange: Exchange, representation: Representation) -> bool:
 async def record_response(
     exchange: Exchange, resource: Resource, record: Record, representation: Representation
 ) -> web.StreamResponse:
-    """Returns the response to a GET. A large object is streamed from its record, to avoid making a copy for
-    each client.
+    """Returns the response to a GET for one object.
+
+    If a large object can be sent unchanged, it is streamed directly from the stored JSON. This avoids making
+    a copy for each client.
     """
     if len(record.body) <= PIECE_BYTES or exchange.item or not _is_stored(exchange, representation):
         return await object_response(exchange, resource, record, representation)

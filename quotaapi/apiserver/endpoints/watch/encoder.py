@@ -1,8 +1,10 @@
 """Encodes watch events as lines of JSON. Each event is encoded only once, however many clients are watching.
 
 Most watches ask for whole objects. The objects are stored as JSON, so their lines are assembled from the
-stored bytes without copying them. For Tables and PartialObjectMetadata, the object has to be decoded and
-converted. The first watch that needs such a line builds it, and the others find it in a cache.
+stored bytes without copying them.
+
+Other watches ask for Tables or PartialObjectMetadata, for which the object has to be decoded and converted.
+The first of these watches to send an event does the conversion, and caches the line for the others.
 """
 
 from collections.abc import Sequence
@@ -99,8 +101,8 @@ def _cache_key(form: str, kind: str, record: Record) -> tuple[str, str, str, int
 class WatchEncoder:
     """Encodes the events of one watch. `tables` is set if the client asked for Tables.
 
-    `form` identifies the output format in the cache. If two watches have the same resource and the same
-    `form`, they get identical lines.
+    `form` names the output format that the client asked for, and is used to look up lines in the shared
+    cache. Two watches of the same resource share their cached lines if they have the same `form`.
     """
 
     def __init__(

@@ -5,14 +5,14 @@ parameters or a resourceVersion from the future. Then the headers are sent, so t
 watch has started. Next, the current state is sent as ADDED events, if the client asked for it or gave no
 resourceVersion. All later events follow, with bookmarks in between if the client allows them.
 
-*Delivery.* Each watch is a single task with a single loop: it takes the next events from its subscription,
-encodes them, and writes them. No other code writes to its connection. An object is encoded only once, no
-matter how many clients watch it (see `encoder`). If the server is busy, events accumulate in the subscription
-and are written together.
+*Delivery.* Each watch has a `Subscription`, through which the storage layer provides its events. A single
+task takes the next events from the subscription, encodes them, writes them, and repeats. No other code writes
+to the connection. An object is encoded only once, no matter how many clients watch it (see `encoder`). If the
+server is busy, events accumulate in the subscription and are written together.
 
-*No event is lost or repeated.* The subscription returns each event once, in order, and the task asks for more
-only after it has written all the events that it received. Bookmarks are only written at that point, so they
-never get ahead of the events.
+*No event is lost or repeated.* The subscription returns each event once, in order. The task writes all the
+events that it has received before it writes a bookmark or asks for more. So a bookmark never gets ahead of
+the events.
 
 *Slow clients.* Writing blocks while the connection's buffers are full. The subscription falls behind in the
 meantime, and later catches up from the watch cache or from etcd's history. So the server holds only the
@@ -65,8 +65,10 @@ _MAX_DECODED_BYTES: Final = 128 * 1024
 async def serve_watch(
     watches: OpenWatches, rest: Rest, resource: Resource, exchange: Exchange
 ) -> web.StreamResponse:
-    """Streams the watch events of `rest` to the client. `resource` provides the columns if the client asks
-    for a Table.
+    """Serves a watch request by streaming events to the client.
+
+    `rest` implements the watched resource's API verbs, and provides the events. `resource` provides the
+    columns if the client asks for a Table.
     """
     info = exchange.info
     representation = streamed(exchange.header("Accept"))

@@ -37,7 +37,11 @@ We keep the last entries, because each proxy adds its entry at the end.
 
 @valueclass
 class Body:
-    """A request or response body in JSON or YAML. `decoded` is true if it is known to be valid."""
+    """A request or response body in JSON or YAML.
+
+    `decoded` is true if `data` is known to be well-formed, for example because the server has already parsed
+    it.
+    """
 
     data: bytes
     yaml: bool = False

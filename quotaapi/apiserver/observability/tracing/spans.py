@@ -51,8 +51,8 @@ class Spans:
     ) -> None:
         """Records a span for a finished request, with a child span for each step.
 
-        `parent` contains the caller's W3C trace headers. It is empty if there are none or the caller isn't
-        trusted.
+        `trace` is the server's own timing of the request's steps. `parent` contains the W3C trace headers
+        that the client sent. It is empty if there are none or the client isn't trusted.
         """
         offset = self._clock_offset()
 
