@@ -1,10 +1,11 @@
 """Setup shared by all tests: the test order, a check for leaked asyncio tasks, and Hypothesis profiles."""
 
 import asyncio
+import gc
 import inspect
 import os
 from asyncio.sslproto import SSLProtocolState
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Generator
 
 import hypothesis
 import pytest
@@ -20,6 +21,17 @@ from tests.waiting import idle
 hypothesis.settings.register_profile("dev", max_examples=20, deadline=None)
 hypothesis.settings.register_profile("ci", max_examples=100, deadline=None, derandomize=True)
 hypothesis.settings.load_profile("ci" if os.environ.get("CI") else "dev")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Keeps the garbage collector away from the imported modules and the collected tests, which all stay alive."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.hookimpl(trylast=True)

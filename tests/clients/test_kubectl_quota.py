@@ -1,4 +1,4 @@
-"""The plugin, found and run by kubectl."""
+"""The plugin as a program of its own, with the examples for Gardener."""
 
 import io
 import os
@@ -21,6 +21,7 @@ from quotaapi.kube.kube_api import KubeResponse
 from tests.builders import a_binding, a_request
 from tests.documented import example
 from tests.facts import mentions
+from tests.harness.python_process import python
 from tests.harness.server import ROOT, ServerProcess
 
 Run = Callable[..., subprocess.CompletedProcess[str]]
@@ -29,8 +30,11 @@ EXAMPLES = sorted((ROOT / "hack" / "examples").glob("[1-57-9]-*.yaml"))
 
 
 @pytest.fixture(scope="module")
-def examples(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
+def examples(
+    kubectl_minor: int, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[ServerProcess]:
     """A server with the examples."""
+    del kubectl_minor  # skips without kubectl
     with ServerProcess(tmp_path_factory.mktemp("server") / "data") as server:
         kubeconfig = server.data_dir / "admin.kubeconfig"
         for path in EXAMPLES:
@@ -40,30 +44,22 @@ def examples(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess
 
 
 @pytest.fixture
-def quota(examples: ServerProcess, kubectl_minor: int, tmp_path: Path) -> Run:
-    """Runs `kubectl quota ARGUMENTS`."""
-    del kubectl_minor  # skips without kubectl
-    folder = Path(sys.executable).parent
-    environment = {
+def environment(examples: ServerProcess, tmp_path: Path) -> dict[str, str]:
+    return {
         **os.environ,
         "HOME": str(tmp_path),
         "KUBECONFIG": str(examples.data_dir / "admin.kubeconfig"),
-        "PATH": f"{folder}:{os.environ['PATH']}",
+        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
     }
 
-    def run(
-        *arguments: str, stdin: str = "", complete: bool = False, **variables: str
-    ) -> subprocess.CompletedProcess[str]:
-        return subprocess.run(
-            ["kubectl", *(["__complete"] if complete else []), "quota", *arguments],
-            env=environment | variables,
-            cwd=ROOT,
-            input=stdin,
-            capture_output=True,
-            text=True,
-            timeout=60,
-            check=False,
-        )
+
+@pytest.fixture
+def quota(environment: dict[str, str]) -> Run:
+    """Runs the plugin as `kubectl quota ARGUMENTS` would."""
+
+    def run(*arguments: str, stdin: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
+        plugin = ("-m", "quotaapi.cli.kubectl_quota")
+        return python.run(*plugin, *arguments, stdin=stdin, environment=environment | variables)
 
     return run
 
@@ -149,11 +145,12 @@ def test_output_for_programs(quota: Run) -> None:
     assert {item["kind"] for item in as_json["items"]} == {"AppliedQuota"}
 
 
-def test_kubectl_finds_the_completion(quota: Run, kubectl_minor: int) -> None:
+def test_kubectl_finds_the_completion(environment: dict[str, str], kubectl_minor: int) -> None:
     if kubectl_minor < 26:
         pytest.skip("kubectl completes plugins since 1.26")
 
-    lines = quota("extend", "-n", "garden-blue", "f", complete=True).stdout.splitlines()
+    command = ["kubectl", "__complete", "quota", "extend", "-n", "garden-blue", "f"]
+    lines = subprocess.check_output(command, env=environment, text=True, timeout=60).splitlines()
 
     assert lines[:2] == ["first", ":4"]
 

@@ -3,8 +3,8 @@
 Run it as `python -m tests.harness.fork_server MODULE...`, with a Unix socket as its standard input. It exits when
 that socket is closed. `python_process.py` is its client, and explains why it exists.
 
-A request is one byte with three file descriptors attached: a connection, and the program's stdout and stderr. The
-client sends the program's arguments and environment over the connection. It then receives the program's process
+A request is one byte with four file descriptors attached: a connection, and the program's three standard streams.
+The client sends the program's arguments and environment over the connection. It then receives the program's process
 id and, once the program has ended, its exit code. Each of these three messages is one line of JSON.
 """
 
@@ -26,7 +26,7 @@ def _serve() -> Sequence[int] | None:
         signal.SIGCHLD, signal.SIG_IGN
     )  # The kernel then removes children that have ended.
     with socket.socket(fileno=os.dup(0)) as requests:
-        while descriptors := socket.recv_fds(requests, 1, 3)[1]:
+        while descriptors := socket.recv_fds(requests, 1, 4)[1]:
             if os.fork() == 0:
                 signal.signal(signal.SIGCHLD, signal.SIG_DFL)
                 return descriptors
@@ -35,7 +35,7 @@ def _serve() -> Sequence[int] | None:
     return None
 
 
-def _fork_program(connection: int, stdout: int, stderr: int) -> list[str]:
+def _fork_program(connection: int, *streams: int) -> list[str]:
     """Forks again, and returns the program's arguments in the new process.
 
     The calling process stays behind to report the exit code, because only a parent can learn that.
@@ -44,13 +44,13 @@ def _fork_program(connection: int, stdout: int, stderr: int) -> list[str]:
         request = orjson.loads(lines.readline())
         if pid := os.fork():
             try:
-                os.close(stdout)
-                os.close(stderr)
+                for stream in streams:
+                    os.close(stream)
                 print(pid, file=lines, flush=True)
                 print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]), file=lines, flush=True)
             finally:
                 os._exit(0)
-    for target, source in enumerate((os.open(os.devnull, os.O_RDONLY), stdout, stderr)):
+    for target, source in enumerate(streams):
         os.dup2(source, target)
         os.close(source)
     os.environ.clear()

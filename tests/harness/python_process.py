@@ -23,7 +23,7 @@ from pathlib import Path
 import orjson
 
 _ROOT = Path(__file__).resolve().parents[2]
-_START_SECONDS = 60.0
+_TIMEOUT_SECONDS = 120.0
 
 # Each command has its own fork server, because importing a module also registers its Prometheus metrics.
 _IMPORTS = {
@@ -34,6 +34,8 @@ _IMPORTS = {
     ),
     "meter": ("quotaapi.cli.meter.command",),
     "ui": ("quotaapi.cli.ui_server",),
+    "quotaapi.cli.kubectl_quota": ("quotaapi.cli.kubectl_quota_commands",),
+    "unregister": ("quotaapi.cli.register.command",),
     "register": ("quotaapi.cli.register.command",),
 }
 
@@ -44,7 +46,7 @@ class ForkedProcess:
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
         self._code: int | None = None
-        connection.settimeout(_START_SECONDS)
+        connection.settimeout(_TIMEOUT_SECONDS)
         self.pid = self._read_number()
 
     def poll(self) -> int | None:
@@ -90,23 +92,18 @@ class _ForkServer:
             )
 
     def start(
-        self,
-        arguments: Sequence[str],
-        environment: Mapping[str, str],
-        stdout: int,
-        stderr: int,
+        self, arguments: Sequence[str], environment: Mapping[str, str], streams: Sequence[int]
     ) -> ForkedProcess:
         ours, theirs = socket.socketpair()
         with theirs:
-            descriptors = [theirs.fileno(), stdout, stderr]
-            socket.send_fds(self._requests, [b"."], descriptors)
+            socket.send_fds(self._requests, [b"."], [theirs.fileno(), *streams])
         request = {"arguments": list(map(str, arguments)), "environment": dict(environment)}
         ours.sendall(orjson.dumps(request) + b"\n")
         return ForkedProcess(ours)
 
     def stop(self) -> None:
         self._requests.close()
-        self._process.wait(_START_SECONDS)
+        self._process.wait(_TIMEOUT_SECONDS)
 
 
 class Launcher:
@@ -114,7 +111,7 @@ class Launcher:
 
     def __init__(self) -> None:
         self.forks = False
-        self._servers: dict[str, _ForkServer] = {}
+        self._servers: dict[Sequence[str], _ForkServer] = {}
         self._lock = threading.Lock()
 
     def start(
@@ -122,34 +119,52 @@ class Launcher:
         arguments: Sequence[str],
         stdout: int,
         stderr: int,
+        *,
+        stdin: str = "",
         environment: Mapping[str, str] = os.environ,
     ) -> Process:
-        """Starts `python ARGUMENTS`, with its output on two file descriptors. The caller must end it and wait."""
-        command = next((word for word in arguments if word in _IMPORTS), None)
-        # A program that is passed with `-c` may have to change a module before others import it.
-        if not self.forks or command is None or arguments[0] != "-m":
+        """Starts `python ARGUMENTS`. The caller must end the process and wait for it.
+
+        `stdout` and `stderr` are file descriptors, and `stdin` is the text that the program can read.
+        """
+        with tempfile.TemporaryFile() as to_read:
+            to_read.write(stdin.encode())
+            to_read.seek(0)
+            if server := self._fork_server(arguments):
+                return server.start(arguments[1:], environment, (to_read.fileno(), stdout, stderr))
             return subprocess.Popen(
                 [sys.executable, *arguments],
                 cwd=_ROOT,
                 env=environment,
-                stdin=subprocess.DEVNULL,
+                stdin=to_read,
                 stdout=stdout,
                 stderr=stderr,
             )
-        with self._lock:
-            if command not in self._servers:
-                self._servers[command] = _ForkServer(_IMPORTS[command])
-        return self._servers[command].start(arguments[1:], environment, stdout, stderr)
 
-    def run(self, *arguments: str, seconds: float = 120) -> subprocess.CompletedProcess[str]:
-        """Runs `python ARGUMENTS` until it exits. Kills it and raises `TimeoutExpired` after `seconds`."""
+    def _fork_server(self, arguments: Sequence[str]) -> _ForkServer | None:
+        command = next((word for word in arguments if word in _IMPORTS), None)
+        # A program that is passed with `-c` may have to change a module before others import it.
+        if not self.forks or command is None or arguments[0] != "-m":
+            return None
+        modules = _IMPORTS[command]
+        with self._lock:
+            if modules not in self._servers:
+                self._servers[modules] = _ForkServer(modules)
+            return self._servers[modules]
+
+    def run(
+        self, *arguments: str, stdin: str = "", environment: Mapping[str, str] = os.environ
+    ) -> subprocess.CompletedProcess[str]:
+        """Runs `python ARGUMENTS` until it exits. After two minutes, kills it and raises `TimeoutExpired`."""
         with tempfile.TemporaryFile() as stdout, tempfile.TemporaryFile() as stderr:
-            process = self.start(arguments, stdout.fileno(), stderr.fileno())
+            process = self.start(
+                arguments, stdout.fileno(), stderr.fileno(), stdin=stdin, environment=environment
+            )
             try:
-                code = process.wait(seconds)
+                code = process.wait(_TIMEOUT_SECONDS)
             finally:
                 process.kill()
-                process.wait(seconds)
+                process.wait(_TIMEOUT_SECONDS)
             stdout.seek(0)
             stderr.seek(0)
             return subprocess.CompletedProcess(

@@ -113,7 +113,9 @@ class ServerProcess:
             *("--data-dir", str(self.data_dir), *self._arguments),
         ]
         with self.log_path.open("ab") as log:
-            self._process = python.start(command, log.fileno(), log.fileno(), self._environment)
+            self._process = python.start(
+                command, log.fileno(), log.fileno(), environment=self._environment
+            )
 
     def wait_ready(self, seconds: float = READY_SECONDS) -> None:
         deadline = time.monotonic() + seconds

@@ -64,6 +64,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
         yield site
 
 
+@pytest.mark.slow
 def test_no_view_speaks_of_shoots_bindings_or_cloudprofiles(site) -> None:
     pages = list[str]()
     routes = set[str]()

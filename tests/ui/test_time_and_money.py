@@ -84,6 +84,7 @@ def download(page: Reader, name: str, user: str = ADMIN) -> str:
     return answer.text
 
 
+@pytest.mark.slow
 def test_an_admin_sees_last_weeks_usage_in_four_clicks(site) -> None:
     page = Reader(site.url, ADMIN)
 

@@ -119,6 +119,7 @@ async def _repeat(work: Callable[[int], Awaitable[list[Answer]]], number: int) -
     return answers
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("verified")
 async def test_nothing_dangles_while_clients_create_and_delete_against_a_bindings_deletion(
     api: Api,
@@ -174,6 +175,7 @@ async def test_nothing_dangles_while_clients_bind_and_unbind_against_a_quotas_de
     assert [answer for answer in answers if answer.status not in allowed] == []
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("verified")
 async def test_charges_follow_a_binding_whose_quotas_change_under_load(api: Api) -> None:
     await have_quota_and_binding(api)

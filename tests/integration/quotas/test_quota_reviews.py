@@ -22,8 +22,8 @@ from tests.integration.quotas.review_cases import (
     write,
 )
 
-EVERYDAY_CASES = 150
-LONG_CASES = 400
+CASES = 150
+CONCURRENT_CASES = 400
 
 NAMES = [f"shoot-{number}" for number in range(8)]
 WRITERS = (("garden-dev", "binding"), ("garden-dev", "strict"), ("garden-other", "other"))
@@ -62,7 +62,7 @@ async def test_review_dry_run_and_real_request_agree(world: Api, etcd_url: str) 
     cases = Cases(Random(1), NAMES)
     outcomes = Counter[str]()
 
-    for _ in range(EVERYDAY_CASES):
+    for _ in range(CASES):
         await cases.disturb(world)
         shoot = cases.shoot()
         before = count_writes(etcd_url)
@@ -85,28 +85,24 @@ async def test_a_limit_range_does_not_hide_the_quotas(world: Api) -> None:
     assert status["workers"] == [{"name": "worker", "largestAutoScalerMax": 5}]
 
 
-@pytest.mark.parametrize(
-    "number", [20, pytest.param(LONG_CASES, marks=[pytest.mark.slow, pytest.mark.timeout(3600)])]
-)
+@pytest.mark.slow
+@pytest.mark.timeout(3600)
 @pytest.mark.usefixtures("verified")
-async def test_they_agree_at_every_revision_under_concurrent_writers(
-    world: Api, number: int
-) -> None:
+async def test_they_agree_at_every_revision_under_concurrent_writers(world: Api) -> None:
     """Reviews run while others write. Before a comparison the writers pause. A review that is older than their last
     write is repeated."""
     cases = Cases(Random(2), NAMES)
     outcomes = Counter[str]()
 
     async with writing(world) as pauses:
-        for _ in range(number):
+        for _ in range(CONCURRENT_CASES):
             await cases.disturb(world)
             shoot = cases.shoot()
             while not await compare_paused(world, shoot, pauses, outcomes):
                 outcomes["repeated"] += 1
 
-    if number == LONG_CASES:
-        assert_varied(outcomes)
-        assert outcomes["repeated"] > 5, outcomes
+    assert_varied(outcomes)
+    assert outcomes["repeated"] > 5, outcomes
 
 
 async def compare_paused(

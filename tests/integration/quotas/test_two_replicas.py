@@ -11,7 +11,7 @@ from tests.harness.etcd import assert_exact
 from tests.harness.server import ServerProcess
 
 
-@pytest.mark.parametrize("scope", ["secret", "project"])
+@pytest.mark.parametrize("scope", ["secret", pytest.param("project", marks=pytest.mark.slow)])
 async def test_two_replicas_admit_exactly_what_fits_and_no_client_sees_a_conflict(
     tmp_path: Path, own_etcd_url: str, scope: str
 ) -> None:

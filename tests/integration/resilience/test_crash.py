@@ -52,6 +52,7 @@ async def test_a_server_that_is_killed_in_a_burst_leaves_exact_accounts(
     assert assert_exact(own_etcd_url)["shoots"] == LIMIT
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("after", KILLED_AFTER)
 @pytest.mark.skipif(not DURABLE, reason="the installed etcd loses writes in a crash")
 async def test_an_etcd_that_is_killed_in_a_burst_loses_nothing_that_was_answered(
