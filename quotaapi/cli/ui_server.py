@@ -43,7 +43,7 @@ async def serve(options: argparse.Namespace, listener: socket.socket) -> None:
 async def serving_ui(
     login: Login, listener: socket.socket, *, notice: str = ""
 ) -> AsyncIterator[None]:
-    """Serves the web UI for the duration of the `with` block, and then closes the login's client.
+    """Serves the web UI for the duration of the `with` block, and then closes `login.client`.
 
     `notice` is shown at the top of every page.
     """

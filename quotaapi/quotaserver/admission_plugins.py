@@ -1,7 +1,10 @@
 """Assembles the chains of admission plugins. Each chain lists its plugins in the order in which they run.
 
-Quota admission runs after all plugins, because it also stores the object. A plugin is named after its class,
-and `quotaapi.quotaserver.config` lists the names that the command line accepts.
+The check against quotas isn't part of a chain. It is done by *quota admission*, which also stores the object,
+and therefore has to run after all plugins.
+
+A plugin is named after its class. `quotaapi.quotaserver.config` lists the names that the command line
+accepts.
 """
 
 import logging
@@ -105,8 +108,8 @@ T = TypeVar("T")
 class AdmissionPlugins:
     """The admission chains for API clients and for the built-in controllers.
 
-    The controllers' chain has fewer checks. For example, controllers don't have to confirm a deletion, and
-    they may end a grant even if only administrators can approve it.
+    The controllers' chain has fewer checks. For example, controllers don't have to confirm a deletion. They
+    also need no special permission to end the extra quota from an approved QuotaRequest.
     """
 
     for_clients: Chain

@@ -70,8 +70,8 @@ class CurrentUsageReader:
     async def _selected(self, quota: QuotaView, obj: Object) -> Collection[str]:
         """Returns the namespaces that a quota selects. `obj` is the old or the new version of that quota.
 
-        The selector in `obj` is matched against the namespaces' labels. If the labels are unknown, the
-        ledgers are used instead. A namespace then counts as selected if its ledger lists the quota.
+        The selector in `obj` is matched against the namespaces' labels. If the labels are unknown, this
+        returns the namespaces in which the server has recorded that the quota applies.
         """
         if (by_labels := await self.clusters.selected_by(obj)) is not None:
             return by_labels.keys()
@@ -79,7 +79,7 @@ class CurrentUsageReader:
         return {namespace_of_ledger(ledger.key) for ledger in ledgers}
 
     def _bound_namespaces(self, quota: QuotaView) -> Collection[str]:
-        """Returns the namespaces that use a quota through bindings, or that have spent some of its budget."""
+        """Returns the namespaces that are using a quota without a selector, or that have spent some of its budget."""
         usages = self.reader.by_index(
             QUOTA_USAGE.plural, "quota", f"{quota.namespace}/{quota.name}"
         )

@@ -46,9 +46,9 @@ class NewestRecords:
 
     It implements the protocols in `admission.plugins.lookups`.
 
-    If an object is missing from the cache, its absence is confirmed with etcd. Otherwise, this replica could
-    overlook a binding that another replica has just created, and ignore the lifetime that the binding's
-    quotas set.
+    If an object is missing from the cache, its absence is confirmed with etcd. Suppose that another replica
+    creates a SecretBinding, and a new Shoot refers to it right away. If this replica overlooked the binding,
+    it would also miss the binding's quotas, and the maximum lifetime that they set for the Shoot.
 
     Limit ranges are listed from the watch cache. The lookup first waits until the cache contains this
     replica's own writes. So a new limit range already applies to the very next request.

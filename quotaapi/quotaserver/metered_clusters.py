@@ -1,4 +1,7 @@
-"""Reads the Meters, profiles and namespaces that determine the `Enforced` condition (see `admission.enforcement`)."""
+"""Reads the Meters, CloudProfiles and namespaces that determine a quota's `Enforced` condition.
+
+That condition says whether the quota's limits are really enforced. `admission.enforcement` computes it.
+"""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence

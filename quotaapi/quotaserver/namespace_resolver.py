@@ -1,7 +1,8 @@
-"""Determines which quotas select a namespace. It matches the quotas' selectors against the namespace's
+"""Determines which quotas select a namespace, by matching the quotas' selectors against the namespace's
 labels.
 
-The result is called the namespace's *selection* (see `admission.quota.selection`).
+The resulting list of quotas is called the namespace's *selection*. It is stored in the namespace's *ledger*,
+which is the record that sums up the namespace's usage.
 """
 
 from collections.abc import Sequence
@@ -86,7 +87,11 @@ class SelectionResolver:
         return None if record is None else self._views.selection(record)
 
     async def _is_replaced(self, stored: Selection) -> bool:
-        """Reports whether the stored selection seems to belong to an earlier namespace with the same name."""
+        """Reports whether a namespace seems to have been deleted and recreated since its list of quotas was
+        stored.
+
+        It compares the uid in `stored` with the uid of the cached namespace.
+        """
         cached = await self._namespaces.namespace(stored.namespace)
         return cached is not None and cached["metadata"].get("uid", "") not in ("", stored.uid)
 

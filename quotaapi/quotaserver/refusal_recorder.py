@@ -208,9 +208,9 @@ def _object_ref(attributes: Attributes) -> Object:
 def _workload(attributes: Attributes) -> str:
     """Returns the workload under which to count a refusal, such as `Deployment/web`.
 
-    If the refused object is a claim, the result is the workload that is recorded in the claim. A claim
-    without a workload is counted under its metered object, such as a pod. Any other refused object is counted
-    under its own kind and name.
+    If the refused object is a claim, the result is the workload that is recorded in the claim. If there is
+    none, it is the object that the claim was created for, such as `Pod/debug`. Any other refused object is
+    counted under its own kind and name.
     """
     ref = _object_ref(attributes)
     if workload := text_at(ref, "workload"):

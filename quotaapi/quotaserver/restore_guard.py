@@ -1,15 +1,21 @@
-"""Keeps meters from reserving quota just after etcd was restored. At that time, a full quota can look empty.
+"""Keeps meters from reserving quota for new pods just after etcd was restored. At that time, a full quota can
+look empty.
 
-A restore loses the claims of the pods that were created after the backup, but the pods keep running. A meter
-refuses new pods until it has charged the running ones again (`quotaapi.meter.backlog`). However, it only
-learns of the restore when its watch expires, a few seconds later. That watch is served by one of the server's
-replicas, and only expires once that replica has noticed the restore. Meanwhile, the meter's writes may go to
-a different replica.
+Suppose that a backup is taken, more pods are created, and then the backup is restored. Those pods keep
+running, but their claims are lost. The meters repair this as follows:
+
+1. Each replica of the server notices the restore, reloads its cache, and expires the watches that it serves.
+2. A meter sees its watch expire, and lists the claims again.
+3. The meter refuses new pods until it has recreated the missing claims (`quotaapi.meter.backlog`).
+
+It can take a few seconds until a meter's watch expires. In the meantime, the meter could reserve quota
+through another replica, which has already reloaded its cache.
 
 So after a replica has reloaded its cache, it refuses reservations for long enough that every watch has
-expired. It still accepts `status.observed`, which the meters use to charge existing objects. No reservation
-can slip through before the reload, because a replica notices the restore as soon as it tries to commit
-anything to the restored ledgers.
+expired. It still accepts `status.observed`, with which the meters report the pods that already exist.
+
+A replica can't accept a reservation before it has reloaded either, because its first attempt to store one
+reveals the restore.
 """
 
 from collections.abc import Callable, Sequence
@@ -55,7 +61,7 @@ class GuardedClaimKind(ClaimKind):
 
 
 def _reserves(claim: Object, old: Object | None) -> bool:
-    """Reports whether a claim belongs to a meter, and this request raises its charge."""
+    """Reports whether a claim belongs to a meter, and this request increases any of the claim's amounts."""
     before = decode(charged_of(old)) if old else {}
     after = decode(charged_of(claim))
     return is_metered(claim) and any(after[metric] > before.get(metric, 0) for metric in after)

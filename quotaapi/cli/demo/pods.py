@@ -46,8 +46,9 @@ class Pods:
         """Yields the API requests for a job that ran on every working day until now. The job's size varies
         from day to day.
 
-        All runs share one claim, whose status changes at midnight. A separate claim for each run would take
-        three times as many requests, and slow down the start of the demo.
+        A single claim stands for all runs of the job. Its `status.running` is set to each day's size at
+        midnight. A separate claim for each run would take three times as many requests, and slow down the
+        start of the demo.
         """
         start, _ = self._lifetime(job)
         claim = self._claim(job, 0)
@@ -99,7 +100,9 @@ class Pods:
         return start, start + timedelta(days=workload.days) if workload.days else None
 
     def _usage(self, workload: Workload) -> Usage:
-        """Returns the charge for one pod, including its cost per hour."""
+        """Returns the amounts that one pod counts against quotas: its resource requests, its cost per hour,
+        and `pods: 1`.
+        """
         cpus = workload.cpus
         requests = {"pods": "1", "requests.cpu": str(cpus), "requests.memory": f"{4 * cpus}Gi"}
         usage = decode(requests | ({GPU: str(workload.gpus)} if workload.gpus else {}))

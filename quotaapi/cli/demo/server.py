@@ -1,8 +1,9 @@
 """Runs a stand-alone server that first replays the demo's history, and then continues in real time.
 
-The history consists of ordinary API requests, and the server's clock is set to the time of each. So these
-requests are admitted, charged and verified like any others. The controllers only start afterwards, because
-they would race with the jumps of the clock.
+The history is a list of ordinary API requests, each with a time in the past. The demo sets the server's clock
+to that time, and then sends the request. The server handles it like any other request.
+
+The server's controllers only start after the replay, because they would race with the jumps of the clock.
 """
 
 import asyncio

@@ -177,8 +177,8 @@ def _correction(now: datetime) -> StoryRequest:
 def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
     """Yields the API requests that mark the Meters as ready.
 
-    Each request also reports how many objects the Meter counts. That number is computed from the earlier
-    requests in `past`. It is the number of claims that they create and never delete.
+    Each request also reports how many objects its Meter counts. That is the number of the Meter's claims that
+    still exist after the requests in `past`.
     """
     claims = (
         request.body

@@ -123,7 +123,11 @@ def set_running(
     metrics: Mapping[str, str] | None,
     node_labels: Mapping[str, str] | None = None,
 ) -> StoryRequest:
-    """Returns the request that sets a claim's `status.running`. If `metrics` is None, the claim stops spending."""
+    """Returns the API request that sets a claim's `status.running`, which contains the amounts that are
+    billed.
+
+    If `metrics` is None, the field is removed, and the claim stops spending.
+    """
     status: Object = {"running": metrics}
     if node_labels:
         status["node"] = {

@@ -39,7 +39,10 @@ def dependencies(state: ClusterState) -> dict[str, str]:
 
 
 def _can_block_quotaapi(webhook: Object, state: ClusterState) -> bool:
-    """Reports whether an outage of this webhook would block quotaapi's own pods or the meter's claims."""
+    """Reports whether quotaapi depends on another program's admission webhook.
+
+    It does if an outage of the webhook would block the creation of quotaapi's own pods, or of claims.
+    """
     if webhook.get("failurePolicy") != "Fail":
         return False
     selector = LabelSelector.of_object(dict_at(webhook, "namespaceSelector"))

@@ -25,8 +25,9 @@ _ADMISSION: Final = "/apis/admissionregistration.k8s.io/v1"
 class ClusterState:
     """The objects in a cluster that `quotaapi doctor` examines. A field is None if its object doesn't exist.
 
-    * `namespaces` maps each namespace's name to its labels. Terminating namespaces are treated as deleted,
-      because quotaapi's own namespace can't finish terminating while its APIService exists.
+    * `namespaces` maps each namespace's name to its labels. Terminating namespaces are left out, as if they
+      were already gone. This matters if quotaapi's own namespace was deleted: it stays in the Terminating
+      phase for as long as quotaapi's APIService exists.
     * `api_error` is set if the Meters and quotas couldn't be read, and gives the reason.
     * `webhooks` are the meter's webhooks, and `other_webhooks` are all the others.
     * `ready_meters` is the number of ready pods behind the meter's Service.

@@ -130,8 +130,8 @@ async def _unless(
 async def _is_uninstalled(cluster: KubeClient, installation: Installation) -> bool:
     """Reports whether the meter is being uninstalled rather than restarted.
 
-    It is being uninstalled if the ClusterRole named by `--owner` is gone. If the role can't be read, the
-    result is False.
+    The flag `--owner` names a ClusterRole that is installed together with the meter. If that role is gone,
+    the meter is being uninstalled. If the role can't be read, the result is False.
     """
     try:
         return await owner_references(cluster, installation.owner) is None

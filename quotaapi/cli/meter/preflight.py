@@ -55,7 +55,10 @@ def own_namespace(options: argparse.Namespace, cluster: KubeClient) -> str:
 
 
 async def default_name(cluster: KubeClient) -> str:
-    """Returns the cluster's default name, which is the uid of kube-system. Raises InstallationError or KubeError."""
+    """Returns the name that identifies the cluster if `--cluster` isn't given.
+
+    The name is the uid of the kube-system namespace. Raises InstallationError or KubeError.
+    """
     system = await find_by_list(cluster, "/api/v1/namespaces", SYSTEM)
     if system is None:
         raise InstallationError(
@@ -93,7 +96,7 @@ async def discover(
 
 
 async def _ask_cluster(cluster: KubeClient, *, observes: bool) -> tuple[str, str]:
-    """Returns the cluster's default name, and the namespace in which the quota server runs.
+    """Returns the default for `--cluster`, and the namespace in which the quota server runs.
 
     It retries until the cluster responds.
     """

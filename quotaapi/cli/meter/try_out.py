@@ -89,7 +89,10 @@ def _price(meter: Object, obj: Object, objects: Sequence[Object]) -> Price:
 
 
 def _is_of(obj: Object, group: str, resource: str) -> bool:
-    """Reports whether an object belongs to a resource. Without discovery, the plural is guessed from the kind."""
+    """Reports whether an object belongs to an API resource, such as `pods`.
+
+    There is no cluster to ask for the resource's name, so it is guessed from the object's kind.
+    """
     kind = text_at(obj, "kind").lower()
     plurals = (kind, f"{kind}s", f"{kind}es", f"{kind[:-1]}ies")
     return text_at(obj, "apiVersion").rpartition("/")[0] == group and resource in plurals

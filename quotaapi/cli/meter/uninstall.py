@@ -48,8 +48,10 @@ async def uninstall(options: argparse.Namespace) -> None:
 
 
 async def _clear(options: argparse.Namespace, cluster: KubeClient) -> str:
-    """Removes the meter's objects from the cluster, and returns the cluster's name. The cluster may no longer
-    exist, in which case nothing is removed.
+    """Removes the meter's objects from the cluster, and returns the cluster's name.
+
+    If the cluster doesn't respond, it might have been deleted. If the user has passed both `--cluster` and
+    `--quota-kubeconfig`, this then only prints a notice. Otherwise, it raises InstallationError.
     """
     try:
         return await _remove_objects(options, cluster)

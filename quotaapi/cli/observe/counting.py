@@ -1,11 +1,11 @@
 """Configures a temporary server to count everything in a cluster without limiting anything.
 
-The bill needs no quota. But the rankings by workload and by label do, because they are part of a quota's
-usage report. So this module creates one quota. It selects all namespaces, and has no limits.
+The web UI ranks usage by workload and by label. It gets these rankings from a quota's usage report, so there
+has to be a quota. This module creates one that selects all namespaces and has no limits.
 
-Tenants can choose the names of some metrics, such as `requests.example.com/fpga`. The meter ignores such a
-metric unless a quota or a price refers to it. So this module sets a price for each type of device that the
-meter finds. A GPU gets the GPU price, and any other device gets a price of zero.
+Pods can request devices with arbitrary names, such as `example.com/fpga`. The meter only counts such a device
+if a quota or a price refers to it. So this module sets a price for each type of device that the meter finds.
+A GPU gets the GPU price, and any other device gets a price of zero.
 """
 
 import asyncio
@@ -70,8 +70,10 @@ async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> Non
 
 
 async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
-    """Sets a price for each newly found type of device, so that the meter counts it. Returns whether any
-    price was added.
+    """Sets a price for each newly found type of device, such as `example.com/fpga`. Returns whether any price
+    was added.
+
+    Without a price, the meter wouldn't count the device.
     """
     is_changed = False
     for name, inventory in list(service.inventories.items()):

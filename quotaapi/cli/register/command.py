@@ -256,10 +256,12 @@ async def _renew(client: KubeClient, location: ServiceLocation) -> None:
 
 
 async def _check_given(client: KubeClient, location: ServiceLocation, bundle: bytes) -> None:
-    """Checks a serving certificate that the user has provided. It must be signed by one of the CAs in
-    `--ca-file`. Raises RejectedCertificate.
+    """Checks a serving certificate that the user has provided. Raises RejectedCertificate.
 
-    If the certificate isn't available yet, it only prints the requirements that the certificate must meet.
+    The certificate must be signed by one of the CAs in `--ca-file`, and be valid for the Service's DNS name.
+
+    The certificate is read from its Secret, or from the server if that runs on an external host. If it isn't
+    available yet, this function prints the two requirements instead of checking them.
     """
     name = location.server_names[0]
     if location.external_name:

@@ -1,11 +1,11 @@
 """Issues and renews the certificate for the Helm chart's etcd. `quotaapi register` stores this certificate in
 a Secret.
 
-etcd members and clients share one certificate. A client can already write all data in etcd, so it gains
-nothing by posing as a member.
+etcd's members and its clients share one certificate. This lets a client pose as a member, but it would gain
+nothing by that, because it can already write all data.
 
-etcd reloads its certificate for each connection, but only reads its CA at startup. So the CA's name and
-private key never change. The private key is stored in the Secret, but isn't mounted into any pod.
+A running etcd picks up a renewed certificate, but it only reads its CA at startup. So a renewal keeps the
+CA's name and private key. That key is stored in the Secret, but isn't mounted into any pod.
 """
 
 from base64 import b64decode, b64encode

@@ -94,8 +94,9 @@ def _readable(resources: Sequence[Resource]) -> Sequence[Object]:
 def _answered(resource: Resource) -> Sequence[str]:
     """Returns the verbs that RBAC should allow on a resource.
 
-    The verbs may include `watch` even if the resource can't be watched. This lets a watch request reach the
-    server. The server's error message then says what to watch instead, which is more helpful than a 403.
+    Some resources can't be watched, and the server answers a watch with an error that says what to watch
+    instead. For these, the result includes `watch` anyway. Otherwise, users would get a 403 and never see
+    that advice.
     """
     return (*resource.verbs, "watch") if resource.watch_instead else resource.verbs
 

@@ -1,11 +1,11 @@
 """Issues and renews the serving certificate that `quotaapi register` stores in a Secret.
 
-kube-apiserver must trust a new certificate before the servers use it, so the APIService is always updated
-before the Secret. If the command fails in between, nothing is broken, and the next run issues another
-certificate.
+kube-apiserver must trust a new certificate before quotaapi's servers use it. So the command first adds the
+new CA to the APIService's caBundle, and then writes the certificate to the Secret. If it fails in between,
+nothing is broken, and the next run issues another certificate.
 
-The certificate is renewed by a CronJob rather than by the leader, so that the servers don't need permission
-to change a Secret or the APIService.
+The certificate is renewed by a CronJob. If the servers renewed it themselves, they would need permission to
+change the Secret and the APIService.
 """
 
 from base64 import b64decode, b64encode

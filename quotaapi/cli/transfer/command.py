@@ -68,7 +68,10 @@ def run(command: str, arguments: Sequence[str]) -> int:
 
 
 def _next_step(command: str, error: Exception) -> str:
-    """Returns the advice to append to an error from etcd. It is empty if the error has its own."""
+    """Returns advice on what to do about an error from etcd, to be appended to the error message.
+
+    Returns an empty string if there is no advice to add for this type of error.
+    """
     if isinstance(error, Expired):
         return (
             ". etcd's history was compacted before the export finished. Write to a faster "

@@ -36,9 +36,12 @@ async def export_store(
 ) -> int:
     """Writes all data in a store to a file, and returns the number of records.
 
-    All records are read at the same revision, so a long export postpones the servers' compaction. If the
-    revision is compacted anyway, this raises Expired. It also raises EmptyStore, StorageError, Unavailable and
-    OSError. After an error, the file lacks its last line, and can't be imported.
+    All records are read at the same etcd revision, so that revision must not be compacted during the export.
+    A long export therefore tells the running servers to postpone their next compaction. If the revision is
+    compacted anyway, this raises Expired.
+
+    It also raises EmptyStore, StorageError, Unavailable and OSError. After an error, the file lacks its last
+    line, and can't be imported.
     """
     writer = ExportWriter(file)
     started = monotonic()
@@ -76,8 +79,9 @@ async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> i
 def _work_items_last(records: Iterable[Record]) -> Iterator[Record]:
     """Yields all records, but moves those under `PENDING_LIFETIMES` to the end.
 
-    Each of those records is a pending change to a quota's lifetime. The change only applies to a Shoot if the
-    Shoot was stored first. So the Shoots have to be imported before these records.
+    Each of those records is a *work item*: a reminder that a quota's Shoots (Gardener's clusters) must be
+    made to expire earlier. A Shoot that is written after the reminder is exempt from it. So the Shoots have
+    to be imported first.
     """
     work_items = []
     for record in records:

@@ -1,16 +1,18 @@
 """Checks the daily spending that bills are computed from.
 
-A ledger keeps the spending of recent days. The code calls this data the ledger's *books*. Once a day has
-ended, its spending moves from the ledger to the history. The rules are:
+A *ledger* is a stored sum of usage, such as a namespace's. It also keeps the spending of recent days, which
+the code calls its *books*. Once a day has ended, its spending moves from the ledger to the *history*, which
+has one record for each ledger and day. The rules are:
 
-* Each time a ledger is written, its spending must grow by exactly rate * time. The rate is the one that was
-  stored before, and the time is measured from the ledger's previous timestamp.
-* A ledger stores its *owners*, which are quotas and billing labels. When a write ends a day, the day must be
-  assigned to the previous owners, not to the newly written ones.
-* A revision that removes a day from the ledger must add the same amounts to the history, rounded down to the
-  history's unit. It must also list the ledger's account (see `account_of`) in the index of each quota that
-  owns the day.
-* Nothing else may change a recorded day until it is old enough to be pruned.
+* Each time a ledger is written, its spending must grow by exactly rate * time. For example, if 2 CPUs have
+  been running since the previous write 3 hours ago, it must grow by 6 CPU hours.
+* Each day's spending has *owners*: the quotas and namespace labels under which it is billed. If a write
+  changes a ledger's owners, the days that have already ended must keep the old owners.
+* A revision that removes a day from a ledger must add the same amounts to the history, rounded down to the
+  history's unit.
+* The history has an index for finding a quota's spending. Whenever a day is added to the history, it must be
+  indexed under each quota that owns it.
+* Nothing else is allowed to change a day in the history until it is old enough to be deleted.
 
 These rules ensure that the history is correct when it is written, so a periodic verification never has to
 read it again.
@@ -34,10 +36,11 @@ TO_STAY = f"to be kept for {KEPT_DAYS} days"
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the keys of the history records that `check_books` needs for a revision.
+    """Yields the keys of the stored records that `check_books` needs in order to check a revision.
 
-    If the revision writes a day to the history, this yields the day's key and the keys of its index entries.
-    An index entry is skipped if the revision changes it too.
+    For each day that the revision writes to the history of spending, this yields the day's key and the keys
+    of its index entries. Index entries that the revision itself changes are skipped, because `step` already
+    has them.
     """
     for key, record in step.changes.items():
         if key.startswith(DAYS) and record is not None:
@@ -46,7 +49,11 @@ def wanted_history(step: Step) -> Iterator[str]:
 
 
 def index_keys(recorded_day: Record) -> list[str]:
-    """Returns the keys of the index entries that must exist for a recorded day, one for each of the day's quotas."""
+    """Returns the keys of the index entries that must exist for a day in the history.
+
+    The index is used to find a quota's spending, so there is one entry for each quota that applied on that
+    day.
+    """
     day, account = split_dated_key(recorded_day.key)
     return [
         account_index_prefix(day, quota.name) + account
@@ -55,10 +62,10 @@ def index_keys(recorded_day: Record) -> list[str]:
 
 
 def books_in(account: str, read: Callable[[str], Record | None]) -> list[StoredBooks]:
-    """Returns an account's books, which contain its daily spending.
+    """Returns the daily spending (the *books*) that is stored for an account, such as a namespace.
 
-    The books can be stored under several keys, so the result is a list with one item for each copy that was
-    found. In a consistent store, there is at most one copy.
+    Some accounts have several possible keys, so the result is a list with one item for each key that has
+    books. In a consistent store, the list has at most one item.
     """
     return [books for key in keys_of(account) if (books := read_books(read(key)))]
 
@@ -130,11 +137,12 @@ def _check_account(
 
 
 def _is_taken_over(books: StoredBooks, quotas: Mapping[str, StoredQuota]) -> bool:
-    """Reports whether these books belong to a quota that has been replaced.
+    """Reports whether these books belong to a quota without a selector that has been replaced by a quota with
+    a selector and the same name.
 
-    This covers one case: the old quota used bindings, and a new quota of the same name uses a selector. The
-    old quota's ledger then drops the current day's spending. That spending isn't lost, because the
-    namespace's own ledger already counts it under the same quota name.
+    The old quota kept its own record of each namespace's daily spending, namely these books. The new quota
+    uses the namespace's record instead, which already includes today's spending. So the server drops today's
+    spending from the old books, and the verifier must not report it as lost.
     """
     keys = (object_key("quotas", *owner.name.split("/")) for owner in books.owners.quotas)
     return any(key in quotas and quotas[key].selects for key in keys)
@@ -162,9 +170,10 @@ def _check_ended_days(
 
 
 def _time_of_removal(books: StoredBooks, recorded: Mapping[date, Record]) -> int:
-    """Estimates when a deleted ledger stopped spending, in Unix milliseconds.
+    """Estimates when a ledger was deleted, in Unix milliseconds. The actual time isn't stored.
 
-    The actual time isn't stored, so this returns the earliest time that fits the recorded days.
+    `books` is the ledger's last state, and `recorded` contains the days that moved to the history when it was
+    deleted. The result is the earliest time that is consistent with both.
     """
     days = [*recorded, date_of(books.at)] if books.today else [*recorded]
     return max([books.at, *map(end_of, days)])

@@ -1,4 +1,4 @@
-"""Compares the stored ledgers with the expected balances."""
+"""Compares the usage sums that the server has stored (the *ledgers*) with the sums that the verifier has computed."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -137,14 +137,14 @@ def _check_usages(
     written: set[str],
     findings: Findings,
 ) -> None:
-    """Checks a namespace's QuotaUsage for one quota.
+    """Checks the QuotaUsage that records how much of one quota a namespace is using.
 
-    If the namespace has grants or charges on the quota, there must be exactly one such QuotaUsage, and its
-    content must be correct.
+    If the namespace uses the quota, or has been granted extra quota of its own, there must be exactly one
+    such QuotaUsage. Its content must be correct.
 
-    The limits in a QuotaUsage are only checked if this revision writes the QuotaUsage. They may be out of
-    date otherwise. When a quota's limits change, the server can't always update all of its QuotaUsages in one
-    revision, because there may be too many.
+    A QuotaUsage also shows the quota's limits, but these can be out of date. When a quota's limits change, it
+    might have too many QuotaUsages to update in one revision. So the limits are only checked if this revision
+    writes the QuotaUsage.
     """
     findings.checks += 1
     quota, namespace = quota_in_namespace
@@ -177,10 +177,10 @@ def _check_usages(
 
 
 def _limits_in(state: VerifiedState, quota: StoredQuota, of: str | QuotaInNamespace) -> Sums:
-    """Returns a quota's limits, including grants.
+    """Returns a quota's limits, plus the extra amounts from approved QuotaRequests.
 
-    `of` selects the grants. Pass the quota's key to include all of them. Pass a (quota, namespace) pair to
-    include only the grants of that namespace.
+    `of` selects the QuotaRequests. Pass the quota's key to include all of them. Pass a (quota, namespace)
+    pair to include only those of that namespace.
     """
     hard = sums_of(quota.hard)
     for terms in state.grants_of[of].values():
@@ -229,11 +229,13 @@ def _check_shown(key: str, expected: Sums, shown: Mapping[str, str], findings: F
 
 
 def check_increases(state: VerifiedState, affected: Affected, findings: Findings) -> None:
-    """Checks that a revision doesn't raise any usage above its limit. Quotas with `action: Warn` are skipped.
+    """Checks that a revision doesn't increase any usage beyond its limit. Quotas with `spec.action: Warn` are
+    skipped.
 
-    Some changes are exempt from limits, such as a price change (see `Affected`). One revision can contain
-    both exempt and ordinary changes, and their order is unknown. The check assumes the most favorable order:
-    exempt decreases first, then the ordinary changes, and exempt increases last.
+    Some changes are *exempt*, which means that they are allowed to exceed a limit. A price change is one
+    example. One revision can contain both exempt and ordinary changes, and their order is unknown. To avoid
+    false alarms, the check assumes this order: exempt decreases first, then the ordinary changes, and exempt
+    increases last.
     """
     for key, before in affected.quotas.items():
         quota = state.quotas.get(key)

@@ -1,9 +1,11 @@
 """Checks Corrections, and finds the budgets that each Correction must adjust.
 
-A Correction never changes. It is kept for as long as the corrected day is kept.
+A Correction is an object that adds to or subtracts from a namespace's spending on one day. The rules are:
 
-The history stores the sum of each day's Corrections. A new Correction must be added to that sum in the
-revision that creates it. It must not make the day's spending negative.
+* A Correction never changes. It is kept for as long as that day's spending is kept.
+* The server stores the sum of each day's Corrections. The revision that creates a Correction must also add it
+  to that sum.
+* A Correction must not make the day's spending negative.
 """
 
 from collections import Counter, defaultdict
@@ -67,9 +69,10 @@ def check_corrections(step: Step, findings: Findings) -> None:
 
 
 def check_floor(key: str, day: Day | None, corrected: Sums, findings: Findings) -> None:
-    """Checks that a corrected day exists, and that its Corrections don't make its spending negative.
+    """Checks that spending was recorded for a day, and that adding the day's Corrections doesn't make it
+    negative.
 
-    `day` must be in the history's unit (see `Day.in_hours`).
+    `corrected` is the sum of the Corrections. `day` must have been converted to hours (see `Day.in_hours`).
     """
     if day is None:
         findings.add(key, "corrected day", "spending", "none")
@@ -82,10 +85,13 @@ def check_floor(key: str, day: Day | None, corrected: Sums, findings: Findings) 
 
 
 def budget_corrections(step: Step, quotas: Mapping[str, StoredQuota]) -> BudgetCorrections:
-    """Returns the Corrections that a revision creates, grouped by the ledgers that they must adjust.
+    """Returns the Corrections that a revision creates, grouped by the budgets that they must adjust.
 
-    The result is keyed by ledger key. A Correction adjusts the budget spending of every quota that applied on
-    the corrected day. Quotas that no longer exist are skipped.
+    A Correction adjusts the budget of every quota that applied to its namespace on the corrected day. Quotas
+    that no longer exist are skipped.
+
+    The result is keyed by the storage key of the object that tracks the budget's spending. That is the Quota
+    if the budget is shared, and otherwise the namespace's QuotaUsage.
     """
     found: dict[str, list[StoredCorrection]] = defaultdict(list)
     for correction in _created(step):

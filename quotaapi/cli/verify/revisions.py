@@ -1,4 +1,4 @@
-"""Reads etcd's history for a key prefix, revision by revision, and passes it to a verifier."""
+"""Reads the past changes under a key prefix from etcd, revision by revision, and passes them to a verifier."""
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
@@ -94,7 +94,9 @@ async def _oldest(backend: Backend, last: int) -> int:
 
 
 def _read_present(backend: Backend, revision: int) -> AsyncIterator[Sequence[Record]]:
-    """Yields all records at a revision, except for the history of spending, which can be many times larger."""
+    """Yields all records at a revision, except for the spending of past days, which can be many times larger
+    than the rest.
+    """
     return read_pages(backend, "", revision=revision, end_before=UNCACHED)
 
 
@@ -123,11 +125,12 @@ async def _follow(
     verifier: Verifier,
     report: Callable[[LedgerViolation], None],
 ) -> None:
-    """Passes the revisions to the verifier, starting after `span.first` and ending with `span.last`.
+    """Watches etcd, and passes the revisions to the verifier, starting after `span.first` and ending with
+    `span.last`.
 
-    The last revision may have changed only keys outside the watched prefix. In that case, the watch never
-    delivers it. So whenever events stop arriving, this function compares the verifier's data with etcd's data
-    at the last revision. If they match, it returns.
+    The watch only delivers revisions that changed one of quotaapi's keys, so `span.last` might never arrive.
+    Whenever events stop arriving, this function therefore compares the verifier's data with etcd's data at
+    `span.last`. If they match, nothing is missing, and it returns.
     """
     reached = span.first
     idle = 0
@@ -156,8 +159,9 @@ async def _check(
 ) -> list[LedgerViolation]:
     """Checks one revision, and returns its violations.
 
-    It also checks that each event's `position` equals its index within the revision. Watches need correct
-    positions in order to resume.
+    It also checks that the revision's events are numbered 0, 1, 2 and so on in their `position` field. That
+    number is part of an object's resourceVersion, so a wrong one would make a client's watch resume at the
+    wrong place.
     """
     if not events:
         return []

@@ -1,15 +1,18 @@
 """Checks the running totals that record how much of each budget has been spent.
 
-Each time a ledger is written, its spending must grow by exactly rate * time. The rate is the one that was
-stored before, and the time is measured from the ledger's previous timestamp. Corrections are kept in a
-separate signed sum. A revision may only change that sum by adding the Corrections that it creates.
+Each time a total is written, it must grow by exactly rate * time. For example, if 2 CPUs have been running
+since the previous write 3 hours ago, it must grow by 6 CPU hours.
 
-While a namespace uses a quota, the namespace's totals are stored in its QuotaUsage. At other times they are
-kept in one of two internal records, called *idle* and *retired*. As long as the quota exists, the totals must
-not be lost when they move between these three places.
+Corrections, which adjust the spending of one day, are kept in a separate sum that can be negative. A revision
+is only allowed to change that sum by adding the Corrections that it creates.
 
-A quota's own total must always equal the sum over its namespaces. So when a namespace's charge changes, the
-namespace's total and the quota's total must get the same timestamp.
+While a namespace uses a quota, the namespace's totals are stored in its QuotaUsage. When it stops, they move
+to an internal *idle* record. When the quota no longer selects the namespace, they move to a *retired* record,
+which the servers don't keep in memory. As long as the quota exists, the totals must survive all of these
+moves.
+
+A quota's own total must always equal the sum over its namespaces. So when a namespace's usage changes, the
+namespace's total and the quota's total must be brought up to the same time.
 """
 
 from collections import Counter
@@ -133,9 +136,11 @@ def _corrected(spending: StoredSpending, corrections: Sequence[StoredCorrection]
 
 
 def _check_time_of_total(step: Step, key: str, own: StoredSpending, findings: Findings) -> None:
-    """Checks that a QuotaUsage's spending has the same timestamp as its quota's total spending.
+    """Checks that a namespace's spending (in its QuotaUsage) and the quota's total spending were brought up
+    to the same time.
 
-    The check only applies if this revision changes the QuotaUsage's charge.
+    Otherwise, the total would no longer equal the sum over the namespaces. The check only applies if this
+    revision changes the namespace's usage of the quota.
     """
     old = step.before(key)
     usage = old or step.after(key)

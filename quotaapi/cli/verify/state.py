@@ -1,17 +1,20 @@
-"""Tracks the stored objects and ledgers, and computes the balances that the ledgers should have.
+"""Tracks the stored objects, and computes the sums that the server should have stored for them.
 
-The expected balances have only three inputs: the charged objects, the bindings, and the list of quotas in
-each namespace's ledger. They are computed as follows:
+An object's *charge* is the amounts that it counts against quotas. The server stores sums of charges in
+records called *ledgers*. The value that a ledger should have is its expected *balance*.
+
+A quota can apply to an object in two ways. Either the quota has a namespace selector, or the object refers to
+a *binding*, such as a SecretBinding, that lists the quota. An object and its bindings are always in the same
+namespace. The expected balances are:
 
     for a binding                 the number of its objects, and the sum of their charges
     for a namespace               the same, for all of its objects
     for a quota                   the sum of the balances of all bindings that refer to it
     for a quota in a namespace    the same, for the bindings in that namespace
 
-An object and its bindings are always in the same namespace.
-
-A quota with a selector has no bindings, so its balance is a sum over namespaces instead. A namespace is
-included if its ledger lists the quota, and the listed uid matches.
+A quota with a selector has no bindings, so its balance is a sum over namespaces instead. The verifier doesn't
+evaluate the selector. Each namespace's ledger lists the names and uids of the quotas that select it, and the
+verifier uses those lists.
 """
 
 from collections import Counter, defaultdict
@@ -52,17 +55,18 @@ QuotaInNamespace = tuple[str, str]
 
 @dataclass(slots=True)
 class Affected:
-    """Collects the objects and ledgers that one revision affects, so that only these have to be checked.
+    """Collects the objects and stored sums that one revision affects, so that only these have to be checked.
 
     Most fields are sets of keys. `quotas`, `quotas_in_namespaces` and `namespaces` map each key to its
-    expected charge before the revision. In `namespaces`, that charge already includes the revision's price
-    changes.
+    expected usage before the revision. In `namespaces`, the revision's price changes have already been added
+    to that usage.
 
-    `exempt` contains the amounts that aren't subject to limits. They come from three sources:
+    `exempt` contains the changes in usage that are allowed to exceed a limit. They have three causes:
 
-    * Price changes. A price has changed if an object has a new charge but the same body.
-    * The existing usage of a namespace that joins a quota.
-    * The `observed` amounts of claims.
+    * A price has changed. The verifier assumes this if an object is charged a different amount, although the
+      object itself is unchanged.
+    * A quota has begun to select a namespace that already has usage.
+    * A claim's `status.observed` reports amounts that already exist in the cluster.
     """
 
     charged: set[str] = field(default_factory=set)

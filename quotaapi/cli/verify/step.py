@@ -28,10 +28,11 @@ _USAGE_PREFIXES: Final = (USAGES, IDLE_SPENDING, RETIRED_SPENDING)
 class Step:
     """The changes in one etcd revision, together with the records from before that revision.
 
-    `changes` maps each changed key to its new record, or to None if the key was deleted. The earlier records
-    are in two mappings, `followed` and `history`. The verifier always keeps the `followed` records in memory.
-    The `history` records belong to the history of spending, and were looked up just for this revision. Days
-    before `oldest_day` may have been pruned.
+    * `changes` maps each changed key to its new record, or to None if the key was deleted.
+    * `followed` contains the earlier records that the verifier always keeps in memory.
+    * `history` contains earlier records of past spending. There are too many of those to keep in memory, so
+      these were looked up just for this revision.
+    * `oldest_day` is the oldest day whose spending must still be stored. Older days might have been deleted.
     """
 
     changes: Mapping[str, Record | None]
@@ -49,7 +50,9 @@ class Step:
 def account_of(key: str) -> str | None:
     """Returns the account whose spending is stored under a key, or None if the key isn't used for spending.
 
-    An account is `{namespace}` for a namespace's ledger, and `{namespace}/{usage name}` for a QuotaUsage.
+    An *account* is a name under which spending is recorded. The account `ml` covers all spending in the
+    namespace `ml`. The account `ml/platform.gpus` covers that namespace's spending under the quota
+    `platform/gpus`. The part after the slash is the name of the QuotaUsage.
     """
     if key.startswith(NAMESPACE_LEDGERS):
         return key.removeprefix(NAMESPACE_LEDGERS).partition("/")[0]

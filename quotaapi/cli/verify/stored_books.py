@@ -1,7 +1,10 @@
 """Parses daily spending and Corrections for the verifier.
 
-Daily spending is stored both in ledgers and in the history. The part in a ledger is called the ledger's
-*books*. This module also computes how the books should change over time.
+The spending of recent days is stored in a *ledger*, which is the record that sums up a namespace's usage.
+This part of a ledger is called its *books*. Days that have ended are moved to separate records, called the
+*history*.
+
+This module also computes how the books should change over time.
 """
 
 from collections import Counter
@@ -40,8 +43,8 @@ class Owners:
 class Day:
     """One day's spending, measured as an amount multiplied by a time.
 
-    The amount is in nanos (billionths). The time is in milliseconds if the day is in a ledger, and in hours
-    if it is in the history.
+    The amount is in nanos (billionths). The time is in milliseconds at first, and is converted to hours when
+    the day has ended and moves to the history. For example, one CPU hour in the history is 10^9.
     """
 
     spent: Sums

@@ -64,11 +64,14 @@ class LedgerBalance:
 
 @dataclass(frozen=True, slots=True)
 class StoredCharge:
-    """The verifier's view of a charged object, such as a claim or a Shoot.
+    """The verifier's copy of an object that counts against quotas, such as a claim or a Shoot.
 
-    `body` is a hash of the object. If the charge changes while the hash stays the same, the cause was a price
-    change. `observed` contains the amounts in a claim's charge that are exempt from limits. `spends` contains
-    the amounts that the object should be billed for. It is None if the object is billed for its whole charge.
+    * `body` is a hash of the object. If the object is charged a different amount while the hash stays the
+      same, the cause was a price change.
+    * `observed` contains the amounts of a claim that are allowed to exceed a limit, because they already
+      exist.
+    * `spends` contains the amounts that the object should be billed for. It is None if the object is billed
+      for everything that it counts against quotas.
 
     Don't modify the values in these fields, because instances with equal values share them.
     """
@@ -118,10 +121,10 @@ class GrantedTerms:
 
 @dataclass(frozen=True, slots=True)
 class StoredUsage:
-    """The verifier's view of a QuotaUsage.
+    """The verifier's copy of a QuotaUsage, which records how much of one quota a namespace is using.
 
-    `quota` is the key of its quota. `quota_uid` is empty unless the quota has a selector. `granted` is keyed
-    by QuotaRequest.
+    `quota` is the key of the quota. `quota_uid` is empty unless the quota has a selector. `granted` contains
+    the extra quota from each approved QuotaRequest.
     """
 
     quota: str
@@ -169,11 +172,12 @@ def _balance_of(amounts: tuple[tuple[str, int], ...]) -> LedgerBalance:
 
 
 def _running(claim: Object) -> Sums | None:
-    """Returns the amounts that a claim should be billed for. Returns None if the claim doesn't refer to an
-    object in a cluster.
+    """Returns the amounts that a claim should be billed for, which come from its `status.running`.
 
-    The amounts come from the claim's status.running. If any of them is positive, the claim itself is billed
-    too, so the metric `CLAIM_COUNT` is 1 in the result.
+    The number of claims is a metric too (`CLAIM_COUNT`). It is 1 in the result if anything is running.
+
+    Returns None if the claim doesn't refer to an object in a cluster. Such a claim is billed for all of its
+    amounts.
     """
     if not (claim["spec"].get("objectRef") or {}).get("cluster"):
         return None
@@ -182,10 +186,11 @@ def _running(claim: Object) -> Sums | None:
 
 
 def _observed(claim: Object) -> Sums:
-    """Returns the part of a claim's charge that is exempt from limits.
+    """Returns the amounts of a claim that are allowed to exceed a limit, which come from its
+    `status.observed`.
 
-    The amounts come from the claim's status.observed. If the claim's spec asks for nothing, the claim itself
-    is exempt too, so the metric `CLAIM_COUNT` is 1 in the result.
+    The number of claims is a metric too (`CLAIM_COUNT`). A claim whose spec asks for nothing is also allowed
+    to exceed a limit on that number, so the result then includes 1 for this metric.
     """
     observed = sums_of(_status(claim, "observed"))
     if not sums_of(claim["spec"].get("metrics")).total():
@@ -194,7 +199,7 @@ def _observed(claim: Object) -> Sums:
 
 
 def read_binding(namespace: str, record: Record) -> frozenset[str]:
-    """Returns the keys of the quotas that a binding refers to."""
+    """Returns the keys of the quotas that a binding, such as a SecretBinding, lists."""
     return frozenset(
         object_key("quotas", ref.get("namespace") or namespace, ref["name"])
         for ref in record.object().get("quotas") or ()
@@ -202,7 +207,7 @@ def read_binding(namespace: str, record: Record) -> frozenset[str]:
 
 
 def read_selection(ledger: Record) -> frozenset[QuotaIdentity]:
-    """Returns the quotas that a namespace's ledger lists."""
+    """Returns the key and uid of each quota that selects a namespace, as recorded in the namespace's ledger."""
     return frozenset((quota["key"], quota["uid"]) for quota in ledger.object()["quotas"])
 
 
@@ -284,10 +289,11 @@ def sums_of(charge: Charge | None) -> Sums:
 
 
 def rate_of(charge: Sums) -> Sums:
-    """Returns the rate of spending for a stored charge.
+    """Returns the amounts that are being billed, given the amounts that count against quotas (the `charge`).
 
-    The rate is the charge with its adjustments applied. An adjustment is an entry whose name begins with `-`
-    or `+`. For example, the entries `cpu: 4`, `-cpu: 3` and `+cpu: 1` give a `cpu` rate of 4 - 3 + 1 = 2.
+    The two can differ. For example, a pending pod counts against quotas, but isn't billed. The charge stores
+    the difference in extra entries whose names begin with `-` or `+`. So the entries `cpu: 4`, `-cpu: 3` and
+    `+cpu: 1` give a `cpu` rate of 4 - 3 + 1 = 2.
     """
     rate: Sums = Counter()
     for name, nanos in charge.items():

@@ -43,13 +43,13 @@ class Statistics:
 class Verifier:
     """Checks a sequence of etcd revisions.
 
-    Call `load` once, and then `apply` for each revision. Both return the violations that they find. If
-    `check_limits` is set, it is also a violation to raise a usage above its limit. That doesn't apply if the usage
-    rose because a price changed, or because a namespace joined a quota.
+    Call `load` once, and then `apply` for each revision. Both return the violations that they find.
 
-    A day may only be deleted from the history once it is old enough. To calculate its age, the verifier needs
-    the current time. It uses the Unix time `now_seconds` or the newest timestamp in any ledger, whichever is
-    later.
+    If `check_limits` is set, it is also a violation to increase a usage beyond its limit. That doesn't apply
+    if the usage rose because a price changed, or because a quota began to select a namespace.
+
+    Deleting a past day's spending too early is a violation too, so the verifier needs to know the current
+    time. It uses the Unix time `now_seconds` or the newest timestamp in any ledger, whichever is later.
     """
 
     def __init__(self, *, check_limits: bool = False, now_seconds: int = 0) -> None:

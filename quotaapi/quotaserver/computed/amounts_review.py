@@ -22,7 +22,11 @@ _UNUSED_NAME = "~review"
 
 
 class _AmountsKind(ClaimKind):
-    """Charges exactly the given amounts. Unlike a real claim, a review doesn't count towards `quotaclaims`."""
+    """Makes the quota check treat a review like a claim for exactly the given amounts.
+
+    A real claim would also add 1 to the metric `quotaclaims`, which is the number of claims. A review
+    doesn't.
+    """
 
     def cost(self, _attributes: Attributes, claim: Object, _stored: Header, _read: Read) -> Cost:
         return Cost(Header(charge=charged_of(claim)), {}, exempt=False)
@@ -31,7 +35,7 @@ class _AmountsKind(ClaimKind):
 async def review_amounts(reviewer: ShootReviewer, review: CreateAttributes) -> Object:
     """Checks a valid QuotaReview against the quotas, and returns its status.
 
-    Raises StatusError or one of the transactor's errors if the check can't be completed.
+    Raises StatusError or an error from the storage layer if the check can't be completed.
     """
     key = object_key(QUOTA_CLAIM.plural, review.namespace, _UNUSED_NAME)
     reviewed = await reviewer.review(ObjectWrite(review, key, None), _AmountsKind())

@@ -1,14 +1,17 @@
 """Serves AppliedQuotas. An AppliedQuota shows a quota that applies to a namespace, and how much of it the
 namespace uses.
 
-AppliedQuotas are computed from the bindings, the ledgers (which record usage) and the quotas, all at one
-resourceVersion. Each of these kinds is listed separately. The first list uses the client's options, and its
-result determines the version. The other lists are then read at exactly the same version. Usually the watch
+AppliedQuotas are computed from the quotas and from two other types of records:
+
+* A *binding*, such as a SecretBinding, lists the quotas for the objects that refer to it.
+* A *ledger* is a stored sum of usage. A namespace's ledger also lists the quotas that select the namespace.
+
+Each type is listed separately, but all at one resourceVersion. The first list uses the client's options, and
+its result determines the version. The other lists are then read at exactly that version. Usually the watch
 cache serves all of them, and no other task runs in between.
 
-A quota can select a namespace that has no ledger yet, either because the leader hasn't processed the
-namespace, or because a stand-alone server has never seen it. For such a namespace, the response shows the
-quotas that would apply to its first object.
+A namespace might have no ledger yet, because the controllers haven't processed it, or because a stand-alone
+server has never seen it. The response then shows the quotas that would apply to the namespace's first object.
 """
 
 import asyncio
@@ -55,9 +58,12 @@ _STEP: Final = 25
 class _State:
     """A snapshot of the stored objects from which AppliedQuotas are computed.
 
-    `records` contains the bindings and ledgers, ordered by namespace. If the requested namespace has no
-    ledger, `expected` contains the quotas that would select it. The stored objects are read at `version`,
-    whereas `metering` and `namespaces` are always the latest state.
+    `records` contains the records that say which quotas apply in each namespace (bindings and ledgers),
+    ordered by namespace. If the requested namespace has no ledger yet, `expected` contains the quotas whose
+    selectors match it.
+
+    The stored objects are read at the resourceVersion `version`. `metering` and `namespaces` always have the
+    latest state.
     """
 
     version: int

@@ -71,10 +71,14 @@ class ProposedPrices:
 class ParsedBillQuery:
     """The parsed request for one page of a bill, which covers the days from `first` to `last` inclusive.
 
-    `namespace`, `quota`, `quota_uid` and `metrics` are filters, and are ignored if they are empty. `quota`
-    has the form `namespace/name`. Setting `quota_uid` as well excludes deleted quotas that had the same name.
-    `label` filters by the key and value of a billing label. `teams` is not a query parameter: the biller
-    fills it in when grouping by team.
+    These fields are filters, and are ignored if they are empty:
+
+    * `namespace` and `metrics`.
+    * `quota`, in the form `namespace/name`.
+    * `quota_uid`, which excludes deleted quotas that had the same name as `quota`.
+    * `label`, which is the key and value of a namespace label that is recorded for the bill.
+
+    `teams` doesn't come from the client. `Biller` fills it in when the bill is grouped by team.
     """
 
     now: datetime

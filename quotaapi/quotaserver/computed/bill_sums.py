@@ -1,9 +1,11 @@
 """Adds up daily spending and corrections into the rows and totals of a bill. This module does no I/O.
 
 Amounts are integers that count billionths of a unit-hour, such as a CPU hour. Each day's amount was rounded
-once, when it was recorded. So every sum here is exact: the rows add up to the total in any grouping, and the
-bills for adjacent date ranges add up to the bill for the whole range. Only `roundedCost` is rounded again, in
-such a way that a column of cents still adds up to its total.
+once, when it was recorded, so every sum here is exact. The rows add up to the total in any grouping, and the
+bills for two halves of a month add up to the bill for the month.
+
+Only the field `roundedCost` is rounded again, to whole cents. This is done in such a way that the rounded
+rows still add up to the rounded total.
 """
 
 from collections import defaultdict
@@ -63,7 +65,11 @@ class BillSums:
         days: Mapping[str, Day],
         corrections: Mapping[str, Sequence[CorrectionLine]],
     ) -> None:
-        """Adds the spending of one date. `days` is keyed by account, and `corrections` is keyed by namespace."""
+        """Adds the spending of one date.
+
+        `days` is keyed by *account*, which is either a namespace or a namespace's use of one quota.
+        `corrections` is keyed by namespace.
+        """
         row_date = when.isoformat() if self._query.by_day else ""
         total: Amounts = {}
         for billed in billed_accounts(
@@ -127,8 +133,10 @@ class BillSums:
                 yield common | _spending(line.spent, rounded) | {"correction": line.details}
 
     def totals(self) -> Object:
-        """Returns the bill's `total` and `days` fields. A bill grouped by quota has neither, because its rows
-        overlap.
+        """Returns the bill's `total` and `days` fields.
+
+        A bill that is grouped by quota has neither field, because the same spending can appear under several
+        quotas.
         """
         if self._query.group_by == BY_QUOTA:
             return {}
@@ -154,12 +162,13 @@ class BillSums:
 class PresentUsage:
     """Computes a bill's `inUse` field, which shows the current usage.
 
-    The constructor takes three mappings, all keyed by account:
+    The constructor takes three mappings. They are keyed by *account*, which is either a namespace or a
+    namespace's use of one quota.
 
-    * `owners` contains the current quotas and billing labels.
+    * `owners` contains the quotas and namespace labels under which the account is currently billed.
     * `charges` contains the stored usage.
-    * `inside_shoots` contains the resource requests of pods that run inside Shoots. These requests are
-      subtracted from the usage, because the Shoots' machines are already counted.
+    * `inside_shoots` contains the resource requests of pods that run inside Shoots (Gardener's clusters).
+      These are subtracted from the usage, because the machines on which the pods run are already counted.
     """
 
     def __init__(

@@ -1,20 +1,25 @@
-"""Decides which accounts a bill includes, in which rows they appear, and which quotas the bill may name.
+"""Decides which spending a bill includes, in which rows it appears, and which quotas the bill is allowed to
+name.
 
-An *account* is the unit for which spending is recorded (see `admission.quota.books`). Each namespace has one,
-which covers everything that is charged in it. If a quota is applied through bindings, it has an additional
-account in each namespace. That account only covers the objects that are charged through those bindings. That
-spending is also in the namespace's account. So the additional account is only used if the bill is filtered or
-grouped by quota.
+Spending is recorded by *account*. There are two types:
 
-A quota with bindings can be replaced by a quota with a selector, or the other way round. If the new quota has
-the same name as the old one, both of a namespace's accounts can belong to that name on the day of the change.
-In that case, only the namespace's own account is counted.
+* Each namespace has an account, which covers all spending in the namespace.
+* A quota without a selector only applies to objects that refer to a *binding*, such as a SecretBinding, that
+  lists the quota. Such a quota has an extra account in each namespace, which covers only those objects.
 
-Each day is recorded with its *owners*: the quotas and billing labels that applied at the time. All decisions
-are based on these owners, and never on the current quotas. That is why deleting, renaming or moving a quota
-doesn't change past bills. Using the owners also keeps departments apart. A bill for one quota names only that
-quota, and the descendants that it had on each day. If a new quota reuses a name, its uid distinguishes it
-from the old one.
+The extra accounts repeat spending that is already in the namespace's account. So they are only used if the
+bill is filtered or grouped by quota.
+
+Suppose that a quota without a selector is replaced by one that has a selector and the same name, or the other
+way round. On that day, both types of account can have spending under that name. Only the namespace's account
+is then counted.
+
+Each day is recorded with its *owners*: the quotas and namespace labels that applied at the time. All
+decisions are based on these owners, and never on the current quotas. That is why deleting, renaming or moving
+a quota doesn't change past bills. If a new quota reuses a name, its uid distinguishes it from the old one.
+
+A bill for one quota names only that quota, and the descendants that it had on each day. That way, one
+department's bill doesn't reveal the quotas of another.
 
 Current usage is treated like one more day, so the same rules apply to it. This module does no I/O.
 """
@@ -70,8 +75,8 @@ def billed_accounts(
 def is_about_quotas(query: ParsedBillQuery) -> bool:
     """Reports whether a bill is filtered or grouped by quota.
 
-    If it is, the bill also uses the separate accounts that are kept for quotas with bindings. Other bills
-    ignore those accounts.
+    A quota without a selector can cover just some of a namespace's objects, so its spending is recorded
+    separately. Only these bills need those separate records.
     """
     return bool(query.quota) or query.group_by == BY_QUOTA
 

@@ -95,9 +95,10 @@ class Biller:
     async def page_within_namespace(self, query: ParsedBillQuery) -> BillPage:
         """Returns a page of the bill for a user who only has permission in `query.namespace`.
 
-        An earlier namespace with the same name may have belonged to another team. So the days before the
-        current namespace was created are left out. The ledger, which holds the most recent spending, is also
-        ignored while it still belongs to the earlier namespace.
+        The user must not see the spending of an earlier namespace with the same name, which might have
+        belonged to another team. So the days before the current namespace was created are left out. The
+        record of the most recent spending (the namespace's *ledger*) is ignored too if it still belongs to
+        the earlier namespace.
         """
         name = query.namespace
         days = DaysReader(self.reader, self.backend, query)
@@ -171,8 +172,8 @@ class Biller:
     ) -> Mapping[date, int]:
         """Returns the total cost of each day in the month before the bill's first day.
 
-        The result is cached, because computing it for every request would make an overview take twice as
-        long.
+        The result is cached. Otherwise, a request for this month's bill with its `outlook` would take twice
+        as long.
         """
         last = query.first - timedelta(1)
         month = [last.replace(day=day) for day in range(1, last.day + 1)]
@@ -250,7 +251,7 @@ class Biller:
         return found
 
     async def _quotas(self, query: ParsedBillQuery, books: Mapping[str, Books]) -> list[QuotaView]:
-        """Returns the quotas that apply to the accounts in `books`.
+        """Returns the quotas that currently apply to the spending in `books`.
 
         A quota is left out if it has been deleted, or if the bill isn't allowed to show it.
         """
@@ -328,12 +329,12 @@ def _limits(quota: QuotaView) -> tuple[QuotaLimit, ...]:
 def _declared_sizes(query: ParsedBillQuery, quotas: Iterable[QuotaView]) -> set[str]:
     """Returns the custom metrics, such as example.com/disk, that should be displayed as sizes in bytes.
 
-    A metric counts as a size if a quota's limit for it has a binary suffix, such as Gi. Clients divide sizes
-    by 2^30. If a metric is mistaken for a size, its whole column in the bill looks like zero.
+    A metric counts as a size if a quota's limit for it has a binary suffix, such as Gi.
 
-    Department admins can write lower-level quotas, but they must not be able to cause that mistake for other
-    namespaces. So if a bill covers several namespaces, only the top-level quotas are considered. If the bill
-    is filtered by a quota, that quota is considered too.
+    Clients divide sizes by 2^30, so a metric that is mistaken for a size looks like zero in every row of the
+    bill. A department admin could cause that for other departments, by putting such a suffix into a child
+    quota. So a bill for several namespaces only considers the top-level quotas, and the quota by which the
+    bill is filtered.
     """
     return {
         limit.metric
@@ -347,10 +348,10 @@ def _declared_sizes(query: ParsedBillQuery, quotas: Iterable[QuotaView]) -> set[
 
 
 def _present_accounts(books: Mapping[str, Books]) -> dict[str, Books]:
-    """Returns the accounts to list under a bill's current usage.
+    """Returns the entries of `books` to list under a bill's current usage.
 
-    An account is listed if it has something in use. The account of an idle namespace is also listed if a
-    quota selects the namespace.
+    An entry is listed if it has something in use. A namespace that uses nothing is listed too if a quota
+    selects it.
     """
     return {
         account: of_account

@@ -1,20 +1,22 @@
-"""Reads the daily spending for a bill, one date at a time. It covers every account that the bill may include.
+"""Reads the daily spending for a bill, one date at a time.
 
-**Each day is counted once, without reading at a fixed revision.** A day's spending starts out in a ledger,
-and the leader later moves it to the history in one transaction (see `admission.quota.books`). This reader
-first takes the ledgers from the watch cache, and then reads the history from etcd. A day that moves in
-between is found in both places, and the copy in the history is used. If a day has already left the cached
-ledger, it is certain to be in the history. Reading in the opposite order could miss a day.
+Spending is recorded by *account*, which is either a namespace or a namespace's use of one quota. Recent days
+are stored in the account's *ledger*, the record that sums up its usage. After a day has ended, a controller
+moves it to the *history* in one transaction. Ledgers are in the watch cache, but the history is only in etcd.
+
+**Each day is counted once, even if it moves while the bill is being read.** This reader takes the ledgers
+first, and reads the history second. A day that moves in between is found in both places, and the copy in the
+history is used. Reading in the opposite order could miss that day.
 
 **The amount read is proportional to the size of the bill.** The history is ordered by date and then by
 account, so:
 
-* a bill for the whole company reads one range of keys for each date;
-* a bill for a namespace reads that namespace's keys, for many dates in one request;
-* a bill for a quota first looks up the quota's accounts, in the index of cached ledgers and in the list that
-  is stored for each month (`account_index_prefix`), and then reads their keys in the same way.
+* A bill for the whole company reads one range of keys for each date.
+* A bill for a namespace reads that namespace's keys, for many dates in one request.
+* A bill for a quota first finds the quota's accounts, and then reads their keys in the same way. The current
+  accounts are found in the watch cache, and past ones in an index that is stored for each month.
 
-This module only narrows down the data to read. It may return days that don't belong in the bill, such as the
+This module only narrows down the data to read. It can return days that don't belong in the bill, such as the
 days before a quota selected a namespace. `billed_accounts.py` decides what is included.
 
 **Only one date is in memory at a time**, however long the range is. Dates that are in the future or are no
@@ -127,9 +129,10 @@ class DaysReader:
                 await asyncio.sleep(0)
 
     async def _accounts(self, books: Mapping[str, Books], month: date) -> set[str] | None:
-        """Returns the accounts to read for a month.
+        """Returns the accounts, such as namespaces, whose spending has to be read for a month.
 
-        Returns None if they aren't known in advance. The caller then has to scan a range of keys.
+        Returns None if they aren't known in advance, as in a bill for the whole company. The caller then has
+        to scan a range of keys.
         """
         namespace = self._query.namespace
         quota = self._query.quota
@@ -186,10 +189,11 @@ class DaysReader:
         return found
 
     def _namespace_ledgers(self, accounts: Iterable[str]) -> list[Record]:
-        """Returns the namespace ledger for each of the `accounts` that belongs to a quota with bindings.
+        """Returns the ledgers (the usage records) of the namespaces that some of the `accounts` are part of.
 
-        The name of such an account has the form `namespace/quota`, and the ledger is that namespace's. All
-        other accounts are skipped.
+        An account such as `ml/platform.gpus` covers one quota's part of the spending in the namespace `ml`.
+        For that account, the result contains the ledger of `ml`. Accounts that cover a whole namespace are
+        skipped.
         """
         if self._query.namespace:
             return []  # `ledgers` has already returned it.
@@ -205,9 +209,11 @@ class DaysReader:
 
 
 class _OpenDays:
-    """The days that haven't been moved from the ledgers to the history yet.
+    """The spending of the recent days that are still stored in ledgers, and haven't been moved to the history
+    yet.
 
-    Only the next day of each ledger is kept in memory, because a ledger can cover any number of days.
+    A ledger can cover any number of days. To save memory, each day is only computed once the previous one has
+    been taken.
     """
 
     def __init__(self, first: date, last: date) -> None:

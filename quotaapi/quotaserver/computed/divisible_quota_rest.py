@@ -1,9 +1,9 @@
-"""Lists DivisibleQuotas, which are the quotas under which the user may create child quotas.
+"""Lists DivisibleQuotas, which are the quotas under which the user is allowed to create child quotas.
 
-It asks the authorizer about each quota that can have children. One list can therefore cost kube-apiserver
-hundreds of access reviews, and the web UI requests the list for every user. To avoid most of these reviews,
-the handler first checks whether the user may create quotas in the request's namespace at all. If not, the
-list is empty.
+The handler asks kube-apiserver about the user's permission on each quota that can have children. That can
+take hundreds of access reviews, and the web UI requests the list for every user. To avoid most of these
+reviews, the handler first checks whether the user is allowed to create quotas in the request's namespace at
+all. If not, the list is empty.
 """
 
 import asyncio

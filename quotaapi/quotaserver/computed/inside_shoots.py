@@ -1,10 +1,13 @@
 """Finds the resource requests of pods that run inside Shoots, so that a bill doesn't count the same hardware
 twice.
 
-A meter with `--shoot` charges a Shoot's pods in the Shoot's own namespace. The ledger of that namespace then
-records two amounts: the CPUs of the machines (`cpu`), and the CPUs that the pods request (`requests.cpu`).
-Limits need both, but a total of the CPUs in use must include only the machines. A ledger doesn't distinguish
-these pods from other pods, so this module adds up the pods' claims.
+A Shoot is an object that describes a Gardener cluster. A meter with `--shoot` counts that cluster's pods in
+the namespace that contains the Shoot. The namespace's usage then includes both the CPUs of the cluster's
+machines (`cpu`), and the CPUs that the pods request on those machines (`requests.cpu`).
+
+Limits need both amounts, but a total of the CPUs in use must include only the machines. So the bill has to
+subtract these pods' requests. The stored usage doesn't distinguish them from other pods, so this module adds
+up their claims.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -28,9 +31,10 @@ MACHINE_METRICS: Final = ("cpu", "memory", "gpu")
 async def requests_inside_shoots(
     reader: Reader, views: ViewCache, charges: Mapping[str, Usage]
 ) -> dict[str, Usage]:
-    """Returns the CPUs, memory and GPUs that pods inside Shoots request, keyed by account.
+    """Returns the CPUs, memory and GPUs that pods inside Shoots request.
 
-    `charges` contains each account's current usage. That usage includes the pods' requests.
+    `charges` contains the current usage, which includes those requests. Both `charges` and the result are
+    keyed by *account*, which is either a namespace or a namespace's use of one quota.
     """
     namespaces = {
         account.partition("/")[0]
@@ -72,9 +76,10 @@ def hardware_requests(names: Iterable[str]) -> Collection[str]:
 
 
 async def _accounts_of(reader: Reader, views: ViewCache, shoot: Object) -> set[str]:
-    """Returns the accounts in which a Shoot is counted.
+    """Returns the names under which a Shoot's usage is recorded (its *accounts*).
 
-    One account belongs to the Shoot's namespace. There is another for each quota in the Shoot's binding.
+    The first is the Shoot's namespace. The Shoot also refers to a binding, such as a SecretBinding, that
+    lists quotas. Each of those quotas adds a name of the form `{namespace}/{name of the QuotaUsage}`.
     """
     namespace = shoot["metadata"]["namespace"]
     accounts = {namespace}

@@ -1,13 +1,14 @@
-"""Adds up charged objects by workload, creator or label, for usage reports and bills.
+"""Adds up the usage of claims and Shoots by workload, creator or label, for usage reports and bills.
 
-Every sum keeps the running and the pending amounts apart, in the same way as a ledger does
-(`admission.quota.spending`). Groups are ranked by their running amounts, so a workload that has never started
-cannot look like a large spender. A client may ask for only the first few groups. It then also gets the total,
-and the sum of the remaining groups, so it never has to add up anything itself.
+Every sum keeps the running and the pending amounts apart. Groups are ranked by their running amounts, so a
+workload that has never started cannot look like a large spender.
 
-The objects may include the pods inside a Shoot. The groups then show the requests of those pods, and leave
-out the CPUs, memory and GPUs of the Shoot's machines. That way, the total counts the hardware once. The
-Shoot's cost is still shown.
+A client can ask for only the first few groups. It then also gets the total, and the sum of the remaining
+groups, so it never has to add up anything itself.
+
+The objects can include both a Shoot (a Gardener cluster) and the pods that run inside it. Adding up both
+would count the same hardware twice. So the groups then show the pods' requests, and leave out the CPUs,
+memory and GPUs of the Shoot's machines. The Shoot's cost is still shown.
 """
 
 from collections import defaultdict
@@ -42,9 +43,10 @@ _RANK_DIGITS: Final = 48
 
 @dataclass(slots=True)
 class _Sum:
-    """The number of objects in a group, and the sum of their charges.
+    """The number of objects in a group, and the sum of their usage.
 
-    `charge` is in its stored form, from which both the running and the pending amounts can be derived.
+    `charge` contains both the running and the pending amounts. For example, `cpu: 4, -cpu: 1` means that 3
+    CPUs are running and 1 is pending.
     """
 
     count: int = 0
@@ -145,11 +147,10 @@ async def ranked_groups(
 
 
 def rank(charge: Usage, sort_by: str) -> Position:
-    """Returns a key for sorting charges by their amount of the metric `sort_by`. The largest amount comes
-    first.
+    """Returns a sort key that puts the largest usage of the metric `sort_by` first.
 
-    It compares the amounts that are running, and breaks ties by the amounts that are pending. `charge` is in
-    its stored form. If `sort_by` is empty, the key is empty too.
+    It compares the running amounts in `charge`, and breaks ties by the pending amounts. If `sort_by` is
+    empty, the key is empty too.
     """
     if not sort_by:
         return ()

@@ -87,7 +87,7 @@ class RefusalReader:
         return await self.page(replace(query, first=first, namespace_uid=uid))
 
     async def _teams(self, query: RefusalQuery) -> Teams:
-        """Returns the teams of the bill that covers the same namespace and quota as the query."""
+        """Groups the namespaces that the query covers into teams, in the same way as a bill does."""
         bill = ParsedBillQuery(
             now=query.now,
             first=query.first,

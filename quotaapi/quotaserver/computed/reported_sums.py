@@ -24,8 +24,9 @@ from storage.interface import Reader
 def read_share(reader: Reader, views: ViewCache, quota: QuotaView) -> Share:
     """Returns a `Share`, which contains a quota and the data that is needed to calculate its total limits.
 
-    The data consists of the quota's current grants. If the quota has `scope: project`, the data also includes
-    the selected namespaces.
+    The total includes the extra quota from approved QuotaRequests, so this reads those requests. With `scope:
+    project`, every selected namespace gets the limits separately, so it also reads the list of those
+    namespaces.
     """
     requests = reader.by_index(
         QUOTA_REQUEST.plural, "grantedQuota", f"{quota.namespace}/{quota.name}"

@@ -1,9 +1,12 @@
-"""Reviews a request to create or update a Shoot. It runs all the usual steps, but doesn't store the Shoot.
+"""Finds out whether a Shoot (a Gardener cluster) could be created or updated, without storing it.
 
-    create.decode, create.complete        for a new Shoot: decoding, mutating admission, defaults, validation
-    update.replacement, update.revised    the same for an existing Shoot
-    store.validate                        validating admission
-    ShootReviewer                         checks the quotas; replaces quota admission, which would store it
+A review takes the same steps as the real request:
+
+1. Decoding, mutating admission, defaults and validation. For a new Shoot, these are in `create.decode` and
+   `create.complete`. For an existing one, they are in `update.replacement` and `update.revised`.
+2. Validating admission (`store.validate`).
+3. The check against the quotas. A real request would also store the Shoot in this step, so a review uses
+   `ShootReviewer` instead.
 
 If validating admission refuses the Shoot, the quotas are still checked. But the review reports the refusal
 from validating admission, because that is the error that the real request would get.
@@ -223,9 +226,11 @@ async def _largest_groups(
 
     If the Shoot has hundreds of groups, the last ones are left out to limit the work.
 
-    `allows` is a function that runs validating admission on a resized Shoot. It isn't needed if admission
-    accepted the original Shoot, because only a ShootLimitRange could then refuse another size. Pass None in
-    that case, and the limit ranges are checked directly.
+    Each maximum must also pass validating admission. There are two ways to check this:
+
+    * If admission accepted the original Shoot, pass None for `allows`. Only a ShootLimitRange could refuse
+      another size, so the limit ranges are checked directly.
+    * Otherwise, pass a function that runs validating admission on the resized Shoot.
     """
     count = len(workers_of(reviewed.shoot))
     priced = 0

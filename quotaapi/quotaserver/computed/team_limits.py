@@ -1,4 +1,8 @@
-"""Finds a bill's current teams in the watch cache, and reports the limits and the budget of each team."""
+"""Finds a bill's current teams in the watch cache, and reports the limits and the budget of each team.
+
+A *team* is a group of namespaces that share a quota, or else a single namespace. `teams.py` has the exact
+rules.
+"""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -35,10 +39,10 @@ _TEAMS_PER_STEP: Final = 25
 def present_teams(
     query: ParsedBillQuery, present: Mapping[str, Books], quotas: Sequence[QuotaView]
 ) -> Teams:
-    """Groups a bill's current namespaces into teams.
+    """Groups the namespaces that are listed under a bill's current usage into teams.
 
-    `present` contains the accounts that are listed under the bill's current usage. `quotas` contains the
-    existing quotas that the bill is allowed to show.
+    `present` contains the usage records of those namespaces. `quotas` contains the existing quotas that the
+    bill is allowed to show.
     """
     by_uid = {quota.uid: quota for quota in quotas}
     owners = {account: books.owners for account, books in present.items()}
@@ -100,9 +104,10 @@ class TeamLimits:
 
 
 def _counted_by(quota: QuotaView, team: Team, present: Mapping[str, Books]) -> Usage:
-    """Returns the team's usage that counts against a quota.
+    """Returns the part of a team's usage that counts against a quota.
 
-    For a quota with bindings, that is only the usage that is charged through those bindings.
+    If the quota has a selector, that is all usage in the team's namespaces. Otherwise, it is only the usage
+    of objects whose binding, such as a SecretBinding, lists the quota.
     """
     suffix = "" if quota.selects else f"/{usage_name(quota.namespace, quota.name)}"
     used: Usage = {}

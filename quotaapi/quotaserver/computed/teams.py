@@ -5,21 +5,23 @@ total, but its rows don't match the limits, because most limits are shared by se
 both problems: each namespace is in exactly one team, and a team's usage is the usage that counts against its
 limits.
 
-Each namespace has a *narrowest* quota, which is the one that selects the fewest namespaces. In a tie, a child
-wins over its parent, and `scope: project` wins over `scope: shared`. A shared quota forms a team if it is the
-narrowest quota in every namespace that it selects. Every other namespace is a team on its own. For example:
+Of the quotas that apply to a namespace, the *narrowest* is the one that selects the fewest namespaces. In a
+tie, a child wins over its parent, and `scope: project` wins over `scope: shared`. A shared quota's namespaces
+form a team if that quota is the narrowest for each of them. Every other namespace is a team on its own. For
+example:
 
-    a shared quota for each team             one row per quota, even below a default quota for all namespaces
-    one quota with `scope: project`          one row per namespace
-    a quota with children                    one row per child, and one per namespace that no child selects
-    no quota, or only quotas with bindings   one row per namespace
+    a shared quota for each team          one row per quota, even if another quota covers all namespaces
+    one quota with `scope: project`       one row per namespace
+    a quota with children                 one row per child, and one per namespace that no child selects
+    no quota that has a selector          one row per namespace
 
 A namespace's daily spending is recorded together with the quotas that applied on that day. If one of those
 quotas forms a team, the spending belongs to that team. So a team keeps its past spending when it deletes a
 namespace or gives it away. All other spending goes to the namespace's current team.
 
-Refusals are assigned to teams in the same way. They are recorded with the quotas that caused them, so a
-refusal by a department's quota goes to the namespace's current team.
+Refusals are assigned to teams in the same way, but they are recorded with the quotas that caused them.
+Suppose that a department's quota refuses a pod. That quota doesn't form a team, so the refusal goes to the
+namespace's current team.
 """
 
 from collections import defaultdict

@@ -1,11 +1,12 @@
-"""Filters, groups and sorts the charged objects in a UsageReport, and groups the objects in a bill.
+"""Filters, groups and sorts the claims and Shoots in a UsageReport, and groups the objects in a bill.
 
-Grouping and sorting have to go through all objects for every page. That takes linear time, and is done in
-chunks so that other tasks can run in between. Only the final sort runs without a pause. Sorting uses the
-charges in the records' headers, so an object is only decoded when the page reaches it.
+Grouping and sorting have to go through all objects for every page. That is done in chunks, so that other
+tasks can run in between. Only the final sort runs without a pause. An object's amounts are stored next to it,
+so sorting doesn't have to decode the objects. An object is decoded when the page reaches it.
 
-Each page continues after the *position* of the previous page's last item. In a sorted list, the position
-includes the item's amount, so such a list is paginated like any other.
+An item's *position* is its sort key, such as its namespace, resource and name. If the list is sorted by a
+metric, the position also includes the item's amount. Each page continues after the position of the previous
+page's last item.
 """
 
 from collections.abc import AsyncGenerator, Sequence

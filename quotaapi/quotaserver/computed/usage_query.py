@@ -24,9 +24,9 @@ class UsageQuery:
     `expires_before` is None if that filter isn't used, and `bill` is None if no bill was requested.
     `group_by`, `within` and `sort_by` are empty if they weren't given.
 
-    A report consists of several lists, followed by the bill. This page begins in the list named `start`,
-    after the position `after`. Once all lists have been returned, `start` refers to the bill instead of a
-    list.
+    A report consists of several lists, followed by the bill. `start` names the part in which this page
+    begins, which is one of the lists or the bill. In a list, the page begins after the item whose sort key is
+    `after`.
     """
 
     now: datetime

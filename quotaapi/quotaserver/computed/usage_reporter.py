@@ -76,8 +76,9 @@ _NAMESPACES_PER_STEP: Final = 25
 class _Users:
     """A quota and the namespaces that use it. Both come from the same state of the watch cache.
 
-    `links` maps each namespace to the records through which the quota applies there. If the quota has a
-    selector, that is the namespace's ledger. Otherwise, the records are the bindings that refer to the quota.
+    `links` maps each namespace to the records that say that the quota applies there. If the quota has a
+    selector, that is the namespace's usage record (its *ledger*). Otherwise, they are the bindings, such as
+    SecretBindings, that list the quota.
     """
 
     record: Record
@@ -151,7 +152,7 @@ class UsageReporter:
         return records
 
     async def _selects(self, quota: Record, namespace: str) -> bool:
-        """Reports whether a quota selects a namespace, even if the namespace's ledger doesn't record that yet."""
+        """Reports whether a quota selects a namespace, even if the server hasn't stored that fact yet."""
         expected = await self._resolver.expected(namespace)
         return any(selecting.key == quota.key for selecting in expected.quotas)
 

@@ -1,11 +1,11 @@
 """Handles the `approval` subresource, with which an administrator approves or denies a QuotaRequest.
 
 It accepts PUT and PATCH. With either method, the body is a complete QuotaDecision. The decision changes the
-QuotaRequest's status. Quota admission stores that status and the new limits in one transaction.
+QuotaRequest's status. That status and the new limits are stored in one transaction.
 
-Permission to use this subresource is granted in all namespaces, even to people who must not see other
-departments. So the response must not reveal whether a quota request exists. If a user may neither read nor
-approve it, they always get the same error.
+RBAC lets approvers call this subresource in all namespaces, including those of departments that they must not
+see. So the response must not reveal whether a QuotaRequest exists. A user who is allowed neither to read nor
+to approve it gets the same error as if it didn't exist.
 """
 
 from typing import Final

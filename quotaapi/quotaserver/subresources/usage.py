@@ -1,8 +1,8 @@
 """Serves the `usage` subresource of Quotas and AppliedQuotas, and parses its query parameters.
 
-The subresource requires its own permission, `get` on `quotas/usage`. The permission `get` on the quota itself
-isn't enough. Ordinary users have that permission, because they need it to bind a quota. They must not see the
-usage of other namespaces.
+A quota's report shows the usage of all its namespaces, so it requires its own permission, `get` on
+`quotas/usage`. The permission `get` on the quota itself isn't enough, because ordinary users have it. They
+need it in order to list the quota in a binding, such as a SecretBinding.
 """
 
 from contextlib import suppress
