@@ -12,4 +12,12 @@ Both display the same model, which is defined in this package and does no I/O:
 Both read the model from the API through `reader`, `usage_reports`, `object_reader`, `object_groups`, `bills`
 and `division` (trees of parent and child quotas). The subpackages `web` (the web UI) and `plugin` only
 present the model, and send the user's changes to the API.
+
+These terms are used throughout the package:
+
+* An AppliedQuota is a quota as one namespace sees it, including the remaining quota.
+* A grant is the extra quota that a namespace gets when its QuotaRequest is approved.
+* A Shoot is a Gardener object that describes a Kubernetes cluster. It is often just called a cluster.
+* A binding gives a namespace access to a cloud account, and lists the quotas that limit its use.
+* Nanos are billionths of a metric's unit.
 """

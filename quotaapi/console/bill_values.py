@@ -41,10 +41,12 @@ class Correction:
 class BillRow:
     """One row of the bill: either the spending of a group, or a correction to that spending.
 
-    `name` identifies the group. It is a namespace, a label value (empty if the label is missing) or a quota's
-    `namespace/name`. `rounded_cost` is rounded to whole cents. The rounding ensures that the rows still add
-    up to the total. `net` is the group's spending after its corrections. `day` is only set if the bill is
-    broken down by day. `labels` is only set if the bill is grouped by namespace.
+    * `name` identifies the group. It is a namespace, a quota's `namespace/name`, or a label value. The
+      namespaces that lack the label form the group "".
+    * `rounded_cost` is the cost, rounded to whole cents so that the rows still add up to the total.
+    * `net` is the group's spending after its corrections.
+    * `day` is only set if the bill is broken down by day.
+    * `labels` is only set if the bill is grouped by namespace.
     """
 
     name: str
@@ -81,11 +83,12 @@ class Bill:
     * `quota` (as `namespace/name`) and `namespace` are set if the bill covers only that quota or namespace.
     * `units` contains the unit of each metric that has any spending. The cost comes first.
     * `restricted` contains the metrics that have a limit or a budget.
-    * `total`, `days` and `in_use_total` are absent if the bill is grouped by quota, because quotas can
-      overlap.
-    * `in_use` is empty unless the period includes today.
+    * `total`, `days` and `in_use_total` are absent if the bill is grouped by quota. Quotas can overlap, so a
+      sum could count the same spending twice.
+    * `in_use` is each group's current usage. It is empty unless the period includes today.
     * `next_page` is the continue token if a daily bill has more pages.
-    * `teams` is empty unless the bill is grouped by team, and `outlook` is None unless it was requested.
+    * `teams` contains each team's namespaces and limits. It is empty unless the bill is grouped by team.
+    * `outlook` is the cost forecast for the current month. It is None unless it was requested.
     * `body` is the Bill object exactly as the API returned it.
     """
 

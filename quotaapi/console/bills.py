@@ -87,8 +87,10 @@ def scope_of(bill: Bill) -> BillQuery:
 async def read_bill(asker: Asker, query: BillQuery, *, past: bool = False) -> Bill:
     """Fetches the bill for a query. If the bill has several pages, use `later_pages` to read the rest.
 
-    Setting `past` allows the web UI to cache the response for as long as possible. Raises Forbidden if none
-    of the user's permissions covers the query, and KubeError for other failures.
+    Set `past` if the bill doesn't need to be fresh, for example because it is about past days. The web UI
+    then caches it for as long as possible.
+
+    Raises Forbidden if none of the user's permissions covers the query, and KubeError for other failures.
     """
     return await _first_allowed(asker, query, {}, past, home=asker.home)
 
@@ -136,8 +138,8 @@ async def read_quota_bills(
 ) -> list[Bill]:
     """Returns a separate bill for each quota that the user may read.
 
-    A quota is skipped if the bill of one of its ancestors already includes it. `read_topmost_quotas` explains
-    `divisible`.
+    A quota is skipped if the bill of one of its ancestors already includes it. If `divisible` is true, the
+    quotas under which the user may create child quotas are tried too.
     """
     return await read_topmost_quotas(
         asker,
@@ -152,16 +154,18 @@ async def read_topmost_quotas(
     """Calls `read` for the top-most quotas that the user may read, and returns the results.
 
     The search goes down each quota tree. If `read` succeeds for a quota, that quota's descendants are
-    skipped. So `read` must fail if the user may only read their own namespace's share of the quota.
+    skipped. Otherwise its children are tried. `read` must therefore only succeed if its result covers the
+    whole quota, and not just one namespace.
 
-    A department admin may read the usage of their department's quota, but can't list that quota. To find it
-    anyway, the search has two kinds of starting points:
+    The search starts at these quotas:
 
-    * The parents of the user's own quotas. An own quota without a parent is a starting point itself.
-    * The quotas under which the user may create children. These are only used if `divisible` is true.
+    * The quotas that the user may list, if they have no parent.
+    * The parents that are missing from that list. For example, a department admin can't list their
+      department's quota, but may read its usage.
+    * If `divisible` is true, the quotas under which the user may create children.
 
-    Set `divisible` to false if the user has asked about one namespace. Otherwise, an administrator's search
-    would start at every quota in the cluster, because they may create children under all of them.
+    Set `divisible` to false if the user has asked about one namespace. An administrator may create children
+    under every quota, so their search would otherwise cover the whole cluster.
     """
     parents = {namespace_and_name(quota): parent_of(quota) for quota in await own_quotas(asker)}
     departments = await divisible_quotas(asker) if divisible else ()
@@ -184,11 +188,11 @@ async def _first_allowed(
     """Tries each endpoint that can answer the query, and returns the first bill that the user is allowed to
     read.
 
-    If the user may not read the quota's usage, they get the share of the namespace `home` instead. Pass an
-    empty `home` to prevent that.
+    If the query is for a whole quota, the last attempt asks only for what the namespace `home` has spent
+    under that quota. Pass an empty `home` to skip that attempt.
 
-    If all endpoints are forbidden, this raises Forbidden. It prefers the error about the requested quota or
-    namespace to the error about the whole bill.
+    Raises Forbidden if all attempts are forbidden. If the query names a quota or a namespace, the error is
+    about that quota or namespace.
     """
     refusals = []
     for path, scope, namespace in _places(query, home):

@@ -1,7 +1,10 @@
 """Describes the objects that count against quotas.
 
-These are Shoot clusters, QuotaClaims, and metered objects. A metered object is an object such as a pod, for
-which the meter has created a QuotaClaim.
+There are three kinds:
+
+* A Shoot, which is a Gardener object that describes a Kubernetes cluster.
+* A metered object, such as a pod. The meter has created a QuotaClaim for it.
+* Any other QuotaClaim.
 """
 
 import re
@@ -47,9 +50,9 @@ class ChargedObject:
     * `item` is the object's entry in the `objects` of a UsageReport.
     * `amounts` maps each metric to the object's usage, in nanos.
     * `type` is a display name such as "pod".
-    * `place` says where a metered object is located.
-    * `shoot` is the name of the Shoot that the object belongs to, if any. That Shoot is in the same
-      namespace.
+    * `place` is the cluster that a metered object is in. If the object and its claim are in different
+      namespaces, it is `cluster/namespace`, with the object's namespace.
+    * `shoot` is the name of the Shoot that the object belongs to, if any. That Shoot is in `namespace`.
     * `expires` is in UTC, so that it can be sorted as text. It is empty if the object never expires.
     """
 

@@ -55,11 +55,13 @@ def unenforced(quotas: Iterable[RawAnyQuota]) -> list[tuple[str, str]]:
 def missing_quotas(
     bindings: Iterable[Object], applied: Iterable[RawAppliedQuota]
 ) -> list[tuple[str, str]]:
-    """Finds the bindings that refer to a nonexistent quota.
+    """Finds the bindings that refer to a nonexistent quota, and returns (binding, quota) pairs.
 
-    Users need to be told about these bindings. Otherwise the bindings would appear to be unlimited. The
-    result contains (binding, quota) pairs, with both names in the form `namespace/name`. `applied` must
-    contain the AppliedQuotas of the bindings' namespaces.
+    A binding lists the quotas that limit a namespace's use of a cloud account. If one of them is missing, the
+    binding refuses new usage. Without a warning, users would think that it is unlimited.
+
+    Both names in a pair have the form `namespace/name`. `applied` must contain the AppliedQuotas of the
+    bindings' namespaces.
     """
     existing = {quota_of(applied_quota) for applied_quota in applied}
     return [

@@ -100,8 +100,8 @@ class Tree:
     def columns(self) -> list[DividedLimit]:
         """The limits and budgets that get a column when the tree is shown as a table.
 
-        Only the limits and budgets of parent quotas get a column. Those with the same metric and period share
-        one.
+        Only the limits and budgets of parent quotas get a column. If several parents limit the same metric,
+        their limits share a column. Budgets share a column if they have the same metric and period.
         """
         found: dict[tuple[str, str], DividedLimit] = {}
         for branch in self.branches:

@@ -20,9 +20,12 @@ from quotaapi.console.headroom import bindings_of
 class Bound:
     """The latest expiration time that a quota allows for a Shoot.
 
-    If the bound comes from the quota's maximum cluster lifetime, `days` is that lifetime. If it comes from a
-    spent budget, `days` is 0. A user can extend a Shoot beyond the bound if they have permission to update
-    the quota.
+    A quota can set this time in two ways:
+
+    * It has a maximum cluster lifetime. `days` is then that lifetime.
+    * It has `whenSpent: Expire`, and its budget is spent. `days` is then 0.
+
+    A user can extend a Shoot beyond this time if they have permission to update the quota.
     """
 
     quota: tuple[str, str]
@@ -52,8 +55,8 @@ def bounds_of(shoot: Object, applied: Iterable[RawAppliedQuota]) -> list[Bound]:
 def expiration_on(day: date, expires: datetime, bound: Bound | None) -> datetime:
     """Returns the new expiration time for a Shoot that is extended until `day`.
 
-    Normally the Shoot keeps the time of day of its current expiration, `expires`. If `bound.latest` falls on
-    `day`, that exact time is returned instead.
+    Normally only the date changes. A Shoot that `expires` at 14:00 will expire at 14:00 on `day`. If `day` is
+    the last day that `bound` allows, the result is the latest allowed time instead.
     """
     if bound is not None and bound.latest.date() == day:
         return bound.latest

@@ -72,8 +72,8 @@ class Fault:
 def faults(error: KubeError, server: str, form: Mapping[str, str]) -> list[Fault]:
     """Converts an error from the API server at `server` into messages for the user.
 
-    `form` contains the submitted form fields. It's used to find the offending field when the Status has no
-    causes.
+    `form` contains the submitted form fields. Some errors mention a value but no field, for example a name
+    that is already taken. The message is then attached to the form field that contains this value.
     """
     name = text_at(error.details, "name")
     if isinstance(error, Unauthorized):

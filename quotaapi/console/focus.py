@@ -1,11 +1,12 @@
 """Converts a bill to FOCUS 1.2, the FinOps Foundation's format for cost data.
 
-Each row is the cost of one namespace on one day, or one correction to it. Costs are exact rather than rounded to
-cents, so that the rows of any number of pages add up to the bill's total. FOCUS periods exclude their end.
+Each row is the cost of one namespace on one day, or one correction to it. Costs are exact rather than rounded
+to cents, so that the rows of any number of pages add up to the bill's total. End times are exclusive in
+FOCUS, so the row for 1 May ends at 00:00 on 2 May.
 
-A correction is an `Adjustment` in the billing period of the day that it corrects. Its `ChargeClass` is null, because
-FOCUS reserves that column for corrections to a different, already invoiced period. `InvoiceId` is always null,
-because quotaapi issues no invoices.
+A correction is exported as an `Adjustment`, in the billing period of the day that it corrects. FOCUS also has
+a column `ChargeClass` for marking corrections, but only those to a different, already invoiced period. So
+that column is null. `InvoiceId` is always null, because quotaapi issues no invoices.
 """
 
 from collections.abc import Iterator

@@ -49,7 +49,7 @@ class Fullness:
 
     @property
     def is_about_budget(self) -> bool:
-        """Reports whether `level` is caused by a budget rather than by any of the limits."""
+        """Reports whether one of the budgets is in a worse state than all of the limits, and so determines `level`."""
         return all(limit.level != self.level for limit in self.limits)
 
     def urgency(self) -> tuple[int, int, str]:
@@ -92,8 +92,9 @@ def of_quota(
 def of_namespace(applied: RawAppliedQuota, now: datetime) -> Fullness:
     """Returns how much of a quota one namespace uses.
 
-    If the quota is shared, the namespace's usage is compared with the shared limits, and budgets are left
-    out. Otherwise it is compared with the namespace's own limits and budgets.
+    If each namespace has its own limits and budgets, the usage is compared with those. If several namespaces
+    share the quota, this namespace's usage alone is compared with the shared limits. Shared budgets are left
+    out.
     """
     if is_shared(applied):
         status: RawAppliedQuotaStatus = {
@@ -118,10 +119,10 @@ def in_use(in_namespaces: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
 
 
 def _rank(limit: AppliedLimit) -> tuple[str, bool, int, int, int]:
-    """Returns a sort key for choosing which namespace to show. The namespace that sorts last is shown.
+    """Returns a sort key for choosing which namespace's usage of a limit to show. The last one is shown.
 
-    That is the namespace with the highest usage. In a tie, it is the one with the lowest limit. For example,
-    if a quota is unused, all namespaces tie. The quota's base limit is then shown, rather than a limit that a
-    grant has raised.
+    The namespace with the highest usage sorts last. In a tie, the one with the lowest limit does. For
+    example, suppose that a quota gives each namespace 8 GPUs, and one namespace was granted 4 more. If no
+    GPUs are in use, the limit is shown as 8 rather than 12.
     """
     return limit.metric, limit.level == "over", limit.percent, limit.used_nanos, -limit.limit.nanos

@@ -55,7 +55,7 @@ class Increase:
 
     @property
     def usable(self) -> bool:
-        """Reports whether the namespace's other quotas would let it use all of its new limit today."""
+        """Reports whether the namespace could use all of the raised limit today, without another quota refusing it."""
         return all(other.enough for other in self.other_limits)
 
 
@@ -100,10 +100,10 @@ def increases(
 
 
 def companions(quota: RawAppliedQuota, applied: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
-    """Returns the AppliedQuotas in `applied` that can apply to the same objects as `quota`, excluding `quota`
-    itself.
+    """Returns the other quotas in `applied` that an object could count against together with `quota`.
 
-    Any of them can refuse a cluster or claim, even if it fits into `quota`.
+    An object that fits into `quota` can still be refused by one of them. A quota is only left out if both it
+    and `quota` apply through bindings, and they have no binding in common.
     """
     own = bindings_of(quota)
     return [

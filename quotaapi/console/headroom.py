@@ -1,8 +1,11 @@
 """Computes a namespace's remaining quota as a single amount for each metric, however many quotas apply.
 
-A cluster or claim must fit into every quota that selects its namespace, and into every quota of its binding.
-The remaining amount is therefore set by the quota with the least headroom, and it can differ from one binding
-to the next.
+A quota can apply to an object in two ways. It can select the object's namespace by its labels. Or it can be
+listed in the object's binding. A binding gives a namespace access to a cloud account, and a Shoot or a claim
+names the binding that it uses.
+
+An object must fit into all of these quotas, so the quota with the least headroom sets the remaining amount. A
+namespace with several bindings can have a different remaining amount for each.
 """
 
 from collections import defaultdict
@@ -57,7 +60,7 @@ class Headroom:
 
     @property
     def spent(self) -> list[AppliedBudget]:
-        """The budgets that are used up. Only quotas with the action Deny are considered.
+        """The budgets that are used up. Only quotas whose `spec.action` is Deny are considered.
 
         The usage of a metric can't increase once its budget is used up, even if the limits would allow it.
         """
@@ -117,8 +120,8 @@ def headroom_by_binding(
 
     To keep the list short, bindings with the same quotas share one entry.
 
-    Some metrics are only limited by quotas that select the namespace by its labels. If there are several
-    entries, these metrics aren't repeated in each one. They go into a final entry, which has no bindings.
+    If there are several entries, a metric that no binding's quotas limit would look the same in all of them.
+    Such metrics are moved to a final entry, which has no bindings.
     """
     names = {binding["metadata"]["name"] for binding in bindings}.union(*map(bindings_of, applied))
     groups: defaultdict[object, list[Headroom]] = defaultdict(list)

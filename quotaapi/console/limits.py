@@ -124,9 +124,10 @@ class AppliedLimit(_Restriction):
         return min(1, pending.get(self.metric, 0) / self.used_nanos) if self.used_nanos else 0
 
     def running_and_pending(self, in_use: InUse | None) -> tuple[int, int]:
-        """Returns the running and the pending usage, in nanos. `in_use` is the matching row of the bill.
+        """Splits the limit's usage into a running and a pending amount, in nanos.
 
-        Without that row, all usage is reported as running.
+        The amounts come from `in_use`, which is the current usage that the bill reports for the same quota or
+        namespace. If it is None, all usage is reported as running.
         """
         if in_use is None or not (pending := in_use.pending.get(self.metric, 0)):
             return self.used_nanos, 0
@@ -180,7 +181,7 @@ class AppliedBudget(_Restriction):
 
     @property
     def balance(self) -> str:
-        """The remaining budget or, if the budget is overdrawn, the excess."""
+        """The remaining budget. If the budget is overdrawn, this is the overdrawn amount, without a minus sign."""
         return self._text(
             abs(self.use.hard - self._floor(self.use.spent)) or self.use.spent - self.use.hard
         )

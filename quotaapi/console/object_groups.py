@@ -114,7 +114,8 @@ def _report_paths(scope: BillQuery) -> tuple[str, ...]:
 async def _under_quota(asker: Asker, scope: BillQuery, grouping: ObjectGrouping) -> RawUsageReport:
     """Reads the groups from the quota's UsageReport.
 
-    That report also covers the objects that are charged through bindings.
+    The report covers every object that counts against the quota. That includes the Shoots and claims whose
+    binding lists the quota.
     """
     parameters = (
         ("groupBy", grouping.by),

@@ -35,8 +35,8 @@ LARGEST: Final = 200
 class ObjectQuery:
     """A query for Shoots or claims.
 
-    * `terms` are the conditions that an object must match. They use the syntax of a UsageReport's field
-      selector.
+    * `terms` are the conditions that an object must match, such as `metadata.name=web`. They use the syntax
+      of a UsageReport's field selector.
     * `limit` is the maximum number of objects to read, or 0 for no limit.
     * `watched` is false if the objects change so often that they shouldn't be watched.
     * `noun` is the word for these objects in messages.
@@ -141,9 +141,10 @@ async def findable(
     quotas: Sequence[ReadOnlyObject] | None = None,
     largest_by: str = "",
 ) -> ChargedObjects:
-    """Reads the objects that count against quotas, so that they can be searched.
+    """Reads the objects that count against quotas, so that the caller can search them for `name`.
 
-    All objects called `name` are included, even if the result is truncated.
+    If there are too many objects to read them all, it also asks the server for those with exactly this name.
+    A search for a full name therefore still finds the object.
     """
     found = await charged(asker, queries, namespace=namespace, quotas=quotas, largest_by=largest_by)
     name = name.strip()

@@ -14,9 +14,9 @@ from apis.meta.types.times import parse_rfc3339
 
 @dataclass(frozen=True, slots=True)
 class TeamLimit:
-    """A limit that applies to exactly one team. It covers all of that team's usage, and no other team's.
+    """A limit that covers all of one team's usage, and no other team's.
 
-    `state` is the state that the API reports, such as NearLimit.
+    `state` is the limit's state as the API reports it, such as NearLimit.
     """
 
     hard: int

@@ -1,10 +1,13 @@
 """Reads quotas and their usage for the web UI and the plugin, in whichever way the user's permissions allow.
 
-Usage comes from only two sources: AppliedQuotas and UsageReports. Team members and cluster operators list the
-objects in a namespace directly. A quota owner may have no permissions in that namespace. They then get the
-same data from the usage reports of their quotas.
+Usage comes from only two sources. An AppliedQuota shows a quota as one namespace sees it. A UsageReport
+describes the usage of one quota, and who is responsible for it.
 
-An empty `namespace` means all namespaces. All functions may raise KubeError.
+Team members and cluster operators can list a namespace's AppliedQuotas, QuotaRequests and bindings directly.
+(A binding gives the namespace access to a cloud account, subject to quotas.) A quota owner might have no
+permissions in that namespace. They then get the same data from the UsageReports of their quotas.
+
+An empty `namespace` means all namespaces. All functions can raise KubeError.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -75,11 +78,12 @@ class NamespaceQuotas:
 
 
 async def has_profiles(asker: Asker) -> bool:
-    """Reports whether the installation has CloudProfiles. Without them, users aren't shown anything about
-    Shoots.
+    """Reports whether the installation has CloudProfiles, which list the machine types for Shoots.
 
-    Normally everyone may list CloudProfiles. If this user may not, the function guesses that there are
-    CloudProfiles if the user can see any binding.
+    Without CloudProfiles, users aren't shown anything about Shoots.
+
+    Normally everyone may list CloudProfiles. If this user may not, the function guesses: it returns true if
+    the user can see any binding to a cloud account.
     """
     found = await if_allowed(asker.fetch(ListRead(asker.visitor, "cloudprofiles", limit=1)))
     return bool(found.items if found else await bindings(asker, asker.home))
@@ -207,8 +211,8 @@ async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> Namespa
     """Returns the AppliedQuotas to consider when deciding a quota request.
 
     Normally these are all AppliedQuotas in the request's namespace. If the user may not list them, the result
-    is incomplete. It then contains only the requested quota, and any quotas that share a binding with that
-    quota.
+    is marked as incomplete. It then contains only the quota that the request asks to raise, and any quotas
+    that are listed in the same binding as that quota.
     """
     namespace = own_namespace(request)
     asked = quota_of(request)
@@ -283,7 +287,7 @@ async def requests(asker: Asker, namespace: str = "") -> list[RawQuotaRequest]:
 
 
 async def listed_bindings(asker: Asker, namespace: str = "") -> list[Object]:
-    """Lists the bindings of all three kinds. Raises Forbidden."""
+    """Lists the SecretBindings, PrivateSecretBindings and CrossSecretBindings. Raises Forbidden."""
     return [
         binding | {"kind": kind}
         for kind, plural in BINDING_PLURALS.items()

@@ -92,10 +92,9 @@ class ListRead:
 class ReportsRead:
     """A request for the UsageReports at `paths`. Reports that don't exist or are forbidden are left out.
 
-    If `parameters` contains `limit`, only the first page of each report is read. The remaining reports are
-    also skipped once enough objects have been collected. That shortcut isn't taken with `sortBy`, because any
-    report could contain the largest objects.
-
+    * `parameters` are sent with each API request. If they contain `limit`, only the first page of each report
+      is read, and reading stops once the reports so far contain enough objects. If they also contain
+      `sortBy`, reading doesn't stop early, because any report could contain the largest objects.
     * `past` lets the web UI cache the result for as long as possible. Set it for reports about the past,
       which are expensive and rarely change.
     * `after` isn't sent to the server, but is part of the cache key. Passing a new value, such as a list's

@@ -38,7 +38,9 @@ class RefusalQuery:
     server's clock.
 
     `quota`, `namespace` and `team` are optional filters. The `quota` filter includes the quota's descendants.
-    `team` is one of the teams in the bill for the same `quota` and `namespace`.
+
+    The server decides which namespaces form a team, and the result depends on the other two filters. So take
+    `team` from a bill that was read with the same `quota` and `namespace`.
     """
 
     period: DayRange | None = None
@@ -219,11 +221,11 @@ async def _first_allowed(
     """Tries each endpoint that can answer the query, and returns the first list of refusals that the user is
     allowed to read.
 
-    If the user may not read the quota's usage, they get its refusals in the namespace `home` instead.
-    Pass an empty `home` to prevent that.
+    If the query is for a whole quota, the last attempt asks only for that quota's refusals in the namespace
+    `home`. Pass an empty `home` to skip that attempt.
 
-    If all endpoints are forbidden, this raises Forbidden. It prefers the error about the requested quota or
-    namespace to the error about all namespaces.
+    Raises Forbidden if all attempts are forbidden. If the query names a quota or a namespace, the error is
+    about that quota or namespace.
     """
     errors = []
     common = {**(query.period.parameters if query.period else {}), "team": query.team}

@@ -7,8 +7,8 @@ change in usage rarely affects them.
 The usage includes pending pods, because they count against limits too. If they were left out, a team could
 exceed its quota from the start.
 
-A team that already has a quota gets no suggestion. Suggested quotas have the action Warn, so applying one
-could switch an existing quota from Deny back to Warn.
+Suggested quotas have `spec.action: Warn`, so they refuse nothing. A team that already has a quota gets no
+suggestion, because applying it could overwrite that quota and switch it from Deny back to Warn.
 """
 
 import re
@@ -135,9 +135,9 @@ def _divide_up(dividend: int, divisor: int) -> int:
 def _default_metrics(usage: Iterable[InUse]) -> list[str]:
     """Returns the metrics to limit by default.
 
-    CPU and memory requests are always included. A built-in kind of GPU is included if any pod uses it. Other
-    resource names are ignored. Otherwise, one tenant could invent names that would then appear in every
-    team's quota.
+    CPU and memory requests are always included. A GPU metric, such as `requests.nvidia.com/gpu`, is included
+    if any pod uses it and quotaapi knows its name. Unknown names are ignored, because one tenant could
+    otherwise invent names that would appear in every team's quota.
     """
     # Plain `gpu` counts machines, and has no slash.
     used = {metric for row in usage for metric in row.charged if "/" in metric}

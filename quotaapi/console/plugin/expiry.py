@@ -1,4 +1,8 @@
-"""Implements `kubectl quota expiring` and `extend`, which list and postpone expirations."""
+"""Implements `kubectl quota expiring` and `kubectl quota extend`.
+
+Three things can expire: a cluster (a Gardener Shoot), a claim, and a grant (the extra quota from an approved
+QuotaRequest). `expiring` lists all three. `extend` postpones the expiration of a cluster or a claim.
+"""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -118,8 +122,9 @@ def extended(
 ) -> datetime:
     """Computes an object's new expiration time.
 
-    `wish` is a number of days to add, a specific time, or None for the latest time that `bound` allows.
-    Raises ConsoleError if the result wouldn't be later than the current expiration, `expires`.
+    `expires` is its current expiration time, and `bound` is the latest one that its quotas allow. `wish` is a
+    number of days to add, a specific time, or None to extend as far as `bound` allows. Raises ConsoleError if
+    the result wouldn't be later than `expires`.
 
     A time beyond `bound` isn't rejected here. The server decides whether this user may exceed it.
     """

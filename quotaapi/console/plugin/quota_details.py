@@ -39,11 +39,11 @@ _MAX_NAMESPACES = 30
 async def find(session: Session, namespace: str, name: str) -> RawAnyQuota:
     """Looks up a Quota by name. Raises KubeError.
 
-    If the user may not read the Quota, this returns the corresponding AppliedQuota in the session's
-    namespace.
+    If `namespace` is empty, it first looks for a Quota in the session's namespace. If there is none, it looks
+    among the quotas that apply to that namespace. Exactly one of them must have the name.
 
-    If `namespace` is empty, a Quota in the session's namespace is preferred. If there is none, the name is
-    looked up among the quotas that apply to that namespace. Exactly one of them must match.
+    If the user may not read the Quota that was found, its AppliedQuota in the session's namespace is returned
+    instead.
     """
     listed = (
         cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()

@@ -3,8 +3,9 @@
 The resource columns only include what is running. Pending pods are counted in a separate column, and the
 resources that they request are summarised below the table.
 
-Pods and Shoot machines share the columns for GPUs, CPUs and memory. This doesn't count anything twice,
-because the server never lists a Shoot's machines together with the pods that run on them.
+The columns for GPUs, CPUs and memory include both pods and the machines of Gardener clusters (Shoots). This
+doesn't count anything twice, because the server never lists a Shoot's machines together with the pods that
+run on them.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

@@ -28,10 +28,10 @@ SHARED_BY: Final[dict[str, str]] = {
 
 
 def binding_warnings(applied: Sequence[RawAppliedQuota], bindings: Sequence[Object]) -> list[str]:
-    """Returns a warning for each binding that refuses all new usage.
+    """Returns a warning for each binding that refuses all new usage, however much quota remains.
 
-    Such a binding is being deleted, or refers to a missing quota. It refuses usage no matter how much quota
-    remains.
+    A binding gives a namespace access to a cloud account, and lists the quotas that limit its use. It refuses
+    new usage while it is being deleted, or if one of those quotas doesn't exist.
     """
     terminating = {
         f"{own_namespace(quota)}/{name}"
@@ -137,8 +137,10 @@ def _heading(answer: Headroom) -> str:
 
 
 def _print_quotas(view: View, answer: Headroom, budgeted: set[tuple[str, str]]) -> None:
-    """Prints limits and budgets, grouped by quota. `budgeted` tracks the quotas whose budgets have already
-    been printed.
+    """Prints limits and budgets, grouped by quota.
+
+    Each quota's budgets should appear only once, even over several calls. So they are skipped if the quota is
+    in `budgeted`, and each quota is added to that set.
     """
     everything = [_gauge(answer, limit) for limit in answer.limits]
     for quota in answer.quotas:

@@ -53,8 +53,9 @@ async def read_report(
 async def _bills_of_namespace(session: Session, query: BillQuery) -> list[Bill]:
     """Returns the bills to show for the session's namespace.
 
-    Normally that is the namespace's own bill. If it has no spending, the namespace may exist only to contain
-    Quota objects, so the bills of those quotas are returned instead.
+    Normally that is the namespace's own bill. If the namespace has spent nothing, the bills of the Quotas
+    that are stored in it are returned instead. This suits an administrator, whose namespace might contain
+    only Quotas.
     """
     own = await if_allowed(read_bill(session, replace(query, namespace=session.namespace)))
     if own is not None and own.rows:

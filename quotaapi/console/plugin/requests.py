@@ -147,10 +147,10 @@ def default_quota(terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> Qu
 
 
 def _tightest(terms: Terms, quotas: Sequence[RawAppliedQuota]) -> set[QuotaKey]:
-    """Returns the quotas that are the tightest for the request.
+    """Returns the quotas that have the least headroom for any of the limits or budgets in `terms`.
 
-    For each requested limit or budget, it finds the quota with the least headroom. The result contains all of
-    these quotas, including any that are tied.
+    For example, if `terms` asks for CPUs and memory, the result has the quota with the fewest CPUs left and
+    the quota with the least memory left. If quotas are tied, all of them are included.
     """
     headroom = defaultdict[tuple[str, str], dict[QuotaKey, int]](dict)
     for limit in applied_limits(quotas):
@@ -245,7 +245,7 @@ async def approve(
 
 
 async def deny(session: Session, name: str, *, uid: str, message: str) -> RawQuotaRequest:
-    """Denies a request, which also revokes its grant. Raises KubeError."""
+    """Denies a quota request. If it was approved earlier, the extra quota is revoked. Raises KubeError."""
     try:
         return await session.decide(name, _decision(DENY, uid, message))
     except NotFound as error:

@@ -45,7 +45,10 @@ class Session:
         return not self.namespace
 
     async def fetch(self, read: Read) -> Listing:
-        """Performs a read. Unlike in the web UI, there is no limit on the number of usage reports."""
+        """Sends a read request to the API, and returns the result.
+
+        The web UI caps the number of usage reports that one read fetches. The plugin fetches all of them.
+        """
         return await (replace(read, most=None) if isinstance(read, ReportsRead) else read).send()
 
     async def items(self, plural: str, namespace: str = "", selector: str = "") -> Items:

@@ -18,8 +18,10 @@ async def read_suggestions(
 ) -> Suggestions:
     """Returns suggested quotas for all namespaces.
 
-    The Namespaces are read from `cluster`, which is usually the same session as `server`. Raises KubeError,
-    for example if the user may not list bills and quotas in all namespaces.
+    The usage and the existing quotas are read from `server`, and the Namespace objects from `cluster`. The
+    two sessions only differ for `quotaapi observe`.
+
+    Raises KubeError, for example if the user may not list bills and quotas in all namespaces.
     """
     bill = await read_bill(server.within(""), BillQuery(PRESENT))
     existing = cast("list[RawQuota]", await server.items("quotas"))
@@ -29,7 +31,10 @@ async def read_suggestions(
 async def _labels(
     cluster: Session, bill: Bill, query: SuggestionQuery
 ) -> Mapping[str, Mapping[str, str]]:
-    """Returns the labels of each namespace. If Namespaces can't be listed, only the billing labels are known."""
+    """Returns the labels of each namespace.
+
+    If Namespaces can't be listed, it returns only the labels that the bill records, such as `team`.
+    """
     if (namespaces := await cluster.read_if_possible("/api/v1/namespaces")) is not None:
         return {
             namespace["metadata"]["name"]: dict_at(namespace, "metadata", "labels")

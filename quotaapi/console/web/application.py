@@ -145,8 +145,8 @@ async def _not_found(visit: Visit) -> Screen:
 async def _with_form(view: ViewFunction, visit: Visit) -> Screen:
     """Reads the posted form, and then runs the view.
 
-    Parsing a form is expensive, so it must not be done for someone who has merely made up a token. For that
-    reason, `render` calls this only after the API server has accepted the user's token.
+    This runs only after the API server has accepted the user's token. Parsing a form is expensive, so
+    unauthenticated users must not be able to trigger it.
     """
     visit.form = await _form(visit.request)
     return await view(visit)

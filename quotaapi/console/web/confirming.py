@@ -32,9 +32,10 @@ def require_unchanged(visit: Visit, obj: ReadOnlyObject) -> None:
 def spec_writer(
     visit: Visit, plural: str, old: ReadOnlyObject, new: ReadOnlyObject, *more: Object
 ) -> Callable[..., Awaitable[KubeResponse]]:
-    """Returns a function that sets an object's spec to `new`. The object is the one named in the URL.
+    """Returns a function that patches the object named in the URL, and sets its spec to `new`.
 
-    The update fails if the stored spec is no longer `old`. `more` are additional JSON patch operations.
+    The patch fails if the stored spec is no longer `old`. Any JSON patch operations in `more` are added to
+    the patch.
     """
     patch = [
         {"op": "test", "path": "/spec", "value": old},
@@ -52,8 +53,8 @@ def warnings(trial: KubeResponse) -> list[str]:
 def goes_ahead(visit: Visit, effects: Sequence[str]) -> bool:
     """Reports whether a submitted change should be applied now.
 
-    It isn't applied if the user only asked for a preview. If the change has `effects`, the user must also
-    have confirmed them.
+    `effects` are the consequences that the user has to confirm. The result is false if there are any and the
+    user hasn't confirmed them yet. It is also false if the user only asked for a preview.
     """
     confirmed = visit.form.get("confirm") == confirmation(visit)
     return "preview" not in visit.form and (confirmed or not effects)

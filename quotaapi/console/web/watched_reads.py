@@ -114,8 +114,9 @@ async def _poll(read: ListRead, items: list[Object]) -> None:
 
 
 def _content(items: list[Object]) -> list[Object]:
-    """Returns the objects without their constantly changing fields. Examples are the resourceVersion and a
-    budget's spending.
+    """Returns the objects without the fields that change constantly, so that two reads can be compared.
+
+    For example, it leaves out the resourceVersion and the amount that a budget has spent.
     """
     return [item | {"metadata": None, "status": _steady(dict_at(item, "status"))} for item in items]
 

@@ -34,7 +34,11 @@ async def review_claim(session: Session, claim: Object) -> Object:
 
 
 async def quotas_of_claim(session: Session, claim: Object) -> list[RawAppliedQuota]:
-    """Returns the AppliedQuotas that a claim counts against, either through its namespace or through its binding."""
+    """Returns the AppliedQuotas that a claim counts against.
+
+    These are the quotas that select the claim's namespace. If the claim names a binding to a cloud account,
+    the quotas listed in that binding are included too.
+    """
     _, binding = binding_of(claim) or ("", "")
     return list(
         headroom_of(

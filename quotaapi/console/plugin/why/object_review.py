@@ -1,10 +1,15 @@
 """Checks whether a Kubernetes object fits its quotas, by submitting it as a server-side dry run.
 
-A workload's usage comes from its pods, but a dry run doesn't create any. The plugin therefore does separate
-dry runs for one pod and for one of each volume claim. These go through the cluster's admission control, such
-as LimitRanges and sidecar injection. For each of them, the meter reports the charge, which is the amount of
-each metric that would count against quotas. The server then checks the sum over all replicas in a
-QuotaReview.
+A dry run of a workload, such as a Deployment, creates no pods, so it says nothing about their usage. For a
+workload, the check therefore has these steps:
+
+1. The plugin builds one pod from the workload's pod template, and one PersistentVolumeClaim from each volume
+   claim template.
+2. It creates each of them in a dry run. They go through the cluster's admission control, such as LimitRanges
+   and sidecar injection.
+3. For each dry run, the meter reports the charge, which is the amount of each metric that would count against
+   quotas.
+4. The plugin adds up the charges of all replicas, and asks the server in a QuotaReview whether the sum fits.
 
 If the meter doesn't report a charge, the plugin computes the built-in metrics itself. It can't compute the
 metrics that come from a Meter's prices and expressions, such as `cost`. If a quota has a limit or a budget
@@ -104,7 +109,11 @@ class _Review:
             await self._check_replicas(admitted, templates, before, applied)
 
     async def _collection_of(self, obj: Object) -> str | None:
-        """Returns the path of the object's collection, or None if the server is not part of a cluster."""
+        """Returns the URL path for creating objects of this kind, such as `/api/v1/namespaces/blue/pods`.
+
+        Returns None if the server doesn't know the kind because it is a stand-alone quotaapi server, without
+        a Kubernetes cluster.
+        """
         version = text_at(obj, "apiVersion")
         kind = text_at(obj, "kind")
         group = version.rpartition("/")[0]
@@ -156,10 +165,10 @@ class _Review:
             await self._review_sum(increase)
 
     async def _new_usage(self, new: Template, old: Template | None) -> tuple[Counter[str], bool]:
-        """Computes how much the usage would grow if the template `new` replaced the template `old`.
+        """Computes how much a workload's usage would grow if the template `new` replaced the template `old`.
 
-        Returns the increase, and whether that increase is complete. It is incomplete if some metrics, such as
-        `cost`, couldn't be checked for all replicas.
+        Returns the increase and a flag. The flag is false if the increase only has the built-in metrics, and
+        others such as `cost` couldn't be checked for all replicas.
         """
         old_count = old.count if old else 0
         is_changed = old is not None and old.obj != new.obj
@@ -179,13 +188,13 @@ class _Review:
         return new_usage, is_quoted or is_single
 
     async def _new_price(self, template: Template, *, only_replaces: bool) -> _Price:
-        """Returns the quota usage of one object from a new template. Raises ConsoleError if the object is
-        refused.
+        """Returns the quota usage of one pod or volume claim from a new template, using a dry run.
 
-        Set `only_replaces` if the new objects take the place of existing ones, without adding replicas. The
-        dry run counts the new object on top of the old one, so it may exceed a limit that the real change
-        wouldn't exceed. With `only_replaces`, the error is therefore only raised if a budget refuses the
-        object.
+        Raises ConsoleError if the dry run is refused.
+
+        Set `only_replaces` if the workload gets no additional replicas. In a real update, each new pod then
+        replaces an old one. The dry run adds its pod to the old ones instead, so it might exceed a limit that
+        the real update wouldn't. In this case, the error is only raised if a budget refuses the dry run.
         """
         try:
             return await self._price(template)

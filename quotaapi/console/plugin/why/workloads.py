@@ -37,10 +37,11 @@ def templates_of(workload: Object) -> dict[str, Template]:
     """Returns a workload's templates for pods and volume claims. Returns an empty dict if the object isn't a
     valid workload.
 
-    The keys stay the same when the workload is updated, so they can be used to match old and new templates.
+    The pod template has the key "", and each volume claim template has its name as the key. The keys can
+    therefore be used to match the templates before and after an update.
 
-    A pod with a scheduling gate is only charged in full once the gate is removed. So the gate is left out of
-    the returned template.
+    Scheduling gates are left out of the pod template. A gated pod doesn't count fully against quotas yet, but
+    it will once its gates are removed.
     """
     if workload.get("kind") == "Pod" and is_gated(workload):
         return {"": Template(PODS, _instance("Pod", workload["metadata"]["name"], workload), 1)}

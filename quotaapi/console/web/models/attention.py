@@ -81,9 +81,10 @@ class Rank(IntEnum):
 class Item:
     """An issue that needs the user's attention.
 
-    * `time` is an optional RFC 3339 timestamp, which is shown after `text`.
-    * `link` is the address of the subject's detail page. Only administrators can open the detail page of a
+    * `subject` names the object that has the issue, such as a quota or a namespace.
+    * `link` is the address of that object's detail page. Only administrators can open the detail page of a
       quota or a Meter.
+    * `time` is an optional RFC 3339 timestamp, which is shown after `text`.
     * `remedy` is an optional link to a page where the problem can be solved, as (text, address).
     """
 
@@ -106,8 +107,9 @@ def ranked(items: Iterable[Item]) -> list[Item]:
 def shortlist(items: Sequence[Item]) -> list[Item]:
     """Picks the few items to show on a start page. `items` must be sorted by urgency.
 
-    Each topic's most urgent item gets a place, unless it's only a warning. The remaining places go to the
-    most urgent of the other items.
+    First, it picks the most urgent item of each topic, so that one topic can't crowd out the others. Minor
+    issues, such as a limit that is nearly reached, don't qualify for this. It then fills the list with the
+    most urgent of the remaining items.
     """
     firsts: dict[Topic, int] = {}
     for index, item in enumerate(items):
@@ -170,8 +172,12 @@ def missing_totals(
 ) -> Iterator[Item]:
     """Yields an item for each binding that bypasses the overall limit of its cloud account.
 
-    The overall limit is a quota with `scope: secret`. A binding is reported if it doesn't refer to such a
-    quota, but other bindings for the same account do. Only the quotas in `quotas` are considered.
+    A binding gives a namespace access to a cloud account, and lists the quotas that limit its use. A quota
+    with `scope: secret` limits the account as a whole. A binding is reported if it lists no such quota,
+    although other bindings for the same account do.
+
+    A binding is skipped if it lists a quota that isn't in `quotas`, because that quota might be the overall
+    limit.
     """
     known = set(map(full_name, quotas))
     totals = {full_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SECRET}
@@ -244,7 +250,7 @@ def _doubt(condition: Object) -> tuple[Rank, str]:
 def _subject(
     restriction: AppliedLimit | AppliedBudget, text: str, of_one: bool
 ) -> tuple[str, str, str]:
-    """Returns the subject, the link and the text of an item about a limit or a budget."""
+    """Returns the `subject`, `link` and `text` fields for an Item about a limit or a budget."""
     if of_one or not restriction.namespace:
         return restriction.quota_name, f"/quotas/{restriction.quota_name}", text
     namespace = restriction.namespace

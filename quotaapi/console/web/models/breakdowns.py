@@ -10,6 +10,8 @@ clicked. All of this state is kept in the URL's query:
     label=team=vision         only the namespaces with this billing label
     within=label:owner=ada    only the objects with this label, or with this creator (Usage)
     workload=vision/Job/x     only the objects of this workload (Usage)
+
+A billing label is one of the namespace labels that the bill records, such as `team`.
 """
 
 from collections.abc import Iterator, Mapping
@@ -104,7 +106,10 @@ class Filters:
         return f"{self.path}?{urlencode(query, safe='/:=')}".removesuffix("?")
 
     def choice(self, text: str, grouping: str, current: str, label: str = "") -> Choice:
-        """Returns a link that groups the table by `grouping`. It is marked as current if that equals `current`."""
+        """Returns a link that groups the table by `grouping`.
+
+        `current` is the table's present grouping. If the two are equal, the link is marked as selected.
+        """
         link = self.link(by=grouping).removeprefix(self.path)
         return Choice(text, link, label or f"By {text.lower()}", grouping == current)
 

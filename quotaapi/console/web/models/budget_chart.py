@@ -45,7 +45,7 @@ class BudgetChart:
 
     @property
     def outlook(self) -> str:
-        """The level that colours the forecast: `ok`, `near` or `over`."""
+        """The forecast's colour: `over` if the budget is spent, `near` if it is running out, and otherwise `ok`."""
         if self.budget.use.is_exhausted:
             return "over"
         return "near" if self.budget.falls_short else "ok"

@@ -27,8 +27,9 @@ _COUNTS: Final = ("shoots", "quotaclaims", "pods", "services", "persistentvolume
 
 @dataclass(frozen=True, slots=True)
 class _Measure:
-    """A resource, such as CPUs, for which Shoots and pods use different metric names. `key` is the name that
-    Shoots use.
+    """A resource that gets one column, although several metrics measure it.
+
+    For example, CPUs are `cpu` for a Shoot and `requests.cpu` for a pod. `key` is the name that Shoots use.
     """
 
     key: str
@@ -122,13 +123,13 @@ def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
 
 
 def largest_by(query: Mapping[str, str], key: str) -> str:
-    """Chooses the metric that decides which objects are read if there are too many to read them all.
+    """Chooses the metric by which the server ranks objects, in case there are too many to read them all.
 
-    The server returns the objects that use the most of this metric. `key` identifies the table. If the user
-    has sorted that table by a metric, that metric is chosen.
+    Only the objects that use the most of this metric are then read. If the user has sorted the table named
+    `key` by a metric, that metric is chosen.
 
-    The default is `gpu`, because few objects have GPUs. With another metric, the server might return none of
-    those objects, and the table would lose its GPU column.
+    The default is `gpu`. Few objects have GPUs, so with another metric they might all be left out, and the
+    table would lose its GPU column.
     """
     column = query.get(f"{key}-sort", "").removeprefix("-")
     return canonical_metric(column.removeprefix(_PENDING)) or _GPUS.key

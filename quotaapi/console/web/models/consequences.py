@@ -42,7 +42,7 @@ def consequences(
 def when_spent_consequences(old: ReadOnlyObject, new: RawQuota) -> Iterator[str]:
     """Yields a warning if an edit lets the quota stop workloads once its budget is spent.
 
-    This can happen, for example, when the quota's action is switched to Deny.
+    For example, a quota with `whenSpent: Evict` gains that power when its `spec.action` is switched to Deny.
     """
     if when_spent_of(new) not in (WhenSpent.REFUSE, when_spent_of(old)):
         yield when_spent_text(new)

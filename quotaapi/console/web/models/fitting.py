@@ -1,6 +1,8 @@
 """Computes the answer for the "Would it fit?" form.
 
-The answer says how much is missing in each quota, and which machine types might fit.
+The form describes a Gardener cluster or a set of amounts. The server checks it in a QuotaReview, and this
+module interprets the result. The answer says by how much each quota would be exceeded, and which other
+machine types might fit.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -25,7 +27,7 @@ _MACHINE_FIELDS: Final = {"gpu": "gpu", "cpu": "cpu", "memory": "memory", COST: 
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """The amount that a cluster or claim would add to the usage of a limit, in nanos."""
+    """The amount (`nanos`) that a cluster or claim would add to the usage of one limit (`of`)."""
 
     of: AppliedLimit
     nanos: int
@@ -75,7 +77,7 @@ def lacking(quota: RawAppliedQuota, now: datetime) -> Object:
 def needs_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> list[Need]:
     """Returns a Need for each limit in a QuotaReview's status.
 
-    The AppliedQuotas are only used to add each quota's contact.
+    All amounts come from the review. `applied` is only used to look up whom to contact about each quota.
     """
     specs: dict[tuple[str, str], Any] = {quota_of(quota): quota["spec"] for quota in applied}
     found = []
@@ -93,9 +95,9 @@ def needs_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> list[
 
 
 def headroom_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> Headroom:
-    """Returns a Headroom for the cluster in a QuotaReview.
+    """Returns a Headroom whose `quotas` are the ones that the reviewed cluster would count against.
 
-    The Headroom contains only the AppliedQuotas that this cluster would count against.
+    They are picked from `applied`. The Headroom has no `limits`.
     """
     charged = {(quota["namespace"], quota["name"]) for quota in review.get("quotas", ())}
     return Headroom((), [quota for quota in applied if quota_of(quota) in charged], ())
@@ -110,7 +112,10 @@ def refusing_budgets(review: Object, headroom: Headroom) -> list[AppliedBudget]:
 
 
 def too_fast(review: Object) -> list[str]:
-    """Returns a message for each budget that the reviewed object would use up within a minute."""
+    """Returns a message for each budget that the reviewed object would use up within a minute.
+
+    The server refuses such an object as a likely typing mistake, such as `cpu: 2Gi`.
+    """
     shortages = shortages_of(review.get("causes", ()))
     return [
         refusal_message([shortage])

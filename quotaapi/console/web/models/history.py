@@ -116,12 +116,13 @@ class ChartLine:
 class Chart:
     """A chart of one metric over time.
 
-    The x axis is divided into periods of `step` days, and each series has one value per period. That value is
-    the average usage or, for `cost`, the money spent.
+    The x axis is divided into periods of `step` days, which is either a day or a week. Each series has one
+    value per period. That value is the average usage or, for `cost`, the money spent.
 
-    `total` is the spending of all namespaces over all periods. `currency` is the suffix for amounts of money,
-    including its leading space. If the last period is incomplete, `remark` is the text to append to its
-    label: "so far" or "in part".
+    * `total` is the spending of all namespaces over all periods.
+    * `currency` is the suffix for amounts of money, such as " EUR".
+    * `remark` is appended to the label of the last period. It is "so far" if that period includes today, "in
+      part" if it is less than a full week, and otherwise empty.
     """
 
     metric: str
@@ -226,10 +227,10 @@ class Chart:
 
 
 def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared: bool) -> Chart:
-    """Builds the chart for one metric.
+    """Builds the chart for one metric. `levels` are horizontal lines to draw, such as the limit.
 
     The namespaces that spent the most get one series each. The remaining namespaces are merged into one
-    series. If the namespaces share a limit, the series are stacked.
+    series. Set `shared` if the namespaces share a limit. The series are then stacked.
     """
     totals = history.totals(metric)
     unit = history.unit(metric)

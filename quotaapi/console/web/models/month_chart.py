@@ -65,8 +65,9 @@ class MonthChart:
 
     @property
     def change(self) -> int | None:
-        """The percentage by which the forecast exceeds the previous month's cost, or None if that month cost
-        nothing.
+        """The change from the previous month's cost to this month's forecast, in percent.
+
+        It is negative for a decrease, and None if the previous month cost nothing.
         """
         previous = self.outlook.previous_total
         return round(100 * (self.outlook.forecast - previous) / previous) if previous > 0 else None

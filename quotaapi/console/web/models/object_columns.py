@@ -52,7 +52,10 @@ def _exported(title: str, *path: str) -> TableColumn[Any]:
 
 
 def enforcement(quota: RawAnyQuota) -> Cell:
-    """Returns the badge for the condition `Enforced`. It is empty for a quota without a selector."""
+    """Returns a badge that says whether a quota is enforced, based on its `Enforced` condition.
+
+    A quota without a namespace selector has no such condition, and gets an empty cell.
+    """
     condition = enforced_condition(quota)
     if condition and condition.get("reason") == NO_LIMITS:
         return Cell("Only counts")

@@ -85,10 +85,11 @@ def prices_of(rows: Sequence[PriceRow]) -> list[Object]:
 
 
 def unconfirmed_prices(prices: Sequence[Object], causes: Sequence[Object]) -> list[Object]:
-    """Returns the prices that the server rejected because they need a confirmation.
+    """Returns the prices that the server rejected because they rise steeply and haven't been confirmed.
 
-    `causes` are the causes of the server's error. If any of them reports a different problem, the result is
-    empty, because confirming wouldn't be enough.
+    To catch typing mistakes, the server requires a confirmation if a price rises more than tenfold. `causes`
+    are the causes of the server's error. If any of them reports a different problem, the result is empty,
+    because confirming wouldn't be enough.
     """
     by_path = {f"spec.prices[{index}].perHour": price for index, price in enumerate(prices)}
     paths = [text_at(cause, "field") for cause in causes]
@@ -99,7 +100,10 @@ def unconfirmed_prices(prices: Sequence[Object], causes: Sequence[Object]) -> li
 
 
 def confirmation_of(price: Object) -> str:
-    """Returns the text to add to the Meter's confirmation annotation in order to confirm this price."""
+    """Returns the text that confirms a steep price increase, such as `requests.cpu=0.5`.
+
+    The server looks for this text in an annotation on the Meter.
+    """
     return confirmation_entry(canonical_name(price["metric"]), price_text(price))
 
 

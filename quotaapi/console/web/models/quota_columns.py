@@ -59,7 +59,10 @@ def _measure_cell(measure: str, usage: UsageByQuota, row: Fullness) -> Cell:
 
 
 def _in_use(usage: UsageByQuota, row: Fullness, limit: AppliedLimit) -> InUse | None:
-    """Returns the part of the bill that says how much of a limit's usage is pending, or None if it's unknown."""
+    """Looks up the running and pending amounts that make up a limit's usage.
+
+    Returns None if they are unknown, or if nothing is in use.
+    """
     if not limit.used_nanos:
         return None
     total = usage.get((row.name, ""))

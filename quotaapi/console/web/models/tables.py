@@ -7,12 +7,14 @@ A table's state is kept in the URL's query, so everything works without JavaScri
     quotas=blue        only the rows that contain these words
     quotas-sort=-gpu   the key of the column to sort by; "-" for descending
     quotas-page=2      the page to show
-    export=quotas      all matching rows as CSV, if the table is a variable of the view's Screen
+    export=quotas      all matching rows as CSV, if the view passes the table to its template
 
-If a table has a total, the displayed rows always add up to it. The total comes from the server, so it also
-covers rows that are on other pages, are hidden by the filter, or were never read. An extra row above the
-total represents all of those. The rows of a `summed_column` are rounded together, because rounding each one
-separately could make the sum differ by a few hundredths.
+A table can have a total, which comes from the server. The total also covers rows that aren't displayed,
+because they are on other pages, are hidden by the filter, or were never read. One extra row shows the sum of
+those rows, so that the displayed rows always add up to the total.
+
+For the same reason, `summed_column` rounds all rows of a column together. Rounding each one separately could
+make the sum differ by a few hundredths.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -68,8 +70,9 @@ class Cell:
 class ColumnSum(Generic[T]):
     """The sum of a table column.
 
-    `total` is the column's total, and `amount` returns the value that a row displays. Both are rounded
-    amounts in nanos. `text` formats such an amount.
+    * `total` is the column's rounded total, in nanos.
+    * `amount` is a function that returns one row's rounded amount, in nanos.
+    * `text` is a function that formats either of them.
     """
 
     total: int

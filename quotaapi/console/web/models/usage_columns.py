@@ -21,9 +21,9 @@ Row = TypeVar("Row", bound=InUse | ObjectGroup)
 def ledger_columns(
     rows: Sequence[InUse], total: InUse | None, measure: str, currency: str
 ) -> list[TableColumn[InUse]]:
-    """Returns the amount columns for a table of namespaces, billing labels or quotas.
+    """Returns the columns that show the current usage of namespaces, quotas, or label values such as teams.
 
-    `measure` is the metric for which the Share column is computed.
+    The Share column shows each row's percentage of the total for the metric `measure`.
     """
     running = [
         _count("shoots", "Clusters", rows, total, lambda row: row.running.get("shoots", 0)),

@@ -19,9 +19,11 @@ from quotaapi.console.web.visit import Visit
 class Breakdown:
     """The bill that the Usage or Bill view displays, together with the view's filters.
 
-    A user who may only read some quotas gets a separate bill for each. `choices` contains those bills, which
-    can overlap, and `bill` is the selected one. `quotas` contains the names of the quotas whose bills the
-    user may open, or is None if they may open all of them.
+    * `choices` are the bills that the user can choose from. A user who may only read some quotas has a
+      separate bill for each, and those bills can overlap.
+    * `bill` is the selected one.
+    * `quotas` is used if the bill is grouped by quota. It names the quotas whose rows link to their own
+      bills. If it is None, all rows do.
     """
 
     filters: Filters
@@ -39,7 +41,10 @@ class Breakdown:
         return Cell(name or f"(no {self.bill.group_noun})", link=self._details(name))
 
     def link(self, **changes: str | None) -> str:
-        """Returns the URL of a more detailed table. If this bill is limited to a quota, the new table is too."""
+        """Returns the view's URL with some query parameters changed, for drilling down into a row.
+
+        If this bill is limited to a quota, the URL keeps that limit as a filter.
+        """
         scope = {"quota": self.bill.quota or None, "under": None}
         return self.filters.link(**(scope | changes))
 

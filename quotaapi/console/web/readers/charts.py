@@ -211,8 +211,8 @@ def _levels(
 def _covering(bill: Bill, applied: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
     """Returns the AppliedQuotas whose limits can be drawn in a namespace's chart.
 
-    A quota only qualifies if everything in the bill counts against it. Otherwise the chart would compare its
-    limit with usage that it doesn't limit.
+    The chart shows all usage in `bill`, so a quota only qualifies if all of that usage counts against it. For
+    example, a quota that limits only one of the namespace's two cloud accounts is left out.
     """
     if bill.quota:
         return [quota for quota in applied if quota_name_of(quota) == bill.quota]
@@ -241,8 +241,8 @@ async def _in_range(
 ) -> tuple[History, int]:
     """Reads the history for the range of days that the user selected.
 
-    If that would be too much data, only the largest namespaces are read. Returns the history and the number
-    of namespaces that were left out.
+    If that would be too much data, only the namespaces with the highest recent spending are read. Returns the
+    history and the number of namespaces that were left out.
     """
     chosen = _chosen_days(visit, recent.today)
     query = replace(scope, metrics=(metric,))

@@ -13,12 +13,12 @@ from quotaapi.console.web.visit import Visit
 async def users_of_bindings(
     visit: Visit, namespace: str, names: Container[str]
 ) -> tuple[int, int] | None:
-    """Counts the clusters and the claims that use the named bindings.
+    """Returns the number of clusters and the number of claims that use the named bindings.
 
     Returns None if the user may not list them, or if there are too many to read.
 
-    The cap on the number of objects protects the form that ends a team's access. Without the cap, the team
-    could create so many objects that the form would time out.
+    The counts appear in the form that ends a team's access to a cloud account. If any number of objects were
+    read, a team could make that form time out by creating enough of them.
     """
     bound = ObjectQuery("claims", "quotaclaims", ("secretBindingRef.name!=",))
     shoots, claims = [await listing(visit, query, namespace) for query in (CLUSTERS, bound)]

@@ -38,7 +38,11 @@ async def metrics(visit: Visit) -> list[str]:
 
 
 async def offers(visit: Visit) -> dict[str, Object]:
-    """Returns the usable `machineTypes` and `volumeTypes` of the CloudProfiles, by `profile/provider`."""
+    """Returns the `machineTypes` and `volumeTypes` that Shoots can use.
+
+    They come from the CloudProfiles. Each key combines a profile's name and a cloud provider, as in
+    `profile/provider`.
+    """
     return {
         f"{profile['metadata']['name']}/{provider}": {
             kind: [

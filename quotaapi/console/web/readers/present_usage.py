@@ -30,8 +30,9 @@ async def of_quota(visit: Visit, quota: QuotaKey) -> Bill | None:
 async def of_quotas(visit: Visit, quotas: Sequence[RawQuota]) -> UsageByQuota:
     """Returns the current usage of each quota. A quota is left out if the user may not read its usage.
 
-    If a quota gives each namespace its own limits, the result also has the usage of each namespace. That
-    takes an extra API request, unless nothing is pending under the quota.
+    A quota's total has the key (quota, ""). If the quota has `scope: project` and some of its usage is
+    pending, there is also a key (quota, namespace) for each namespace. Those entries take one extra API
+    request per quota.
     """
     bills = await if_readable(read_bills(visit, BillQuery(PRESENT, group_by=BY_QUOTA))) or ()
     found = {(row.name, ""): row for bill in bills if not bill.namespace for row in bill.in_use}
@@ -68,8 +69,8 @@ async def for_form(visit: Visit) -> Sequence[InUse] | None:
 
     The result is a single total for a shared quota, and one row per namespace otherwise.
 
-    For a quota that doesn't exist yet, the usage is often unknown. The server can only compute it if the
-    quota is shared and its selector is a single billing label, such as `team=vision`.
+    For a quota that doesn't exist yet, the usage is only known if the quota is shared and selects namespaces
+    by a single label, such as `team=vision`. It must be one of the labels that the bill records.
     """
     is_shared = visit.form.get("spec.scope") != Scope.PROJECT
     if visit.name:

@@ -1,5 +1,11 @@
-"""Forms for bindings: giving a namespace access to a cloud account under a quota, detaching the quota, and
-ending the access.
+"""The forms that manage bindings.
+
+A binding gives a team's namespace access to a cloud account, and lists the quotas that limit its use. There
+are three forms:
+
+* `bind` puts a namespace's use of an account under a quota. It creates a binding if there is none.
+* `unbind` removes a quota from a binding.
+* `end_access` deletes a namespace's bindings to an account.
 """
 
 from collections import Counter
@@ -44,10 +50,10 @@ class OwnedAccounts:
 
     @property
     def spare_total(self) -> RawQuota | None:
-        """The quota with `scope: secret` that is presumably meant for the next account.
+        """The quota to use as the overall limit of an account that has no bindings yet.
 
-        A quota qualifies if no binding refers to it yet. The result is None unless exactly one quota
-        qualifies.
+        It is the quota with `scope: secret` that no binding refers to. If there are several such quotas, or
+        none, the result is None.
         """
         unused = set(self.totals).difference(*map(self.totals_in, self.bindings))
         return self.totals[unused.pop()] if len(unused) == 1 else None
@@ -85,10 +91,10 @@ async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
 
 
 async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
-    """Shows and handles the form that binds a quota to a namespace.
+    """Shows and handles the form that puts a namespace's use of a cloud account under a quota.
 
-    The form for a new quota can also bind it. In that case it calls this view, and passes the new quota as
-    `created`.
+    Normally the quota is the one named in the URL. The form for a new quota calls this view too, after it has
+    created the quota, and passes that quota as `created`.
     """
     await visit.require("create", "secretbindings")
     quota = created or cast("RawQuota", await visit.named("quotas"))
@@ -121,10 +127,12 @@ async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
 
 
 async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str]:
-    """Binds the quota and redirects, or returns the effects that the user must confirm first.
+    """Adds the quota to the namespace's bindings for the account, and redirects.
 
-    If the namespace already has bindings for the account, the quota is added to those. Creating another
-    binding wouldn't limit anything, because the team could keep using the old ones.
+    If the user must confirm the change first, nothing is stored, and the effects are returned instead.
+
+    A new binding is only created if the namespace has none for this account. An additional binding wouldn't
+    limit anything, because the team could keep using the old ones.
     """
     target_namespace = name_in(visit.form, "bindToNamespace")
     secret = name_in(visit.form, "secretRef.name")

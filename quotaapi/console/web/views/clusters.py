@@ -45,10 +45,11 @@ _COMPARED: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """One row in the table that compares a cluster's worst-case usage with its actual usage.
+    """One row in the table that compares a cluster's maximum size with its actual usage.
 
-    Quotas charge the cluster for the worst case. `worst` and `real` are formatted in the same unit, and are
-    empty if unknown.
+    A cluster counts against its quotas at its maximum size, even if fewer machines are running. `worst` is
+    that amount, and `real` is the actual usage. Both are formatted in the same unit, and are empty if
+    unknown.
     """
 
     title: str
@@ -97,9 +98,9 @@ async def detail(visit: Visit) -> Screen:
 
 
 def _seen_from_inside(obj: ChargedObject) -> ChargedObject:
-    """Adapts an object for the table in its cluster's detail view.
+    """Adapts an object that runs inside a cluster, such as a node, for display on that cluster's page.
 
-    The owner and the cluster's name are removed, because the view already shows them. A node's metrics are
+    The owner and the cluster's name are removed, because the page already shows them. A node's metrics are
     renamed, for example from `nodes.cpu` to `cpu`, so that they appear in the standard columns.
     """
     amounts = {metric.removeprefix("nodes."): nanos for metric, nanos in obj.amounts.items()}

@@ -1,8 +1,8 @@
-"""The form that adds a Correction to the bill.
+"""The form that adds a Correction, which is a manual adjustment, to the bill.
 
 A Correction can't be deleted, so the form always does a dry run first, and shows the day's spending before
-and after the change. The Correction's name is derived from the confirmed form, so that submitting it twice
-credits the namespace only once.
+and after the change. The Correction's name is derived from the contents of the form. If the form is submitted
+twice, the name is the same, so only one Correction is created.
 """
 
 import re

@@ -3,7 +3,8 @@
 Its filters are described in `models/breakdowns.py`. The query parameter `by` chooses one of three kinds of
 tables:
 
-* `namespace`, `label:KEY` and `quota` show the current usage from the bill. KEY is a billing label.
+* `namespace`, `label:KEY` and `quota` show the current usage, which the server reports as part of the bill.
+  KEY is one of the namespace labels that the bill records, such as `team`.
 * `workload`, `creator` and `object-label:KEY` show groups of objects, which the server adds up.
 * `object` lists the objects themselves. The parameters `type` and `expires=week` filter that list.
 """

@@ -109,10 +109,11 @@ async def _save(
 
 
 async def _confirming_operation(visit: Visit, meter: RawMeter, steep: Sequence[Object]) -> Object:
-    """Returns a JSON patch operation that annotates the Meter to confirm steep price increases.
+    """Returns a JSON patch operation that annotates the Meter to confirm the price increases in `steep`.
 
-    The server only accepts a confirmation if it is new. The Meter may still have an old confirmation for one
-    of these prices. In that case, this function first sends a patch that removes it.
+    The server only accepts a confirmation that is added in the same update as the price. If the annotation
+    already lists one of these prices from an earlier update, this function first removes the annotation, in a
+    separate API request.
     """
     annotations = dict_at(meter, "metadata", "annotations")
     entries = sorted({confirmation_of(price) for price in steep})

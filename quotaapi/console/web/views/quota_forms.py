@@ -68,8 +68,10 @@ async def create(visit: Visit) -> Screen:
 
 
 async def create_for_account(visit: Visit) -> Screen:
-    """Shows and handles the form for a new quota that applies through bindings. The same form can also bind
-    it to a namespace.
+    """Shows and handles the form for a new quota that limits the use of a cloud account.
+
+    Such a quota has no namespace selector. It applies to a namespace once one of that namespace's bindings
+    lists it. The same form can also set up that binding.
     """
     visit.form.setdefault("spec.scope", "project")
     return await _create(visit, selects=False)
@@ -217,8 +219,9 @@ def _machine_types(offers: dict[str, Object]) -> dict[str, Object]:
 
 
 async def switch_action(visit: Visit) -> Screen:
-    """Shows the server's warnings from a dry run, and switches the quota between Warn and Deny once the user
-    confirms.
+    """Switches a quota's `spec.action` between Warn and Deny.
+
+    It first shows the server's warnings from a dry run, and waits for the user to confirm.
     """
     await visit.require("patch", "quotas", visit.namespace, visit.name)
     quota = cast("RawQuota", await visit.named("quotas"))

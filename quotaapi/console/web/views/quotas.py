@@ -94,7 +94,8 @@ async def may_divide(visit: Visit, quota: RawQuota) -> bool:
 async def meters_of(visit: Visit, quota: RawQuota) -> list[RawMeter] | None:
     """Returns the Meters that measure a quota's metrics, or None if the user may not list Meters.
 
-    The Meters are matched by name. For example, `requests.cpu` is measured by the Meter called `pods`.
+    It assumes that each Meter is named after the resource that it counts. For example, for `requests.cpu` it
+    looks for a Meter called `pods`.
     """
     meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters")))
     needed = {

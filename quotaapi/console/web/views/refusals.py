@@ -1,4 +1,4 @@
-"""The view that lists the refusals behind a team's number in the overview."""
+"""The view that lists a team's refusals. Users open it by clicking the number of refusals in the overview."""
 
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.refusals import RefusalCount, RefusalQuery, count_by_team
@@ -9,7 +9,8 @@ from quotaapi.console.web.visit import Screen, Visit
 async def of_team(visit: Visit) -> Screen:
     """Shows the recent refusals of the team in the query parameter `team`, whichever quota caused them.
 
-    The parameters `quota` and `namespace` say which bill the overview took the team from.
+    If the overview was limited to a quota or a namespace, the parameters `quota` and `namespace` repeat that
+    filter. The server needs them to arrive at the same teams.
     """
     if not (team := visit.query.get("team", "")):
         raise ConsoleError("To see a team's refusals, click their number in the overview.", 404)

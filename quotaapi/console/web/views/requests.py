@@ -233,7 +233,11 @@ async def _readable_request(visit: Visit) -> RawQuotaRequest:
 
 
 def _offered(request: RawQuotaRequest) -> Object:
-    """Returns the terms that prefill the decision form, using the same metric names as the quota request."""
+    """Returns the values that prefill the decision form: the granted terms if there are any, and otherwise
+    the requested ones.
+
+    A metric can have several names. The result uses the name that the quota request uses.
+    """
     found = request["status"]["granted"] if is_granted(request) else request["spec"]
 
     def renamed(*path: str) -> Object:

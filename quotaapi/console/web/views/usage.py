@@ -197,9 +197,10 @@ def _table(
 
 
 async def _endable_accounts(visit: Visit, bindings: Sequence[Object]) -> list[str]:
-    """Returns the cloud accounts from which the user may disconnect this namespace.
+    """Returns the cloud accounts for which the user may end this namespace's access.
 
-    That requires permission to delete the namespace's bindings to the account.
+    Ending the access deletes all of the namespace's bindings to the account, so the user needs permission to
+    delete them.
     """
     allowed: dict[str, bool] = {}
     for binding in bindings:
