@@ -22,6 +22,8 @@ hypothesis.settings.register_profile("dev", max_examples=20, deadline=None)
 hypothesis.settings.register_profile("ci", max_examples=100, deadline=None, derandomize=True)
 hypothesis.settings.load_profile("ci" if os.environ.get("CI") else "dev")
 
+_NEED_NEW_INTERPRETERS = ("tests/e2e/", "tests/faults/", "tests/integration/http/test_lifecycle.py")
+
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
@@ -43,8 +45,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Lets the test fork its servers, unless it is about how they behave in production."""
-    python.forks = not item.nodeid.startswith(("tests/e2e/", "tests/faults/"))
+    """Lets the test fork its servers, unless it is about how they start, end or use memory."""
+    python.forks = not item.nodeid.startswith(_NEED_NEW_INTERPRETERS)
 
 
 def pytest_sessionfinish() -> None:

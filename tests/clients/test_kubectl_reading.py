@@ -54,6 +54,7 @@ def test_explain_shows_the_fields_of_a_field(kubectl) -> None:
     assert shown.count("-required-") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: resource.plural)
 def test_explain_recursive_shows_the_whole_tree(kubectl, resource) -> None:
     shown = kubectl.output("explain", resource.plural, "--recursive")

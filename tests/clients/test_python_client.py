@@ -278,6 +278,7 @@ async def test_an_informer_lists_again_after_a_410(scene, etcd_url: str) -> None
             assert cached(running) == scene.stored()
 
 
+@pytest.mark.slow
 async def test_a_watch_of_an_expired_version_raises_a_410(scene, etcd_url: str) -> None:
     await scene.create("first")
     version = scene.stored()[f"{scene.namespace}/first"]["metadata"]["resourceVersion"]

@@ -109,6 +109,7 @@ def test_why_adds_up_a_workload_and_prices_it_without_a_cluster(demo: Demo, clon
     assert why("identity", 1, cpu="many").startswith("Error: ")
 
 
+@pytest.mark.slow
 def test_suggest_knows_only_billing_labels_without_a_cluster(demo: Demo, clone: Path) -> None:
     def suggest(arguments: str) -> str:
         return in_second_shell(f"kubectl quota suggest -n finance {arguments}", demo, clone)

@@ -89,6 +89,7 @@ async def _until_refused(api: Api) -> int:
             await asyncio.sleep(0.05)  # polls another process
 
 
+@pytest.mark.slow
 async def test_a_server_does_not_become_ready_with_records_that_it_cannot_read(
     tmp_path: Path,
 ) -> None:

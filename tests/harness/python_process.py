@@ -4,8 +4,9 @@ The tests start hundreds of servers, meters and commands, and each of them would
 imports. So they are forked from a process that has already imported the code: see `fork_server.py`. A forked
 program is still a process of its own. It handles signals, writes to its own files and exits as usual.
 
-Forking does hide two things: missing imports, and how much memory a program needs. So `tests/conftest.py` leaves it
-off for the tests in `e2e` and `faults`, and it is off outside pytest.
+Forking hides missing imports and changes how much memory a program needs. A forked program also doesn't inherit the
+test's signal handlers or working directory. So `tests/conftest.py` turns forking off for the tests that depend on
+these, including all end-to-end tests. It is also off outside pytest, for example in the benchmarks.
 """
 
 import os

@@ -30,6 +30,7 @@ ETCD_BYTES = 8 << 20
 QUOTA_KEY = base64.b64encode(b"/registry/garden.sapcloud.io/quotas/garden-trial/quota").decode()
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(PROMTOOL is None, reason="there is no promtool")
 def test_the_alerts_fire_as_the_examples_say() -> None:
     done = subprocess.run(

@@ -184,6 +184,7 @@ def test_all_objects_are_in_the_namespace_of_the_release() -> None:
     assert "--namespace=other" in moved
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "change",
     [

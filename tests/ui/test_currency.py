@@ -12,6 +12,7 @@ from tests.ui.reader import Reader
 pytestmark = pytest.mark.integration
 
 
+@pytest.mark.slow
 def test_clients_learn_the_currency_from_the_api(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -19,7 +19,7 @@ from tests.ui.many_pods import (
 from tests.ui.reader import Reader
 from tests.ui.totals import number_in, wrong_totals
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 USER = f"view@{SHOP}"
 

@@ -215,6 +215,7 @@ def test_each_bar_has_a_sparkline(site, path) -> None:
     assert shapes.count("spark") == shapes.count("bar") > 0
 
 
+@pytest.mark.slow
 def test_of_very_many_namespaces_the_web_ui_reads_little_and_says_what_it_leaves_out(site) -> None:
     month, year = (
         Reader(site.url, ADMIN, f"/quotas/garden-crowd/crowd?range={span}")

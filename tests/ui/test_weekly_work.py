@@ -221,6 +221,7 @@ def test_a_cluster_shows_what_runs_beside_the_worst_case(site, user, namespace) 
     assert "Volumes 0.5 GiB in use" in page.text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "found"),
     [("TOTAL", "lab/total"), ("web", "preview"), ("trainer", "trainer-0"), ("more", "vision/more"), ("sam@", ADMIN)],

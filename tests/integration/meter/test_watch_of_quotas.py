@@ -2,6 +2,7 @@
 
 import asyncio
 
+import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.harness.metered_cluster import MeteredCluster
@@ -19,6 +20,7 @@ async def quota_events_sent(server: ServerProcess) -> float:
     )
 
 
+@pytest.mark.slow
 async def test_a_meter_gets_new_quotas_but_not_their_balances(
     metered: MeteredCluster, server: ServerProcess
 ) -> None:

@@ -48,6 +48,7 @@ def verify(url: str) -> int:
     ).returncode
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("later", sorted(LATER_FORMATS))
 async def test_what_a_later_release_stored_is_neither_served_nor_written_over(
     tmp_path: Path, own_etcd_url: str, later: str

@@ -16,6 +16,7 @@ ROUNDS = 40
 """At least: how many shoots arrive after their binding depends on timing."""
 
 
+@pytest.mark.slow
 async def test_no_shoot_slips_in_before_the_lifetime_of_its_new_binding(
     tmp_path, own_etcd_url
 ) -> None:

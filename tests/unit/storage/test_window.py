@@ -43,6 +43,7 @@ CHANGES: dict[str, Callable[[int], RawEvent]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", CHANGES)
 def test_large_events_take_no_more_memory_than_a_full_window(change: str) -> None:
     cache = WatchCache(EXTRACTS, window=SIZE)

@@ -72,6 +72,7 @@ def fill_grants(simulator: QuotaSimulator, quota: str) -> None:
             return
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scope", "pad"), [("shared", annotate), ("shared", add_limits), ("project", add_budgets)]
 )
