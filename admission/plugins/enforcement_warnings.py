@@ -1,7 +1,7 @@
 """Warns about a quota or a Meter that would not enforce what its author expects.
 
-If a quota won't be enforced, its author gets the message that its `Enforced` condition will show
-(`admission.enforcement`).
+If a quota won't be enforced, its author gets a warning. The warning has the same text as the quota's
+`Enforced` condition (see `admission.enforcement`).
 
 They are also warned about metric names that are probably mistakes, such as `cpu` instead of `requests.cpu`,
 or a name that closely resembles one that a Meter counts. An unknown name is not an error, because other

@@ -186,8 +186,9 @@ class Books:
         return self if today is self.today else replace(self, today=today)
 
     def encode(self) -> Object:
-        """Encodes the books for `Header.books`. `used` and `owners` are omitted, because the ledger already
-        stores them.
+        """Returns the daily spending in the form in which it is stored in `Header.books`.
+
+        The result leaves out `used` and `owners`, because other fields of the same etcd record contain them.
         """
         stored: Object = {"at": self.at, "today": encode_amounts(self.today)}
         if self.ended:

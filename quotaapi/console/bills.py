@@ -6,9 +6,9 @@ The server offers the same data at three endpoints, each of which requires a dif
     namespaces/NS/bills                     one namespace, from the day on which it was created
     namespaces/NS/quotas/NAME/usage         the spending under one existing quota
 
-A query tries them from the widest to the narrowest. Some users may only read certain quotas. They get a
-separate bill for each of those quotas, unless a parent's bill already includes it. Those bills may overlap,
-so clients show them one after the other and never add them up.
+A query tries them from the widest to the narrowest. A user who can only read certain quotas gets a separate
+bill for each of them. If the user can read both a quota and its child quota, the child is left out, because
+the parent's bill covers it. The remaining bills can still overlap, so clients never add them up.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator

@@ -119,10 +119,12 @@ def in_use(in_namespaces: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
 
 
 def _rank(limit: AppliedLimit) -> tuple[str, bool, int, int, int]:
-    """Returns a sort key for choosing which namespace's usage of a limit to show. The last one is shown.
+    """Returns a sort key that orders namespaces by how much of a limit they use.
 
-    The namespace with the highest usage sorts last. In a tie, the one with the lowest limit does. For
-    example, suppose that a quota gives each namespace 8 GPUs, and one namespace was granted 4 more. If no
+    Clients show the namespace that sorts last, which is the one with the highest usage. In a tie, it is the
+    one with the lowest limit.
+
+    For example, suppose that a quota gives each namespace 8 GPUs, and one namespace was granted 4 more. If no
     GPUs are in use, the limit is shown as 8 rather than 12.
     """
     return limit.metric, limit.level == "over", limit.percent, limit.used_nanos, -limit.limit.nanos

@@ -87,8 +87,9 @@ async def _record_ledger(context: ControllerContext, now_millis: int, key: str) 
 async def dispose_of_idle_records(context: ControllerContext) -> None:
     """Cleans up the idle spending records that admission no longer needs.
 
-    When a namespace's QuotaUsage is removed, an idle spending record keeps its spending. This function either
-    deletes the record, or moves it to an etcd key outside the watch cache, where it uses no memory.
+    A QuotaUsage contains the amount that one namespace has spent against a quota. When it is removed, that
+    amount is saved in an *idle spending record*. `disposal_of` decides whether such a record is kept, deleted,
+    or moved to an etcd key outside the watch cache, where it uses no memory.
     """
     # Read the records before the quotas, so that if a record's quota is missing here, it has really been
     # deleted.

@@ -90,8 +90,10 @@ class AdmittedRequest:
     It includes the amounts that the object will cost if the request succeeds.
 
     `id` is unique to each admission. For an update, `base` is the object version that the update replaces.
-    For a create request, `base` contains only the new object's uid. A claim records at most `MAX_REQUESTS`
-    requests, and merges any further ones into its last record. That record's `base` is None.
+    For a create request, `base` contains only the new object's uid.
+
+    `base` is None if this instance stands for several requests. Requests are merged in this way when a claim
+    would otherwise have to store more than `MAX_REQUESTS` of them.
 
     `increased` contains the metrics whose usage this request increases. It only matters during admission, and
     is empty in a request that was read from a claim.

@@ -49,8 +49,12 @@ class Pricing:
         *,
         as_admitted: bool = False,
     ) -> None:
-        """Prices the pools, or raises TypesNotOffered. With `as_admitted`, stored prices take precedence over
-        the profile.
+        """Looks up the price of a machine in each of the worker pools in `demand`.
+
+        Prices normally come from the CloudProfile, `profile`. `stored_prices` are the prices that were stored
+        with the Shoot when it was admitted. If `as_admitted` is true, they take precedence.
+
+        Raises TypesNotOffered if a machine or volume type has no price.
         """
         if profile is not None and demand.provider not in profile:
             detail = f"the profile has no {demand.provider} section"

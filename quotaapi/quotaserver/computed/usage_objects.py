@@ -64,9 +64,9 @@ async def groups(records: Sequence[Record], query: UsageQuery) -> RankedGroups:
 
 
 async def first_groups(records: Sequence[Record], grouping: ParsedGrouping) -> Object:
-    """Groups the objects, and returns the highest-ranked groups.
+    """Groups the objects in `records`, and returns the fields that list those groups in a bill's `inUse`.
 
-    The result contains the fields to add to a bill's `inUse`.
+    The groups are sorted by `grouping.sort_by`, and at most `grouping.limit` of them are listed.
     """
     wanted = partial(_item_within, group=grouping.within)
     ranked = await ranked_groups(records, wanted, grouping.by, grouping.sort_by)
