@@ -97,7 +97,9 @@ class CachedTransactor(Locks):
         return await self._read_from_etcd(keys)
 
     async def _read_from_etcd(self, keys: Collection[str]) -> tuple[int, dict[str, Snapshot]]:
-        known = self._cached_revision()
+        # A restore can lose writes that the cache never received. Their remembered values would then hide
+        # etcd's values, and no confirmation could succeed.
+        known = self._uncached_writes.newest_revision
         revision, found = await self._reads.read(keys)
         if self._synced() and self._backend.restores.read_shows_restore(known, revision):
             raise Unavailable(RESTORED)

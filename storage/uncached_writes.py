@@ -30,6 +30,12 @@ class UncachedWrites:
         self._bound = bound
         # The entries are ordered by the time at which they were added.
         self._entries: OrderedDict[str, tuple[int, Snapshot]] = OrderedDict()
+        self._newest_revision = 0
+
+    @property
+    def newest_revision(self) -> int:
+        """The highest revision that this process has seen, either in the watch cache or in a remembered value."""
+        return max(self._cached_revision(), self._newest_revision)
 
     def learn(self, revision: int, snapshot: Snapshot) -> None:
         """Remembers the value that a key has at `revision`, unless a later value is already known."""
@@ -40,6 +46,7 @@ class UncachedWrites:
         if revision <= self._cached_revision():
             return
         entries[snapshot.key] = (revision, snapshot)
+        self._newest_revision = max(self._newest_revision, revision)
         if len(entries) > self._bound:
             entries.popitem(last=False)
 
@@ -70,6 +77,7 @@ class UncachedWrites:
     def clear(self) -> None:
         """Drops all entries, because their revisions may predate a restore of etcd."""
         self._entries.clear()
+        self._newest_revision = 0
 
     def __len__(self) -> int:
         return len(self._entries)

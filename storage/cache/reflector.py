@@ -163,8 +163,8 @@ class Reflector:
 
     def force_relist(self) -> None:
         """Makes the reflector load the cache again, because etcd was restored."""
+        self._must_load = True
         if self._watchdog is not None and not self._watchdog.expired():
-            self._must_load = True
             self._watchdog.reschedule(asyncio.get_running_loop().time())
 
     async def wait_for_revision(self, revision: int, timeout_seconds: float) -> bool:
@@ -190,10 +190,11 @@ class Reflector:
         First it loads the cache if necessary. If no load is needed, it checks that etcd wasn't restored.
         Returns True if the next watch should start immediately, without a backoff.
         """
+        if not self._must_load:
+            check_revision(self._cache.revision, await self._backend.current_revision())
+        # `force_relist` may have been called during the check.
         if self._must_load:
             await self._load()
-        else:
-            check_revision(self._cache.revision, await self._backend.current_revision())
         return await self._follow()
 
     def _invalidate(self) -> None:

@@ -9,7 +9,7 @@ from apis.meta.storage.transaction import Snapshot, Unavailable
 from storage.cache.reflector import ReflectorSettings, ReflectorState
 from storage.interface import Expired, ListOptions, RawEvent
 from storage.stack import CacheLimits
-from tests.fakes.memory_backend import MemoryBackend
+from tests.fakes.memory_backend import Deaf, MemoryBackend
 from tests.storage_kit import (
     SHOOTS,
     a_stack,
@@ -174,6 +174,23 @@ async def test_a_restored_etcd_is_detected_and_no_stale_value_is_served() -> Non
         assert stack.reflector.has_reloaded(3600)
         assert not stack.reflector.has_reloaded(0)
         lost = shoot_key("lost")
+        assert await stack.transactor.newest([lost]) == {lost: Snapshot(lost, None)}
+
+
+async def test_a_restore_is_noticed_if_it_only_loses_writes_that_the_cache_never_received() -> None:
+    backend = MemoryBackend()
+    backed_up = await backend.commit(creating(KEY))
+    lost = shoot_key("lost")
+    deaf = Deaf(backend, after=backed_up.revision)
+    async with running(deaf, backend.commit) as stack:  # type: ignore[arg-type]
+        written = await stack.transactor.commit(creating(lost))
+        await backend.restore(backed_up.revision)
+
+        # A refusal commits nothing. It only confirms that the values it was based on are current.
+        with pytest.raises(Unavailable):
+            await stack.transactor.confirm({lost: written.revision})
+
+        await until(lambda: stack.reflector.loads == 2)
         assert await stack.transactor.newest([lost]) == {lost: Snapshot(lost, None)}
 
 
