@@ -428,6 +428,7 @@ async def store_many(server: HttpServer, count: int) -> list[str]:
     return names
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("accept", "items"),
     [

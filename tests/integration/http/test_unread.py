@@ -51,6 +51,7 @@ async def until_connections(server: HttpServer, count: int) -> None:
     await until(lambda: server.listener.connections == count)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "more"),
     [

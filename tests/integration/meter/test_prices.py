@@ -20,6 +20,7 @@ CHEAP = CPU | {"perHour": "1", "nodeLabels": {"pool": "cheap"}}
 CHARGES_PODS = [{"metrics": "podResources(object.spec.template.spec)"}]
 
 
+@pytest.mark.slow
 async def test_the_node_chooses_the_price_once(metered: MeteredCluster) -> None:
     team = await metered.namespace({"cost": "11"})
 

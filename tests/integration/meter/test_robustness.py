@@ -25,6 +25,8 @@ from tests.harness.ports import reserved_port
 from tests.harness.server import ServerProcess
 from tests.waiting import until
 
+pytestmark = pytest.mark.slow
+
 MERGE = {"Content-Type": "application/merge-patch+json"}
 NAME_LABEL = "kubernetes.io/metadata.name"
 WAIT = "is forbidden: exceeded quota"
@@ -100,7 +102,6 @@ async def test_under_ignore_an_outage_refuses_nothing_and_is_charged_afterwards(
     await metered.until_used(team, {"pods": "3"})
 
 
-@pytest.mark.slow
 async def test_the_emergency_switch_admits_pods_while_the_server_is_down(
     metered: MeteredCluster, server: ServerProcess
 ) -> None:
@@ -205,7 +206,6 @@ async def test_retries_of_one_workload_reserve_quota_for_one_pod(metered: Metere
     assert Counter(answer.status for answer in await asyncio.gather(*burst)) == {201: 7, 403: 2}
 
 
-@pytest.mark.slow
 async def test_a_namespace_that_joins_stops_increases_on_its_quotas_until_it_is_charged(
     metered: MeteredCluster, fake: SlowCluster
 ) -> None:
@@ -294,7 +294,6 @@ async def test_under_ignore_a_backlog_refuses_nothing(
     await metered.until_used(team, {"pods": "2"})
 
 
-@pytest.mark.slow
 async def test_after_a_restore_of_the_server_a_full_quota_admits_nothing(
     metered: MeteredCluster, fake: SlowCluster, server: ServerProcess, module_etcd: EtcdProcess
 ) -> None:

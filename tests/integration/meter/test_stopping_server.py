@@ -19,6 +19,8 @@ from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook import Webhook
 from tests.builders import a_meter, a_pod
 
+pytestmark = pytest.mark.slow
+
 
 class Stopping:
     """A client whose next requests meet `faults`: `away` before the server has them, or `lost` afterwards."""
@@ -73,7 +75,6 @@ async def test_a_write_is_sent_again_and_recorded_once(metered, client, faults: 
     assert await metered.used(team) == {"pods": "1"}
 
 
-@pytest.mark.slow
 async def test_an_outage_stays_a_503(metered, client) -> None:
     team = await metered.namespace({"pods": "1"})
     client.faults = ["away"] * 100

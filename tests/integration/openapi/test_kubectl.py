@@ -62,6 +62,7 @@ def test_api_resources_lists_every_kind(kubectl) -> None:
     assert set(names) == {resource.group_resource for resource in RESOURCES}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: resource.plural)
 def test_explain_knows_every_field_of_a_kind(kubectl, resource) -> None:
     shown = kubectl.output("explain", resource.plural, "--recursive")

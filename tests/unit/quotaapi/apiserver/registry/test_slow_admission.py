@@ -151,6 +151,7 @@ async def test_a_waiting_create_does_not_reserve_its_name(gated) -> None:
         await create
 
 
+@pytest.mark.slow
 async def test_concurrent_patches_all_succeed_and_pass_admission_at_most_twice(gated) -> None:
     gated.opened.set()
 
