@@ -63,6 +63,13 @@ def test_a_period_renews_in_the_millisecond_that_is_predicted(period: Period, of
     assert spending.advanced(renewal).spent(period, "cpu") == 0
 
 
+@given(st.integers(0, 2 * DAY))
+def test_a_clock_that_is_behind_takes_back_no_spending(lag_millis: int) -> None:
+    spending = running().advanced(NOON + HOUR)
+
+    assert spending.advanced(spending.at - lag_millis) == spending
+
+
 def test_a_correction_counts_in_the_periods_that_contain_its_day_until_they_renew() -> None:
     tuesday = Spending("uid", NOON, NOON).advanced(NOON + 2 * DAY)  # 29 February
 
