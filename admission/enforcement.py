@@ -131,8 +131,8 @@ class Metering:
     Shoots can be charged too.
 
     To keep stored records small, the meter ignores some metrics if child quotas name too many different ones.
-    `ignored` is a function that returns those metrics. It has to read all quotas, so it is only called when
-    necessary.
+    `ignored` is a function that returns those metrics. It has to read all quotas, so it is only
+    called when necessary.
     """
 
     meters: Mapping[str, MeterState]

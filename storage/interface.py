@@ -40,8 +40,8 @@ Predicate = Callable[[Facts], bool]
 
 @dataclass(frozen=True, slots=True, eq=False)
 class HiddenIndex:
-    """Defines an index for the hidden records whose keys start with `prefix`. Pass it to
-    `Reader.by_hidden_index`.
+    """Defines an index for the hidden records whose keys start with `prefix`.
+    Pass it to `Reader.by_hidden_index`.
 
     Hidden records are internal records that API clients never see, such as the running sums of quota usage.
     Declare each index as a constant.

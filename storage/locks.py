@@ -5,8 +5,8 @@ conflicts are avoidable, so a writer locks keys before it reads them. It takes a
 that it writes, and a shared lock on the keys that it only requires to be unchanged.
 
 There are two ways to lock. `lock_object` waits for a single key. `try_lock` never waits, and takes either all
-of its keys or none. `apis.meta.storage.transactor.Transactor` describes the lock order that prevents
-deadlocks.
+of its keys or none. `apis.meta.storage.transactor.Transactor` describes the lock order
+that prevents deadlocks.
 
 *No starvation.* While a task is waiting for a key in `lock_object`, `try_lock` fails for that key. So no new
 locks are taken on the key, and the existing ones are eventually released. The task that releases the last one

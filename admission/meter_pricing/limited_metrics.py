@@ -134,8 +134,8 @@ def _added(root: Quota, branches: Iterable[Sequence[Quota]]) -> set[str]:
     """Returns the metrics that the descendants of the top-level quota `root` add to its own metrics.
 
     Each of the `branches` is a child of `root`, followed by that child's descendants. Names are accepted in
-    the order that `_ranked` gives them, as long as they fit into the maximum. Built-in names are always
-    accepted.
+    the order that `_ranked` gives them, as long as they fit into the maximum.
+    Built-in names are always accepted.
     """
     built_in: set[str] = set()
     added: set[str] = set()

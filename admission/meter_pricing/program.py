@@ -42,8 +42,8 @@ class Program:
       invented these names.
     * `calls_pod_resources` is true if an expression uses the whole result of `podResources`, rather than
       looking up a single metric in it.
-    * `paths` contains the fields of the object that the expressions read. A path also covers all fields below
-      it.
+    * `paths` contains the fields of the object that the expressions read. A path also covers all
+      fields below it.
     """
 
     def __init__(self, spec: ReadOnlyObject) -> None:

@@ -18,8 +18,8 @@ _MOST_DEVICES: Final = 32
 
 
 def requested_devices(claim: Object) -> Usage:
-    """Returns the maximum number of devices that can be allocated to a ResourceClaim. The result is keyed by
-    device class.
+    """Returns the maximum number of devices that can be allocated to a ResourceClaim. The result has one
+    metric for each device class.
     """
     total = Counter[str]()
     for request in list_at(claim, "spec", "devices", "requests"):

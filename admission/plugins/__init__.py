@@ -1,5 +1,5 @@
-"""The admission plugins. Each implements one rule, and reads stored objects through the interfaces in
-`lookups.py`.
+"""The admission plugins. Each implements one rule, and reads stored objects through the
+interfaces in `lookups.py`.
 
 Several plugins use these terms:
 

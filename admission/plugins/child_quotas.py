@@ -1,7 +1,7 @@
 """Limits the number and size of a quota's children, which are the quotas that name it in `spec.parentRef`.
 
-The plugin also warns if a child's parent is missing, or if the children's limits add up to more than the
-parent's.
+The plugin also warns if a child's parent is missing, or if the children's limits add up to more
+than the parent's.
 
 These messages reveal information about the parent and its other children. So a child is only checked against
 its parent if the user has the RBAC verb `divide` on the parent. Users without that verb can neither create a
@@ -99,11 +99,11 @@ class ChildQuotas:
             )
 
     async def _check_grant(self, attributes: Attributes, request: Object) -> None:
-        """Warns if approving `request` would make a parent's child quotas add up to more than its limit or
-        budget.
+        """Warns if approving `request` would make a parent's child quotas add up to more than its
+        limit or budget.
 
-        If the children already add up to more, there is only a warning if the approval makes the excess
-        larger.
+        If the children already add up to more, there is only a warning if the approval makes
+        the excess larger.
         """
         grant = grant_of(request)
         if grant is None or grant == grant_of(attributes.old):
@@ -125,8 +125,8 @@ class ChildQuotas:
         attributes.warnings.extend(f"with this grant, {warning}" for warning in warnings)
 
     async def _share(self, quota: QuotaView, unsettled: Object | None = None) -> Share:
-        """Returns the data that is needed to add up child quotas: a quota, its approved increases and its
-        namespaces.
+        """Returns the data that is needed to add up child quotas: a quota, its approved increases
+        and its namespaces.
 
         The namespaces normally come from stored records. But it takes a moment to update those records after
         a selector has changed, and tools often apply several children at once. So while a selector is new,

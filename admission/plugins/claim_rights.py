@@ -16,8 +16,8 @@ _STATUS = f"{QUOTA_CLAIM.plural}/status"
 
 
 class ClaimRights:
-    """Protects a meter's claims, so that only *observers* (clients that may update claim status) can change
-    them.
+    """Protects a meter's claims, so that only *observers* (clients that may update claim status)
+    can change them.
 
     A claim belongs to a meter if it has `spec.objectRef.cluster`, or if its name has the meter's prefix. The
     names need protection because they are predictable. Another user could otherwise create the claim before
@@ -27,8 +27,8 @@ class ClaimRights:
     There is one exception. In a terminating namespace, ordinary permission to delete claims is enough to
     delete a meter's claims, because that is the only permission that the namespace controller has. The
     exception doesn't cover finalizers. Only an observer is allowed to remove one, whether by an update or by
-    a delete request with `releaseFinalizer=true`. So a claim with a finalizer survives the deletion of its
-    namespace.
+    a delete request with `releaseFinalizer=true`. So a meter's claim that has a finalizer survives the
+    deletion of its namespace.
 
     An observer can also create a claim that asks for nothing, in order to report usage in its status. This
     plugin marks such a request with `FOR_OBSERVATION`, which exempts it from the quota checks.

@@ -1,7 +1,8 @@
 """Warns about a quota or a Meter that would not enforce what its author expects.
 
 If a quota won't be enforced, its author gets a warning. The warning has the same text as the quota's
-`Enforced` condition (see `admission.enforcement`).
+`Enforced` condition (see `admission.enforcement`). There is no such warning if the quota has no limits, or if
+the only reason is that its `spec.action` is `Warn`.
 
 They are also warned about metric names that are probably mistakes, such as `cpu` instead of `requests.cpu`,
 or a name that closely resembles one that a Meter counts. An unknown name is not an error, because other
@@ -129,8 +130,8 @@ def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
 
 
 def _for_pods(metric: str, metrics: Sequence[str]) -> str:
-    """Returns advice for an author who probably meant `metric` to limit pods, or an empty string if there is
-    none.
+    """Returns advice for an author who probably meant `metric` to limit pods, or an empty string if
+    there is none.
 
     For example, the metric `cpu` doesn't count pods, so the advice is "use requests.cpu". `metrics` are all
     metrics of the quota.

@@ -1,5 +1,5 @@
-"""Warns the author of a quota about limits that are already exceeded, and about budgets that are already
-spent.
+"""Warns the author of a quota about limits that are already exceeded, and about budgets that
+are already spent.
 
 Only a change that makes the quota stricter gets a warning: a new or lower amount, a different budget period,
 a selector that reaches more namespaces, a switch from `Warn` to `Deny`, or a switch to `whenSpent: Evict`.
@@ -8,8 +8,8 @@ There is no warning for applying the same quota again, or for raising a limit.
 If the limit is enforced (`admission.enforcement`), the warning says that new usage will be refused.
 Otherwise, it makes no such promise.
 
-A quota's total is no secret from its author, who can read it in the status. But for a quota with `scope:
-project`, the namespaces are only named if the user may read its usage.
+A quota's total is no secret from its author, who can read it in the status. But for a quota with
+`scope: project`, the namespaces are only named if the user may read its usage.
 """
 
 from collections.abc import Iterator, Sequence
@@ -59,8 +59,8 @@ class _Finding(NamedTuple):
 
 
 class ExceededLimitWarnings:
-    """Warns about limits that are already exceeded and budgets that are already spent. It never refuses a
-    request.
+    """Warns about limits that are already exceeded and budgets that are already spent.
+    It never refuses a request.
 
     It must run after the `NamespaceSelectors` plugin. That plugin refuses users who may not set a selector. A
     refused request still returns the warnings that were added so far. If this plugin ran first, its warnings

@@ -133,8 +133,8 @@ def _ranges(names: list[str]) -> str:
 def _defaults(
     attributes: Attributes, found: Mapping[str, LimitViolation], obj: Object
 ) -> Mapping[str, str]:
-    """Returns the fields that were filled in with defaults and might have caused the refusal, for the error
-    message.
+    """Returns the fields that were filled in with defaults and might have caused the refusal,
+    for the error message.
 
     The result maps each field path to the ShootLimitRange that supplied the default. It only covers the
     worker pools that violate a limit. If the shoot as a whole violates a limit, it covers all pools.

@@ -118,8 +118,8 @@ class MeteredClusters(Protocol):
 class LimitedUsage:
     """The usage and spending that count against a quota's limits.
 
-    The amounts belong to `namespace`. If that field is empty, they are the total across the quota's
-    namespaces.
+    The amounts belong to `namespace`. If that field is empty, they are the total across
+    the quota's namespaces.
 
     If an update makes the quota select additional namespaces, `joining` contains the names of the metrics
     that those namespaces use.

@@ -32,9 +32,9 @@ def omissions(
 ) -> tuple[str, list[BindingView]]:
     """Returns the key of a cloud account's quota, and the bindings that leave that quota out.
 
-    All `bindings` refer to the account's secret. `totals` contains the keys of the quotas with `scope:
-    secret`. The one that the most bindings list is taken to be the account's quota. If they list none, both
-    results are empty.
+    All `bindings` refer to the account's secret. `totals` contains the keys of the quotas that have
+    `scope: secret` and aren't being deleted. The one that the most bindings list is taken to be the account's
+    quota. If they list none, both results are empty.
 
     If several bindings leave the quota out, the account might be split between quotas on purpose. The result
     then only includes the bindings that list no quota from `totals` at all.

@@ -5,8 +5,8 @@ In an update, only the changed references are checked. So a binding can still be
 been deleted.
 
 Quotas and bindings are stored in this server's etcd. The transaction that stores an object checks that they
-still exist, so no race can leave a dangling reference. That isn't possible for secrets, which are stored
-elsewhere.
+still exist, so no race can leave a dangling reference. That isn't possible for secrets,
+which are stored elsewhere.
 
 A binding's secret is looked up again whenever a shoot or claim that uses the binding is created or increases
 its usage. If the secret is missing then, the result depends on the binding:

@@ -1,10 +1,10 @@
 """Prevents the users of one namespace from deleting a *grant* that other namespaces rely on.
 
-A grant is the increase of a quota that an approved QuotaRequest provides. It ends if the QuotaRequest is
-deleted.
+A grant is the increase of a quota that an approved QuotaRequest provides. It ends if the
+QuotaRequest is deleted.
 
-The rule also applies to controllers. Otherwise, a user could get the garbage collector to delete the
-QuotaRequest.
+The rule also applies to controllers. Otherwise, a user could get the garbage collector to
+delete the QuotaRequest.
 """
 
 from admission.attributes import Attributes, DeleteAttributes

@@ -1,10 +1,10 @@
 """Limits the size of objects, and the number of objects in a namespace.
 
-Every replica keeps all objects in memory, so a single namespace could otherwise exhaust that memory for
-everyone.
+Every replica keeps all objects in memory, so a single namespace could otherwise exhaust that
+memory for everyone.
 
-Each kind has a maximum size. The status doesn't count towards it, and requests to subresources are not
-checked.
+Each kind has a maximum size. The status doesn't count towards it, and requests to subresources
+are not checked.
 
 *Ordinary users* are limited to an eighth of that size. The rest is reserved for data that administrators,
 controllers and the server add later, so that a user can't block those additions by filling the object up. An

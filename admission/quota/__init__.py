@@ -5,8 +5,8 @@ These terms are used throughout the package:
 * An object's *charge* is the amounts that it counts against quotas, such as 2 CPUs. Shoots (Gardener's
   clusters) and claims are charged.
 * A *ledger* is a stored running sum of charges, such as the usage of a quota or of a namespace.
-* A *header* is data that the server stores with a record, outside the API object. Charges and sums are kept
-  there.
+* A *header* is data that the server stores with a record, outside the API object. Charges and sums
+  are kept there.
 * A *binding*, such as a SecretBinding, lists the quotas for the Shoots and claims that refer to it. A quota
   applies either through bindings or through its namespace selector.
 * A *grant* is the extra quota from an approved QuotaRequest.

@@ -144,8 +144,8 @@ def applied_spec(quota: Object) -> Object:
 def _object(account: QuotaAccount, quota: Object, status: Object) -> Object:
     """Builds the AppliedQuota that shows `quota` in one namespace.
 
-    Like a QuotaUsage, it is named `<quota namespace>.<quota name>`. Its creationTimestamp is copied from the
-    quota.
+    Like a QuotaUsage, it is named `<quota namespace>.<quota name>`. Its creationTimestamp is copied
+    from the quota.
     """
     _, namespace, name = split_object_key(account.usage.key)
     created = quota["metadata"].get("creationTimestamp")

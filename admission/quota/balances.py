@@ -56,8 +56,8 @@ class QuotaAccount:
 
     @property
     def limited(self) -> QuotaLedger | UsageLedger:
-        """The ledger that the quota's limits and budget apply to: `total` if there is one, and otherwise
-        `usage`.
+        """The ledger that the quota's limits and budget apply to: `total` if there is one,
+        and otherwise `usage`.
 
         It also stores the grants, which are the extra amounts from approved QuotaRequests.
         """
@@ -286,16 +286,16 @@ class Balances:
     def stray_usage(self, key: str) -> NamespaceSpendingLedger:
         """Returns the ledger of a QuotaUsage whose quota no longer exists.
 
-        When the batch stores this ledger, the QuotaUsage is deleted. Its daily spending moves to a separate
-        record.
+        When the batch stores this ledger, the QuotaUsage is deleted. Its daily spending moves to
+        a separate record.
         """
         return self._ledger(
             NamespaceSpendingLedger, key, self._spare_spending(key), None, self.now_millis
         )
 
     def _spare_spending(self, usage_key: str) -> Record | None:
-        """Returns the record that keeps the spending of a removed QuotaUsage, or None if there is no such
-        record.
+        """Returns the record that keeps the spending of a removed QuotaUsage, or None if there is
+        no such record.
 
         It first looks for an *idle* record, which is in the watch cache. If there is none, it looks for a
         *retired* record, which is only in etcd. The batch only reads a retired record if one of its changes

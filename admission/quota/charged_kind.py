@@ -43,12 +43,12 @@ class Cost:
     """The amounts that an object is charged against quotas.
 
     `header` is stored with the object. It contains the charge. If the object spends a different amount from
-    budgets, the header records that too. For example, a pending pod is charged for its CPUs, but spends
-    nothing.
+    budgets, the header records that too. For example, a pending pod is charged for its CPUs,
+    but spends nothing.
 
-    `must_fit` is the amount that must still be free in each quota. It can be larger than the increase in the
-    charge, for example when a Shoot is updated after its prices have changed. If `exempt` is set, the object
-    is charged without being checked against the quotas.
+    The increase in the charge must fit into each quota. `must_fit` is usually empty, but can require more
+    remaining quota than that increase, for example when a Shoot is updated after its prices have risen. If
+    `exempt` is set, the object is charged without being checked against the quotas.
     """
 
     header: Header

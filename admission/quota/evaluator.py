@@ -1,9 +1,9 @@
-"""Admits API requests against quotas in batches. A decision and the write that it allows are one etcd
-transaction.
+"""Admits API requests against quotas in batches. A decision and the write that it allows are
+one etcd transaction.
 
 Each request becomes a *waiter*, which consists of the requested change and a future for its outcome. The
-caller holds the lock on the object being written. The batch locks the other records that the decision depends
-on.
+caller holds the lock on the object being written. The batch locks the other records that the
+decision depends on.
 
 A *ledger* is a stored running sum of charges, such as the usage of a quota. Some requests affect no ledger,
 such as an update of a label or of a CloudProfile. They need only their own object, and are committed

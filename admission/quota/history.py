@@ -67,8 +67,8 @@ def books_of(ledger: Record) -> Books | None:
 def usage_books(header: Header) -> Books | None:
     """Returns the daily spending in a QuotaUsage's header, or None if it has none.
 
-    It also accepts the header of an idle or retired record. Such a record keeps the spending of a removed
-    QuotaUsage.
+    It also accepts the header of an idle or retired record. Such a record keeps the spending of
+    a removed QuotaUsage.
 
     Only quotas without a selector keep daily spending in their QuotaUsages. If such a quota is replaced by
     one with the same name and a selector, the result only contains the days that were already completed. No

@@ -96,8 +96,8 @@ class NamespaceLedger(CountLedger):
         return self.books.at
 
     def trim_books(self, is_named: Callable[[str], bool]) -> None:
-        """Drops unused metrics from today's spending if there are too many, so that the stored record stays
-        small.
+        """Drops unused metrics from today's spending if there are too many, so that the stored
+        record stays small.
 
         Call it after `used` has changed. A name is never dropped if `is_named` returns true for it.
         """

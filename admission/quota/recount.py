@@ -161,9 +161,8 @@ class Recount:
     def _charged_totals(self) -> Iterator[tuple[str, str, _Total | None]]:
         """Yields a (quota key, namespace, total) tuple for each sum of charges that counts against a quota.
 
-        A quota without a selector gets one tuple for each binding that refers to it. A quota with a selector
-        gets one for each namespace that it selects. The total is None if that binding or namespace has no
-        charged objects.
+        A quota gets one tuple for each binding that refers to it, and one for each namespace that it selects.
+        The total is None if that binding or namespace has no charged objects.
         """
         for binding, quotas in self._bindings.items():
             for quota in quotas:

@@ -14,8 +14,8 @@ choose the names of quotas. When the record fills up, its rows get less detailed
    the quotas. So a flood of invented workload names can't hide a refusal from the quota's owner. The number
    of these rows is limited too.
 3. After that, a request is counted in a row that keeps only the action and the namespace's uid. That row
-   isn't listed under any quota. A namespace can be created again and again, so even these rows are limited
-   (`SEVERAL_UIDS`).
+   isn't listed under any quota. A namespace can be created again and again, so even these rows
+   are limited (`SEVERAL_UIDS`).
 
 **Records can be merged.** Each replica collects rows in memory in the same format, and adds them to the
 stored ones.

@@ -16,8 +16,8 @@ does not depend on the number of namespaces.
 **A change of the selection** moves the whole sum from the quotas that no longer apply to the ones that now
 do, in one transaction (`write_rules/namespace_change.py`). No limit can refuse this, because the objects
 already exist. The leader makes these changes when labels or selectors change
-(`quotaapi.controllers.namespace_selection`), and then reports the quota as `Ready`
-(`write_rules/readiness.py`).
+(`quotaapi.controllers.namespace_selection`), and then reports the quota
+as `Ready` (`write_rules/readiness.py`).
 
 **The first request** in a namespace cannot wait for the leader. Otherwise, objects that are created right
 after the namespace would escape its quotas. If there is no ledger, or only one for an earlier namespace with
@@ -41,8 +41,8 @@ cannot change, and both quotas have a selector, so every change to the tree also
 
 **Too many quotas** would not fit into a transaction. In that case only the first `MAX_QUOTAS` are charged,
 ordered by depth and then by age, and the rest are left out. Usage in the namespace may not increase as long
-as any quota is left out. The order ensures that a child quota cannot displace an ancestor or any top-level
-quota.
+as any quota is left out. The order ensures that a child quota cannot displace an ancestor or
+any top-level quota.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -274,8 +274,8 @@ class Spending:
         return self if uid == self.uid else Spending(uid, self.at, self.at, self.used)
 
     def trimmed(self, is_named: Callable[[str], bool]) -> "Spending":
-        """Drops unused metrics if there are too many, so that the stored record stays small. Returns the
-        result.
+        """Drops unused metrics if there are too many, so that the stored record stays small.
+        Returns the result.
 
         A metric is never dropped if it is built in, or if `is_named` returns true for it.
         """

@@ -3,8 +3,8 @@
 A shoot expires early if a budget with `whenSpent: Expire` is spent.
 
 The time at which the shoot will be deleted is always stored in the ordinary expiration annotation. So the
-code that displays and announces expirations, and deletes expired shoots, handles an early expiration like any
-other.
+code that displays and announces expirations, and deletes expired shoots, handles an early expiration
+like any other.
 
 Two more annotations, which only the server writes, record where that time came from. One lists the *deadline*
 that each spent budget has set. The other saves the *regular expiration*, which is the expiration that the

@@ -56,13 +56,13 @@ def search(
 
 @valueclass
 class ReviewedShoot:
-    """A shoot in a QuotaReview, together with all the state that is needed to decide whether it would be
-    admitted.
+    """A shoot in a QuotaReview, together with all the state that is needed to decide whether it
+    would be admitted.
 
     `allowed` is true if the shoot would be admitted as it is. `bounds` checks the namespace's
     ShootLimitRanges, and is None if there are none. `follows` contains the indexes of the worker groups that
-    omit autoScalerMin. When another autoScalerMax is tried for such a group, autoScalerMin is set to the same
-    number.
+    omit autoScalerMin. When another autoScalerMax is tried for such a group, autoScalerMin is set to
+    the same number.
     """
 
     shoot: Object

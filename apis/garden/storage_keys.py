@@ -2,7 +2,8 @@
 
 `apis.meta.storage.keys` defines the general form of a key. This module uses the following terms:
 
-* A *binding* is a secret binding. It attaches quotas to the Shoots (Gardener clusters) and claims that use it.
+* A *binding* is a secret binding. It attaches quotas to the Shoots (Gardener clusters) and claims
+  that use it.
 * A *ledger* is an internal record that stores the current usage of a namespace or a binding.
 * A *grant* is a quota increase from an approved QuotaRequest.
 * An *account* says whose spending is recorded: a namespace's, or a namespace's under one quota.
@@ -88,8 +89,8 @@ def idle_spending_prefix(namespace: str = "") -> str:
     Such a record stores what a namespace has spent under a quota. It is used while the namespace has no
     QuotaUsage for that quota.
 
-    The prefix covers all namespaces unless `namespace` is given. Namespaces sort in the same order as with
-    `resource_prefix`.
+    The prefix covers all namespaces unless `namespace` is given. Namespaces sort in the same order
+    as with `resource_prefix`.
     """
     return f"{IDLE_SPENDING}{namespace}/" if namespace else IDLE_SPENDING
 
@@ -152,8 +153,8 @@ def refusals_key(day: date, namespace: str = "") -> str:
 
 
 def count_marker_key(resource: str, namespace: str) -> str:
-    """Returns the key of a marker record, which keeps concurrent creates from exceeding a limit on object
-    counts.
+    """Returns the key of a marker record, which keeps concurrent creates from exceeding a limit
+    on object counts.
 
     A core ResourceQuota can limit how many objects of `resource` a namespace has. In that case, every
     transaction that creates such an object also writes the marker. If two of them run concurrently, they

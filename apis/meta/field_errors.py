@@ -55,8 +55,8 @@ def explain_defaults(
     """Returns the errors, with a note added to those that are about a value that the server filled in.
 
     Without the note, users would see an error about a value that they never wrote. `defaulted` maps the path
-    of each such field to the object that supplied its default. The note reads "this is the default of
-    <object>".
+    of each such field to the object that supplied its default. The note reads "this is the
+    default of <object>".
     """
     return [
         FieldError(error.type, error.field, f"{error.message}; this is the default of {by}")

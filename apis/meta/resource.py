@@ -45,8 +45,8 @@ class Column:
 class Resource:
     """Declares an API kind and how the server serves it.
 
-    * `singular` is the singular name in discovery. It is empty if a kind in another group already uses that
-      name.
+    * `singular` is the singular name in discovery. It is empty if a kind in another group already
+      uses that name.
     * `has_status` adds the /status subresource.
     * `max_bytes` limits the object's size as JSON, excluding its status. Ordinary users are only allowed a
       fraction of this size, which leaves space for data that administrators and the server add later.
@@ -69,8 +69,8 @@ class Resource:
     * `defaults` fills in the defaults that depend on other fields. It modifies the object in place.
     * `rules` performs the validation that a schema can't express. It receives the new object, and the old
       object or None.
-    * `warnings` returns warnings about a valid object, like a strategy's WarningsOnCreate and
-      WarningsOnUpdate.
+    * `warnings` returns warnings about a valid object, like a strategy's
+      WarningsOnCreate and WarningsOnUpdate.
     * `selectable_fields` declares the fields that a field selector can use. It maps each field to a function
       that returns its value. metadata.name and metadata.namespace are always supported.
     * `indexes` maps each watch cache index to a function that returns an object's values in that index.

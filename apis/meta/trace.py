@@ -16,10 +16,10 @@ class Trace:
       when the previous one ends.
     * `annotations` are added to the audit event. This is None if the request isn't audited.
     * `reference` is the audit event's `objectRef`, if it has one.
-    * `records_body` is true if the audit level is at least Request, in which case annotations may quote the
-      object.
-    * `writes` is true while the request is writing to storage. That write continues even if the client
-      disconnects.
+    * `records_body` is true if the audit level is at least Request, in which case annotations may
+      quote the object.
+    * `writes` is true while the request is writing to storage. That write continues even if
+      the client disconnects.
     * `on_written` is called when that write finishes, with its error or None.
     """
 

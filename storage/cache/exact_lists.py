@@ -5,8 +5,8 @@ and each of them has its own resourceVersion. Suppose that a revision contains t
 at B's version must include A and B, but not C. Otherwise, a watch that starts at the list's version would
 deliver C a second time.
 
-etcd can only read whole revisions. This module therefore reads the whole revision, and then undoes the later
-writes.
+etcd can only read whole revisions. This module therefore reads the whole revision, and then undoes
+the later writes.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -79,8 +79,8 @@ def values_before(
 ) -> Mapping[str, Record | None]:
     """Returns the previous value of each key that was written after `version`, but in the same etcd revision.
 
-    Only keys under `prefix` are included. The value is None if the key didn't exist. Pass the result to
-    `undo`.
+    Only keys under `prefix` are included. The value is None if the key didn't exist.
+    Pass the result to `undo`.
     """
     revision = revision_of(version)
     return {

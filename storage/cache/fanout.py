@@ -5,8 +5,8 @@ The cache keeps a *window* of recent events. A watcher joins at a certain versio
 its queue.
 
 No event is missed or repeated between the backlog and the queue, because neither joining nor publishing an
-event contains an `await`. An event is added to the window and to the queues in the same step (see
-`storage.cache.reflector`).
+event contains an `await`. An event is added to the window and to the queues in the same
+step (see `storage.cache.reflector`).
 
 An event is offered to the watchers of its resource and to the watchers of its namespace. This takes two
 lookups, no matter how many other watchers there are. Selectors are applied before the event is queued, so a
@@ -111,8 +111,8 @@ class CacheWatcher:
         self._wake()
 
     def release(self, floor: int) -> None:
-        """Ends the watcher with QueueFull if it still has undelivered events at or before the version
-        `floor`.
+        """Ends the watcher with QueueFull if it still has undelivered events at or before
+        the version `floor`.
 
         Call this when the cache has dropped the events up to `floor`, so that a slow watcher doesn't keep
         them in memory.

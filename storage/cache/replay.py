@@ -3,8 +3,8 @@
 The cache keeps a *window* of recent events for each resource. A window starts out empty when the cache is
 loaded, and later drops its oldest events. But etcd keeps every revision until it is compacted, and a watch
 may be refused as "too old" only if its version has been compacted. So a watch can resume at a version that is
-older than the window. This module supplies its events until it has caught up with the window (see
-`subscription`).
+older than the window. This module supplies its events until it has caught up with the
+window (see `subscription`).
 
 The events are read on demand rather than when the cache is loaded. This keeps loading fast, and lets a watch
 resume from as far back as etcd's compaction allows.
@@ -96,8 +96,8 @@ def start_of(version: int) -> int:
     """Returns the etcd revision after which the history must be read, for a watch that resumes at `version`.
 
     The version of a list comes after all writes of its revision, so the result is that revision. The version
-    of a single write might be followed by more writes in the same revision, so the result is the previous
-    revision.
+    of a single write might be followed by more writes in the same revision, so the result is
+    the previous revision.
     """
     revision = revision_of(version)
     return revision if position_of(version) == LAST_POSITION else max(revision - 1, 0)

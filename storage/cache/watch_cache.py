@@ -1,5 +1,5 @@
-"""The data structure of the watch cache: the value of every key, and recent events. It uses no asyncio or
-clock.
+"""The data structure of the watch cache: the value of every key, and recent events. It uses no
+asyncio or clock.
 
 The reflector feeds it whole revisions in order: first a list at one revision (`load`), and then the events of
 each later revision (`apply`). After each call, the cache contains the state at `revision`. Each resource also

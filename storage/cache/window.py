@@ -19,8 +19,8 @@ Records can share a short header, but each long one takes up its own memory.
 
 
 def value_bytes(record: Record | None, facts: Facts | None) -> int:
-    """Estimates how many bytes of memory a record uses, together with its extracted labels and fields
-    (`facts`).
+    """Estimates how many bytes of memory a record uses, together with its extracted labels
+    and fields (`facts`).
 
     Returns 0 if either is None.
     """

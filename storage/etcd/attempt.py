@@ -219,8 +219,8 @@ class Attempt:
     def _raise_conflicts(
         self, found: Mapping[str, wire.Message], revision: int
     ) -> Sequence[Pending]:
-        """Fails each transaction that required one of the keys in `found` to be unchanged. Returns the other
-        transactions.
+        """Fails each transaction that required one of the keys in `found` to be unchanged.
+        Returns the other transactions.
 
         `found` contains the keys that have changed, as read at `revision`. The failed transactions get a
         TransactionConflict as their outcome. This method doesn't raise it.
@@ -249,8 +249,8 @@ class Attempt:
         * If it was applied, its transactions succeed, and the result is empty.
         * If it wasn't, all of its transactions are returned. The caller can override this by passing the
           function `if_not_applied`, which then computes the result.
-        * If the outcome can't be determined, the transactions fail with OutcomeUnknown, and the result is
-          empty.
+        * If the outcome can't be determined, the transactions fail with OutcomeUnknown,
+          and the result is empty.
         """
         backoff = Backoff(_FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         pause_seconds = backoff.next() if if_not_applied is None else 0.0

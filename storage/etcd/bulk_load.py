@@ -9,8 +9,8 @@ The marker contains an ID that identifies the data, and the number of records th
 transaction updates that number, so an interrupted load can continue where it stopped. Starting from the
 beginning would be correct too, but etcd keeps overwritten values, and a large import could then fill it.
 
-At the end, etcd's history is compacted. Otherwise a watch or a verification could read the inconsistent
-revisions.
+At the end, etcd's history is compacted. Otherwise a watch or a verification could read
+the inconsistent revisions.
 """
 
 import secrets
@@ -45,7 +45,8 @@ async def load(store: EtcdStore, data: Iterable[Record], data_id: str) -> int:
     """Writes the records in the given order, and returns the first revision at which the store is complete.
 
     Apart from internal keys, the store must either be empty or contain an interrupted load with the same
-    `data_id`, which stands for the same records in the same order. Raises CannotLoad, StorageError or TransactionError.
+    `data_id`, which stands for the same records in the same order. Raises CannotLoad,
+    StorageError or TransactionError.
     """
     written = await _begin(store, data_id)
     for batch in _batches(islice(data, written, None)):

@@ -1,8 +1,8 @@
 """Runs the embedded etcd, which is a child process of the server with its own data directory.
 
 The embedded etcd opens no TCP port. It listens on Unix sockets in a directory that only its own user can
-access. A loopback port would be open to every user on the machine, and mutual TLS costs etcd 40% more CPU per
-transaction.
+access. A loopback port would be open to every user on the machine, and mutual TLS costs etcd 40% more
+CPU per transaction.
 
 Two files in that directory are locked with flock(2). The server locks `lock`, which keeps a second server
 out. etcd itself locks `etcd.pid`. The process ID in that file is valid if and only if the file is locked.

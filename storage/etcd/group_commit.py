@@ -11,8 +11,8 @@ grow with the load.
 *Which transactions are merged.* `txn_merging.next_group` takes transactions in order of arrival until a size
 limit is reached. A transaction waits for the next group if it conflicts with the current one. A conflict is a
 shared key that would make either the transaction or the group fail. A group therefore succeeds if and only if
-each of its transactions would have succeeded alone, and every write gets its own position within one
-revision.
+each of its transactions would have succeeded alone, and every write gets its own position
+within one revision.
 
 *Large values.* etcd's gateway takes ten times as long for a 500 KB value as for an ordinary Txn. Transactions
 with a large value therefore use a second queue, which has its own Txn in flight and its own epoch (see

@@ -2,8 +2,8 @@
 
 The key acts as a lock that is released automatically if its owner disappears. However, an owner that was
 paused may not have noticed that its lease has expired. To be safe, each of the owner's writes requires that
-the key still has its original mod_revision. The write then fails if the key is gone or belongs to somebody
-else.
+the key still has its original mod_revision. The write then fails if the key is gone or belongs
+to somebody else.
 """
 
 from apis.meta.storage.transaction import Unavailable

@@ -254,8 +254,8 @@ class EtcdStore:
     async def _write_id_at(self, key: str, revision: int) -> bytes:
         """Returns the ID of the write that gave `key` the value that it had at `revision`.
 
-        The result is empty if the key or the revision doesn't exist. Raises Expired if the revision has been
-        compacted.
+        The result is empty if the key or the revision doesn't exist. Raises Expired if the revision
+        has been compacted.
         """
         try:
             return seen_write(key, await self._get(key, revision)).write_id

@@ -1,5 +1,5 @@
-"""Merges several of the server's transactions into a group that is sent as one etcd transaction, called a
-*Txn*.
+"""Merges several of the server's transactions into a group that is sent as one etcd transaction,
+called a *Txn*.
 
 A transaction *guards* a key if it requires that key to have a certain revision. Each guard becomes one of the
 Txn's conditions, which etcd calls *compares*. Every Txn is also conditional on the *epoch key*, so writing
@@ -262,8 +262,8 @@ class Group:
 
 
 def next_group(queue: Sequence[Pending], limits: TxnLimits) -> tuple[Group, list[Pending]]:
-    """Takes the next group of transactions from `queue`, and returns it along with the remaining
-    transactions.
+    """Takes the next group of transactions from `queue`, and returns it along with
+    the remaining transactions.
 
     The transactions in both results keep their order. If two transactions share a key, the later one never
     overtakes the earlier one.

@@ -9,8 +9,8 @@ binding's *ledger* is a record with the number of those objects and the sum of t
   the ledgers of the new ones, however many objects there are. The change is refused if the sum does not fit
   into a new quota.
 * If a new quota limits the lifetime of clusters, that also applies to the binding's existing Shoots. The
-  transaction stores a work item, which tells the leader to update them
-  (`quotaapi.controllers.lifetime_shortening`).
+  transaction stores a work item, which tells the leader to
+  update them (`quotaapi.controllers.lifetime_shortening`).
 
 **Missing quotas.** A binding's quotas must exist. The exception is a binding that has the annotation
 `ALLOW_MISSING` and that no object uses yet. The transaction is conditional on both the quotas and the
@@ -21,8 +21,8 @@ binding's ledger. The sums stay exact for these reasons:
   has the same scope as another of the binding's quotas (`ChargeTargets.fault`).
 * References are counted by name, even for a missing quota. So a quota is in use from the moment it is
   created, and cannot be replaced by another with the same name while a binding refers to it.
-* The author's permission to read a quota is also checked by name. It does not depend on who creates the
-  quota.
+* The author's permission to read a quota is also checked by name. It does not depend on who
+  creates the quota.
 
 **Machine types are not checked** when the quotas change. That would require proof, in the same transaction,
 that none of the binding's Shoots has a forbidden type, but the binding's ledger contains only sums.

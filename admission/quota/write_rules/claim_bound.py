@@ -6,8 +6,8 @@ bound their number: a pod that is gated or has finished has a claim, but doesn't
 
 An administrator can override the maximum for some namespaces, by setting a limit on `quotaclaims` in a
 top-level quota. A department admin can't, because a child quota can only add restrictions. Like quota limits,
-the maximum doesn't apply when the meter reports an object that already exists. Such an object is always
-charged.
+the maximum doesn't apply when the meter reports an object that already exists. Such an object
+is always charged.
 """
 
 from collections.abc import Iterable, Iterator

@@ -14,8 +14,8 @@ in effect. Its *users* are the objects that refer to it. The object is removed a
    and the client gets a warning that lists the users.
 3. A terminating quota accepts no new bindings or grants, and a terminating binding admits no new usage.
 4. When the last user is gone, the leader removes the finalizer (`quotaapi.controllers.protection`). Grants
-   (approved QuotaRequests) delay a quota's removal only briefly, because the leader ends them once no binding
-   remains.
+   (approved QuotaRequests) delay a quota's removal only briefly, because the leader ends them once
+   no binding remains.
 
 *The finalizer only tells clients why the object still exists. The actual protection is a reference count.*
 Users are counted in a separate record, in the same transactions that add and remove them. Two kinds of write

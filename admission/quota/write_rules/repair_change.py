@@ -5,8 +5,8 @@ changes a sum writes the ledger in the same transaction. So if a ledger is still
 was read, nothing has been charged to it since, and the recounted sum is correct. A ledger that has been
 written in the meantime is left for the next recount, so newer charges are never overwritten.
 
-A repair changes `used` like any other write. Past spending is unaffected, and the new rate applies from now
-on.
+A repair changes `used` like any other write. Past spending is unaffected, and the new rate applies
+from now on.
 """
 
 from collections.abc import Mapping
@@ -42,8 +42,8 @@ class LedgerDiscrepancy:
     `quota_uid` is that quota's uid, if the quota exists and the ledger is a QuotaUsage.
 
     `drift` is true if a sum is wrong. If it is false, the status merely shows outdated limits. That can
-    happen after a quota's limits change, because only some of its QuotaUsages are updated in the same
-    transaction.
+    happen after a quota's limits change, because only some of its QuotaUsages are updated in
+    the same transaction.
     """
 
     kind: LedgerKind

@@ -91,8 +91,8 @@ def charge(
 def has_new_prices(prices: Mapping[str, Any], stored_prices: Mapping[str, Any] | None) -> bool:
     """Returns whether any price has changed since a shoot was charged.
 
-    Only the shoot's own machine and volume types are compared. `prices` are the current prices, from
-    `ShootCharge.prices`.
+    Only the shoot's own machine and volume types are compared. `prices` are the current prices,
+    from `ShootCharge.prices`.
     """
     return any(
         stored.get(name, price) != price

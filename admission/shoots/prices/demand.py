@@ -2,8 +2,8 @@
 
 The demand does not depend on prices.
 
-Quotas only look at the resources that a pool asks for. The pool's name, autoScalerMin, labels, annotations
-and position in the list do not matter to them.
+A pool's charge only depends on the resources that it asks for. The pool's name, autoScalerMin, labels,
+annotations and position in the list do not affect the charge.
 """
 
 from collections.abc import Collection, Mapping
@@ -140,8 +140,8 @@ def forbidden_machine_types(
 
 
 def grown_types(shoot: Object, old: Object | None) -> set[TypeName]:
-    """Returns the machine types whose number of machines has increased, and the volume types whose storage
-    has.
+    """Returns the machine types whose number of machines has increased, and the volume types
+    whose storage has.
 
     Each is a pair such as `("machineType", "m4.large")`. `old` is the previous version of the shoot, or None
     for a new shoot.

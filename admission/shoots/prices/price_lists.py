@@ -136,8 +136,8 @@ def _list(provider: Mapping[str, Any] | None) -> PriceList:
 
 
 def _precedence(price: VolumePrice) -> tuple[bool, bool, int]:
-    """Returns a sort key for volume types. The last type of each class in this order sets the price of the
-    class.
+    """Returns a sort key for volume types. The last type of each class in this order sets the price
+    of the class.
 
     A shoot can name a volume class instead of a type, and that must never be cheaper. So a class costs as
     much as its most expensive usable type. If one of its usable types has no price, the class has none

@@ -54,7 +54,8 @@ class Pricing:
         Prices normally come from the CloudProfile, `profile`. `stored_prices` are the prices that were stored
         with the Shoot when it was admitted. If `as_admitted` is true, they take precedence.
 
-        Raises TypesNotOffered if a machine or volume type has no price.
+        Raises TypesNotOffered if a machine or volume type isn't available to the shoot. A type that merely
+        has no price counts as free.
         """
         if profile is not None and demand.provider not in profile:
             detail = f"the profile has no {demand.provider} section"

@@ -77,8 +77,8 @@ def metric_noun(metric: str, among: Iterable[str] = (), before: str = "") -> str
     `among` lists the other metrics that are displayed. If one of them has the same friendly name, the real
     name is added, as in `CPUs (requests.cpu)`.
 
-    `before` is a noun to append, which makes the name singular. For example, `before="budget"` gives `GPU
-    budget`.
+    `before` is a noun to append, which makes the name singular. For example, `before="budget"` gives
+    `GPU budget`.
     """
     name = canonical_metric(metric) or metric
     noun, detail = _noun_and_class(name)
@@ -186,8 +186,8 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
     [`1024Gi`, `80Gi`] or [`10`, `0.5`]. The limit's suffix decides whether the unit is binary or decimal.
 
     The smallest value normally decides the unit, so 1Ti and 80Gi are both shown in Gi. But the unit is at
-    most one step below the unit of the largest value. So 2Ti and 512Mi are also shown in Gi, rather than in
-    Mi.
+    most one step below the unit of the largest value. So 2Ti and 512Mi are also shown in Gi,
+    rather than in Mi.
 
     A rounded amount starts with a tilde. Money has no unit, and has at least two decimals.
     """

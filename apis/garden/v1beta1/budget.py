@@ -183,8 +183,8 @@ def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
 
 
 def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
-    """Returns whether a Quota has `whenSpent: Evict` but is being deleted. Such a quota no longer evicts
-    pods.
+    """Returns whether a Quota has `whenSpent: Evict` but is being deleted. Such a quota no
+    longer evicts pods.
 
     When a quota is deleted, it loses any extra budget that was granted through QuotaRequests. The remaining
     budget might already be spent. A finalizer can then keep the quota around for any length of time. If the

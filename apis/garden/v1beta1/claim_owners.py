@@ -1,5 +1,5 @@
-"""Finds a claim's owners: the Meter that counts its object, and the Shoot (Gardener cluster) in
-`spec.shootRef`.
+"""Finds a claim's owners: the Meter that counts its object, and the Shoot (Gardener
+cluster) in `spec.shootRef`.
 
 If either owner is deleted, the server releases the claim.
 """
@@ -73,8 +73,8 @@ def shoot_owner(namespace: str, ref: object) -> Owner:
 
 
 def owner_index(claim: Object) -> tuple[str, ...]:
-    """Returns the values under which a claim is listed in the watch cache's `OWNER_INDEX`: its Meter and its
-    Shoot.
+    """Returns the values under which a claim is listed in the watch cache's `OWNER_INDEX`: its Meter
+    and its Shoot.
 
     The index finds the claims to release when a Meter or a Shoot is deleted. A claim that is already
     terminating, and no longer has the meter's finalizer, doesn't need to be released. Its result is empty.

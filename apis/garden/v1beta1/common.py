@@ -79,8 +79,8 @@ def metric_name_errors(
 
     A metric is a duplicate if both its name and its alias are listed.
 
-    Pass `known` to accept only the metric names in that list. In these names, `<class>` stands for any volume
-    class.
+    Pass `known` to accept only the metric names in that list. In these names, `<class>` stands for
+    any volume class.
     """
     first: dict[str, str] = {}
     for name, value in metrics.items():

@@ -191,8 +191,8 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def _ready(meter: Object, _header: Header) -> object:
-    """Formats the Ready column, which shows how many of the Meter's clusters are ready: `2/3`, or `3/3 (1
-    skipped)`.
+    """Formats the Ready column, which shows how many of the Meter's clusters are ready, for example `2/3` or
+    `3/3 (1 skipped)`.
 
     A cluster only counts as ready if it reports `Ready` for the Meter's current generation.
     """

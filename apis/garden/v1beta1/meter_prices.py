@@ -124,8 +124,8 @@ class _Entry(NamedTuple):
 
 
 def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
-    """Yields an error for each price in a Meter that rises more than tenfold, unless the update confirms the
-    increase.
+    """Yields an error for each price in a Meter that rises more than tenfold, unless the update
+    confirms the increase.
 
     A metric can have several entries in `spec.prices`, for nodes with different labels. A node gets the price
     of the first entry that matches it. So a price can also rise because entries are added, removed or

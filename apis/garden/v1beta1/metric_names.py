@@ -1,8 +1,8 @@
 """Defines the valid metric names, which fall into three groups:
 
 * The metrics for Shoots (Gardener clusters), listed in `METRICS`. `<class>` in a name stands for the class of
-  a volume type in a CloudProfile, as in `storage.premium`. To add a metric, list it here, and add the function
-  that computes it to `admission.shoots.prices`.
+  a volume type in a CloudProfile, as in `storage.premium`. To add a metric, list it here, and add the
+  function that computes it to `admission.shoots.prices`.
 * The unqualified names used by core ResourceQuota, such as `requests.cpu` and `pods`, plus the meter's
   `nodes.*` metrics and the number of QuotaClaims.
 * Any qualified name, such as `example.com/licenses`, `count/deployments.apps` or `requests.nvidia.com/gpu`.
@@ -48,8 +48,8 @@ class QuotaMetric:
     """A metric that quotas can limit.
 
     `format` determines which suffixes the metric's canonical quantities use. Metrics in bytes use BinarySI.
-    If `integer` is set, amounts must be whole numbers. A core ResourceQuota has the same rule for extended
-    resources.
+    If `integer` is set, amounts must be whole numbers. A core ResourceQuota has the same rule
+    for extended resources.
     """
 
     name: str
@@ -185,8 +185,8 @@ def _qualified(name: str) -> QuotaMetric:
 
 
 def count_names(names: Iterable[str]) -> int:
-    """Returns a weighted count of canonical metric names, for limiting the size of a stored usage record (a
-    ledger).
+    """Returns a weighted count of canonical metric names, for limiting the size of a stored usage
+    record (a ledger).
 
     A name of up to 128 characters counts as 1, a name of up to 256 counts as 2, and so on. Built-in names
     count as 0, because there is only a short, fixed list of them.
@@ -195,8 +195,8 @@ def count_names(names: Iterable[str]) -> int:
 
 
 def is_fixed_name(metric: str) -> bool:
-    """Returns whether a metric is built in, like `requests.cpu`, as opposed to a name that a client can make
-    up.
+    """Returns whether a metric is built in, like `requests.cpu`, as opposed to a name that a client
+    can make up.
 
     Built-in metrics come from a short, fixed list. Their usage is always counted and billed, even if no quota
     or price mentions them.

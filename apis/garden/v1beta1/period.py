@@ -16,8 +16,8 @@ from apis.meta.types.times import month_around
 class Period(StrEnum):
     """The values of `spec.budget.period`.
 
-    Their order is part of the storage format, because spending is stored as one number per period, in this
-    order.
+    Their order is part of the storage format, because spending is stored as one number per period,
+    in this order.
     """
 
     DAY = "Day"

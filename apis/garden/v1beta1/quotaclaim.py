@@ -66,8 +66,8 @@ def charged_of(claim: Object) -> dict[str, str]:
 
 
 def running_of(claim: Object) -> dict[str, str] | None:
-    """Returns the amounts in a claim's `status.running`, keyed by canonical metric name. They count against
-    budgets.
+    """Returns the amounts in a claim's `status.running`, keyed by canonical metric name.
+    They count against budgets.
 
     Zero amounts and invalid entries are omitted.
 
@@ -188,8 +188,8 @@ def _metric_errors(
 
 
 def _is_of_a_cluster(claim: Object) -> bool:
-    """Returns whether a claim represents an object in a cluster, which is the case if it has
-    `spec.objectRef.cluster`.
+    """Returns whether a claim represents an object in a cluster, which is the case if
+    it has `spec.objectRef.cluster`.
 
     The meter takes the amounts in such a claim from a real object, so they must be accepted even if they look
     wrong. For example, Kubernetes lets a pod request 200m of memory, which is a fifth of a byte.

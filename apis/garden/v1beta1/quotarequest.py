@@ -131,8 +131,8 @@ def expired_status(status: Object, now: datetime) -> Object:
 def raises_nothing(terms: Mapping[str, Any]) -> bool:
     """Returns whether a requested or granted quota increase would have no effect.
 
-    That is the case if all amounts in its `metrics` are zero, and it has neither a budget nor
-    `additionalLifetimeDays`.
+    That is the case if all amounts in its `metrics` are zero, and it has neither a
+    budget nor `additionalLifetimeDays`.
     """
     has_amount = any(parsed_nanos(amount) != 0 for amount in dict_at(terms, "metrics").values())
     return not (has_amount or budget_metrics(terms)) and "additionalLifetimeDays" not in terms

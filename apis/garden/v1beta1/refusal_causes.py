@@ -1,5 +1,5 @@
-"""Describes why quotas refused a request, both as structured causes for programs and as a sentence for
-people.
+"""Describes why quotas refused a request, both as structured causes for programs and as a
+sentence for people.
 
 A StatusCause has only a reason, a field and a message, and kube-apiserver drops anything else from a
 webhook's Status. So the amounts are encoded in the message, as exact canonical quantities:
@@ -148,10 +148,10 @@ class ExhaustedBudget(_QuotaMetric):
 
 @valueclass
 class TooFastForBudget(_QuotaMetric):
-    """The reason for refusing an object that would, on its own, spend a whole budget within a minute.
+    """The reason for refusing new usage that would, on its own, spend a whole budget within a minute.
 
-    This usually means that the amount or its unit is a mistake. `requested` is the object's amount, in nanos
-    (10^-9) of the metric. `budget` is in nanos of the metric multiplied by hours.
+    This usually means that the amount or its unit is a mistake. `requested` is the amount that the request
+    adds, in nanos (10^-9) of the metric. `budget` is in nanos of the metric multiplied by hours.
     """
 
     reason: ClassVar[str] = BUDGET_TOO_SMALL
@@ -232,8 +232,8 @@ def refusal_message(
 
     `shortages` are the exceeded limits and budgets, and `objections` are sentences that give any other
     reasons. The message names each quota as `namespace/name`, because the quota is usually in a different
-    namespace from the refused object. If `with_advice` is set, the message ends by explaining how to get more
-    quota.
+    namespace from the refused object. If `with_advice` is set, the message ends by explaining how to
+    get more quota.
 
     Some clients wait and retry when they see the words `exceeded quota`. Retrying is pointless for an object
     that would spend a whole budget within a minute. For such an object, the message avoids these words by

@@ -73,8 +73,8 @@ def missing_reference(path: str, kind: str, namespace: str, name: str) -> FieldE
 def missing_warning(path: str, kind: str, namespace: str, name: str) -> str:
     """Returns the warning for a binding that refers to a missing object.
 
-    If the binding has the `ALLOW_MISSING` annotation, it gets this warning instead of the `missing_reference`
-    error.
+    If the binding has the `ALLOW_MISSING` annotation, it gets this warning instead of
+    the `missing_reference` error.
     """
     return (
         f"{path}: the {kind} {namespace}/{name} does not exist; until it is created, everything "

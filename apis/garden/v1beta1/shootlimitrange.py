@@ -124,8 +124,8 @@ def _default_errors(path: str, limited: str, amounts: Mapping[str, Any]) -> Iter
     """Yields an error for each default in a ShootLimitRange that couldn't be applied to a shoot.
 
     A default is applied by filling in a field of the shoot's worker groups, such as `volumeSize`. So there
-    must be a field for the metric, and the amount must be valid for that field. `limited` is the limit's
-    `type`.
+    must be a field for the metric, and the amount must be valid for that field.
+    `limited` is the limit's `type`.
     """
     for metric, text in amounts.items():
         canonical = canonical_metric(metric)

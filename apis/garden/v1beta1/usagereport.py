@@ -1,8 +1,8 @@
-"""The UsageReport kind, which shows who is currently using a quota. It is returned by the `usage`
-subresource.
+"""The UsageReport kind, which shows who is currently using a quota. It is returned by
+the `usage` subresource.
 
-`quotas/NAME/usage` reports on all namespaces, and `appliedquotas/NAME/usage` only on the namespace of the
-request.
+`quotas/NAME/usage` reports on all namespaces, and `appliedquotas/NAME/usage` only on the namespace
+of the request.
 
 `quotas/NAME/usage` can also include the quota's bill or its refusals. This helps people who are allowed
 to read the quota's usage, but have no access to the namespaces under the quota.

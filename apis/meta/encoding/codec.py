@@ -5,10 +5,10 @@ each of them, which costs a few microseconds for an ordinary body. If a check fi
 library decodes the body again. That is slow but exact.
 
 * *Duplicate fields*, of which orjson keeps only one. To detect them, the decoded value is encoded again. Each
-  field has a colon, so if one was dropped, the result contains fewer colons than the body.
-  A body that contains `\\u003a`, the escape sequence for a colon, is always decoded again.
-* *Integers that don't fit in 64 bits*, which orjson turns into floats. These contain at least 19 consecutive
-  digits.
+  field has a colon, so if one was dropped, the result contains fewer colons than the body. A body that
+  contains `\\u003a`, the escape sequence for a colon, is always decoded again.
+* *Integers that don't fit in 64 bits*, which orjson turns into floats. These contain at least
+  19 consecutive digits.
 * *Nesting that orjson can decode but not encode.* This is detected by encoding the value.
 """
 
@@ -65,8 +65,8 @@ _INDENTED_DEPTH = 20
 
 _MAX_SIZE_FACTOR = 4
 _SHORT_BYTES = 64 * 1024
-"""Small output is always indented. Above this size, it is only indented if that makes it at most _MAX_SIZE_FACTOR
-times as large.
+"""Small output is always indented. Above this size, it is only indented if that makes it at most
+_MAX_SIZE_FACTOR times as large.
 """
 
 _WHITESPACE = b" \t\r\n"
@@ -97,8 +97,8 @@ def decode_json(data: bytes) -> Decoded:
 
 
 def decode_leniently(data: bytes) -> Any:
-    """Decodes JSON from kube-apiserver leniently, so that one unusual object doesn't make a whole list
-    unreadable.
+    """Decodes JSON from kube-apiserver leniently, so that one unusual object doesn't make a
+    whole list unreadable.
 
     kube-apiserver accepts values that our usual decoder, orjson, rejects. This function replaces them:
 

@@ -53,8 +53,8 @@ def _varint(value: int) -> bytes:
 
 
 def decode_object(data: bytes, declared: Fields) -> dict[str, Any]:
-    """Decodes a protobuf-encoded Kubernetes object, and returns its `apiVersion`, `kind` and the `declared`
-    fields.
+    """Decodes a protobuf-encoded Kubernetes object, and returns its `apiVersion`,
+    `kind` and the `declared` fields.
 
     The data starts with four magic bytes, followed by a `runtime.Unknown` message. That message has the type
     in field 1 and the object in field 2. Raises ValueError.

@@ -190,8 +190,8 @@ def _pruned(
     """Returns `merged` without the fields that the manager used to apply but no longer does.
 
     `merged` is the live object with the new configuration merged in. `last` and `applied` are the fields of
-    the manager's previous and new configurations. `owned` contains the field sets of all managers, including
-    `applied`.
+    the manager's previous and new configurations. `owned` contains the field sets of all managers,
+    including `applied`.
 
     A field is kept if another manager owns it. But owning a part of a list item isn't enough to keep the
     item. For example, if one manager stops applying an item, the whole item is removed, even if another

@@ -104,8 +104,8 @@ class ManagedFieldsUpdater:
         """Returns the managedFields `entries` without the fields in `changed` and `removed`.
 
         This is how managers lose the fields that a request changes or removes. An entry with no fields left
-        is dropped. So is an entry for an API version that isn't served, because its fields can't be
-        interpreted.
+        is dropped. So is an entry for an API version that isn't served, because its fields
+        can't be interpreted.
         """
         left = []
         for entry in entries:

@@ -259,8 +259,8 @@ def _swagger_consumes(operation: OpenAPIOperation) -> tuple[str, ...]:
     has no properties, so it doesn't say which lists are merged. kubectl would build its patches as if every
     list were replaced, but the server would merge them.
 
-    The v3 document does list strategic merge patch for these kinds. kubectl has preferred v3 since version
-    1.29.
+    The v3 document does list strategic merge patch for these kinds. kubectl has preferred v3
+    since version 1.29.
     """
     resource = operation.resource
     if resource is None or not preserves_unknown(resource.schema.declaration):

@@ -3,8 +3,8 @@
 A patch is parsed once, but can be applied several times: after a conflict, the server applies it again to the
 newest object. So values are copied out of the patch, and changing the result can't change the patch.
 
-The values that a merge patch leaves unchanged are not copied. The result shares them with the original
-object.
+The values that a merge patch leaves unchanged are not copied. The result shares them with
+the original object.
 """
 
 from collections.abc import Callable
@@ -67,8 +67,8 @@ def parse_json_patch(data: bytes) -> Patch:
     """Parses a JSON patch.
 
     Raises StatusError with code 400 if it isn't a list of operations, or with code 413 if there are too many.
-    An individual operation may still be invalid, or may fail. That causes a 422 later, when the patch is
-    applied.
+    An individual operation may still be invalid, or may fail. That causes a 422 later,
+    when the patch is applied.
     """
     decoded = _decode(data)
     operations = decoded.value

@@ -28,8 +28,8 @@ Grants = Mapping[str, Grant]
 class InconsistentRecord(ValueError):
     """A stored record contradicts other records, or can only be interpreted by a newer release.
 
-    If the record is a ledger (a stored sum of usage), the resync controller repairs it by recounting the
-    objects.
+    If the record is a ledger (a stored sum of usage), the resync controller repairs it by
+    recounting the objects.
     """
 
 
@@ -103,8 +103,8 @@ class Record:
     `body` is the object's JSON without `resourceVersion`. It always starts with `apiVersion`, `kind` and
     `metadata`, so the version can be inserted without decoding the JSON.
 
-    An internal record that isn't an API object, such as a namespace's usage ledger, has the body `{}`. Its
-    data is in the header.
+    An internal record isn't an API object, so its body can have any form. For example, a secret binding's
+    ledger has the body `{}`, because all its data is in the header.
     """
 
     key: str

@@ -2,8 +2,8 @@
 
 A search takes at most `n * m` steps, where `n` is the text's length in bytes and `m` is the number of
 instructions in the compiled pattern. If a pattern is a string literal, it is compiled together with the CEL
-expression. Any other pattern may come from a client, so the cost of compiling it is charged to the
-evaluation.
+expression. Any other pattern may come from a client, so the cost of compiling it is charged
+to the evaluation.
 """
 
 import re
