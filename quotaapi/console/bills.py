@@ -185,8 +185,8 @@ async def read_topmost_quotas(
 async def _first_allowed(
     asker: Asker, query: BillQuery, extra: dict[str, str], past: bool, *, home: str
 ) -> Bill:
-    """Tries each endpoint that can answer the query, and returns the first bill that the user is allowed to
-    read.
+    """Tries each endpoint that can answer the query, and returns the first bill that the user is
+    allowed to read.
 
     If the query is for a whole quota, the last attempt asks only for what the namespace `home` has spent
     under that quota. Pass an empty `home` to skip that attempt.

@@ -93,8 +93,8 @@ def of_namespace(applied: RawAppliedQuota, now: datetime) -> Fullness:
     """Returns how much of a quota one namespace uses.
 
     If each namespace has its own limits and budgets, the usage is compared with those. If several namespaces
-    share the quota, this namespace's usage alone is compared with the shared limits. Shared budgets are left
-    out.
+    share the quota, this namespace's usage alone is compared with the shared limits.
+    Shared budgets are left out.
     """
     if is_shared(applied):
         status: RawAppliedQuotaStatus = {

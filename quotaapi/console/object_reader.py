@@ -100,8 +100,8 @@ async def charged(
     """Reads the objects that count against quotas. Each object is returned once. Raises KubeError.
 
     * If `quotas` are given, only the objects that count against them are returned.
-    * `until` is a hint that the caller doesn't need objects that expire after that day. They may still be
-      returned.
+    * `until` is a hint that the caller doesn't need objects that expire after that day.
+      They may still be returned.
     * If `amounts` is false, clusters may be returned without their usage.
     * `largest_by` names a metric. If there are too many objects to read, the result still includes each
       quota's largest consumers of that metric.

@@ -124,8 +124,9 @@ async def read_refusals_of_own_quotas(asker: Asker, query: RefusalQuery) -> list
 async def count_by_team(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
     """Returns the number of refusals of each team that has any, as summed by the server.
 
-    The teams depend on the query's quota and namespace, so partial responses can't be merged. Raises
-    Forbidden if the user may not make this exact query, and KubeError for other failures.
+    The teams depend on the query's quota and namespace, so partial responses can't be merged. If the user may
+    not read all refusals of the query's quota, only those in their home namespace are counted. Raises
+    Forbidden if they may not read those either, and KubeError for other failures.
     """
     counts: dict[str, RefusalCount] = {}
     for item in await _first_allowed(asker, query, {"groupBy": BY_TEAM}, home=asker.home):

@@ -1,5 +1,5 @@
-"""Releases claims whose Meter or Shoot no longer exists. It also removes deleted Shoots from each Meter's
-status.
+"""Releases claims whose Meter or Shoot no longer exists. It also removes deleted Shoots from
+each Meter's status.
 
 The meter puts a finalizer on its claims. Otherwise, deleting a namespace would release their quota while the
 metered objects still exist. But the meter may disappear along with its cluster, and then can't remove the

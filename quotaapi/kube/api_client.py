@@ -1,7 +1,7 @@
 """A client for kube-apiserver, built on the `kubernetes` library.
 
-Objects are plain dicts, because building the library's model classes takes longer than the requests
-themselves.
+Objects are plain dicts, because building the library's model classes takes longer than
+the requests themselves.
 
 Every request has a deadline, and is retried once if the connection breaks before a response arrives. In that
 case, the server might have carried out the first attempt too. `KubeResponse.repeated` and

@@ -32,8 +32,8 @@ async def credentials(context: Context) -> Object:
     """Returns the context's user entry with its credentials filled in.
 
     The field `tokenFile` is replaced with the token in that file. The field `exec` is replaced with the
-    credentials that the plugin returns. Raises ClusterAccessError or OSError if the credentials can't be
-    obtained.
+    credentials that the plugin returns. Raises ClusterAccessError or OSError if the credentials
+    can't be obtained.
     """
     if not context.cluster["server"].startswith("https://"):
         return {}  # Like kubectl, never send credentials over an unencrypted connection.

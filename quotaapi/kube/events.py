@@ -32,8 +32,8 @@ is added.
 
 @valueclass
 class ClusterEvent:
-    """A Kubernetes Event that is waiting to be created. `involved` is a reference to the object that it is
-    about.
+    """A Kubernetes Event that is waiting to be created. `involved` is a reference to the object that
+    it is about.
 
     If the event can't be created by the time `until`, it is dropped. By default, an object gets only one
     Event per reason and hour. To get more, give each event a different `occurrence` string.

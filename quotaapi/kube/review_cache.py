@@ -124,8 +124,8 @@ class ReviewCache(Generic[K, V]):
     def _extend(self, key: K, entry: _CachedDecision[V]) -> None:
         """Keeps a cached decision valid for another TTL. This is used if kube-apiserver is unavailable.
 
-        Without this extension, every request would try to renew the decision, and might have to wait for a
-        timeout.
+        Without this extension, every request would try to renew the decision, and might have to wait
+        for a timeout.
         """
         expires = min(self._monotonic() + self._ttl_of(key), entry.expires_if_unavailable)
         self._entries[key] = replace(entry, expires=expires)

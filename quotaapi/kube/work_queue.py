@@ -54,8 +54,8 @@ class WorkQueue(Generic[K]):
     def add_at(self, key: K, time: datetime | None) -> None:
         """Schedules a key for a wall-clock time.
 
-        A key has at most one such time, so this call replaces the previous one. Pass None as `time` to cancel
-        it.
+        A key has at most one such time, so this call replaces the previous one. Pass None as `time`
+        to cancel it.
         """
         if (former := self._appointments.pop(key, None)) is not None:
             self._calendar.remove(former)

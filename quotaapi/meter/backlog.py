@@ -24,8 +24,8 @@ While there is a backlog:
 
 These claims are based on the cached objects. A stale cache is safe here, because creating a claim can't
 release quota. At worst, a pod that has just ended is charged and billed until the watch reports its end. If
-the Meter has expressions, each object is read from the cluster instead, because its price may depend on other
-objects.
+the Meter has expressions, each object is read from the cluster instead, because its price may depend
+on other objects.
 
 Each replica finds the backlog independently, and nothing about it is stored.
 """

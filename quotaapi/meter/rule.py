@@ -262,8 +262,8 @@ def settle(
 
 
 def increases(before: ClaimState, after: ClaimState) -> ClaimState:
-    """Returns the state `before`, with only those changes from `after` that increase the charge or the
-    spending.
+    """Returns the state `before`, with only those changes from `after` that increase the charge
+    or the spending.
 
     The result differs from `before` only in fields of the claim's status.
     """

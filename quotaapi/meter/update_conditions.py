@@ -2,8 +2,8 @@
 that can affect a price.
 
 All other updates succeed even while the meter is down. That matters most during an outage, for example when a
-database fails over by relabelling its pods and changing a Service's selector, or when a controller removes a
-finalizer.
+database fails over by relabelling its pods and changing a Service's selector, or when a controller
+removes a finalizer.
 
 If `quotaapi.meter.pricing` reads a mutable field, the conditions must cover that field. Otherwise, an update
 of the field could take a quota over its limit. Requests to `/status` never reach the meter, so no status
@@ -76,8 +76,8 @@ def _of_content(name: str, paths: list[FieldPath]) -> Iterator[str]:
 
 
 def _metadata_in(path: FieldPath) -> list[FieldPath]:
-    """Returns the `metadata` fields that the webhook must compare if one of the Meter's expressions reads
-    `path`.
+    """Returns the `metadata` fields that the webhook must compare if one of the Meter's
+    expressions reads `path`.
 
     For example, if an expression reads `metadata.labels.team`, the result is that one label. If it reads all
     of `metadata`, the result includes all labels.

@@ -1,5 +1,5 @@
-"""The meter's admission webhook. It reserves quota in an object's claim, and admits the request if that
-succeeds.
+"""The meter's admission webhook. It reserves quota in an object's claim, and admits the request
+if that succeeds.
 
 The webhook sometimes has to wait before it can reserve quota. If existing objects have no claims yet, it
 waits for those claims (see `backlog`). If the workload has too many unfinished create requests, it waits for
@@ -169,8 +169,8 @@ class Webhook:
         backlog after a few seconds, or if the claims can't be watched.
 
         If the meter is still listing the objects after those seconds, it doesn't know the backlog yet. The
-        request isn't refused for that reason alone. Otherwise, a slow list in a large cluster would block all
-        requests.
+        request isn't refused for that reason alone. Otherwise, a slow list in a large cluster would
+        block all requests.
         """
         began = time.monotonic()
         claims = inventory.claims

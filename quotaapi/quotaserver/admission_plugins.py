@@ -3,8 +3,8 @@
 The check against quotas isn't part of a chain. It is done by *quota admission*, which also stores the object,
 and therefore has to run after all plugins.
 
-A plugin is named after its class. `quotaapi.quotaserver.config` lists the names that the command line
-accepts.
+A plugin is named after its class. `quotaapi.quotaserver.config` lists the names that the
+command line accepts.
 """
 
 import logging

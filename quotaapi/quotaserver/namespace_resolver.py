@@ -1,5 +1,5 @@
-"""Determines which quotas select a namespace, by matching the quotas' selectors against the namespace's
-labels.
+"""Determines which quotas select a namespace, by matching the quotas' selectors against
+the namespace's labels.
 
 The resulting list of quotas is called the namespace's *selection*. It is stored in the namespace's *ledger*,
 which is the record that sums up the namespace's usage.
@@ -87,8 +87,8 @@ class SelectionResolver:
         return None if record is None else self._views.selection(record)
 
     async def _is_replaced(self, stored: Selection) -> bool:
-        """Reports whether a namespace seems to have been deleted and recreated since its list of quotas was
-        stored.
+        """Reports whether a namespace seems to have been deleted and recreated since its list of
+        quotas was stored.
 
         It compares the uid in `stored` with the uid of the cached namespace.
         """

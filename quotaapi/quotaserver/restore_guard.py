@@ -61,7 +61,9 @@ class GuardedClaimKind(ClaimKind):
 
 
 def _reserves(claim: Object, old: Object | None) -> bool:
-    """Reports whether a claim belongs to a meter, and this request increases any of the claim's amounts."""
+    """Reports whether a claim belongs to a meter, and this request increases an amount that the claim counts
+    against quotas.
+    """
     before = decode(charged_of(old)) if old else {}
     after = decode(charged_of(claim))
     return is_metered(claim) and any(after[metric] > before.get(metric, 0) for metric in after)

@@ -4,7 +4,8 @@ These objects haven't been checked by kube-apiserver, and a mistake must not sil
 each of the following is an error:
 
 * An unknown field.
-* An object of a custom kind that isn't the `paramKind` of any policy.
+* An object whose kind isn't the `paramKind` of any policy. Policies, their bindings, webhook configurations,
+  Namespaces and ConfigMaps are exempt.
 * A policy binding whose policy is missing.
 
 Configuration that is valid but has no effect, such as a policy without a binding, produces a warning.

@@ -1,12 +1,12 @@
-"""A second certificate verifier, for chains that kube-apiserver accepts but the `cryptography` library
-rejects.
+"""A second certificate verifier, for chains that kube-apiserver accepts but the
+`cryptography` library rejects.
 
 There are two such cases: a CA with an Ed25519 key, and X.509 version 1 certificates. `openssl x509 -req`
 issues version 1 certificates when it is given no extensions.
 
 This module mostly follows the rules of Go's verifier, which kube-apiserver uses. However, it rejects any
-certificate that has name constraints or unknown critical extensions. The other differences are listed in
-`docs/decisions/0011-*.md`.
+certificate that has name constraints or unknown critical extensions. The other differences are
+listed in `docs/decisions/0011-*.md`.
 """
 
 from collections.abc import Sequence

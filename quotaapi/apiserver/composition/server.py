@@ -2,8 +2,8 @@
 
 A server is built for one `ApiGroup`, in two steps. First, `build` creates a `Server`, which has the generic
 components. Then the group's own code uses those components to build its handlers and hooks, and returns them
-as an `Implementation`. In k8s.io/apiserver, the second step corresponds to building the storages for
-InstallAPIGroup.
+as an `Implementation`. In k8s.io/apiserver, the second step corresponds to building the
+storages for InstallAPIGroup.
 
 A create request takes the following path to etcd:
 
@@ -101,8 +101,8 @@ class Implementation:
 
     * `rests` maps each resource's plural name to the object that implements its API verbs.
     * `subresources` maps a name such as `deployments/scale` to its handler.
-    * `post_start` is called with the port number once the port is open. It is the first thing cancelled at
-      shutdown.
+    * `post_start` is called with the port number once the port is open. It is the first thing
+      cancelled at shutdown.
     * `admission` runs in the background while the server runs. A group needs it if the last step of
       admission, which stores the changes, has a task of its own.
     * `close_admission` tells that task to finish. It is called at shutdown, once all requests have ended.

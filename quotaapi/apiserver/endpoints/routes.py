@@ -69,8 +69,8 @@ def dispatcher(api: Api, pages: Mapping[str, Handler], find: Find = nothing) -> 
 def _has_path(resource: Resource, info: RequestInfo) -> bool:
     """Returns whether the request path is valid for the resource's scope (namespaced or cluster-scoped).
 
-    For a namespaced resource, the path must contain a namespace, except when listing or watching across all
-    namespaces.
+    For a namespaced resource, the path must contain a namespace, except when listing or watching
+    across all namespaces.
 
     For a cluster-scoped resource, the path must not contain a namespace. Otherwise, a request to delete
     everything in one namespace would also delete cluster-scoped objects.

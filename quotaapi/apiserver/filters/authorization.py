@@ -100,8 +100,8 @@ def _narrowed(info: RequestInfo) -> RequestInfo:
     """Returns `info` with its `name` set, if the request is a list or watch that selects one object by name.
 
     Such a request has the field selector `metadata.name=NAME`. As in kube-apiserver, the user then only needs
-    permission for that object, and not for the whole collection. For any other request, `info` is returned
-    unchanged.
+    permission for that object, and not for the whole collection. For any other request, `info`
+    is returned unchanged.
     """
     if info.verb not in _COLLECTION_VERBS or info.name or "fieldSelector" not in info.query:
         return info

@@ -1,8 +1,8 @@
-"""Serves batches. A *batch* is one HTTP request that carries several API requests, which are called its
-*items*.
+"""Serves batches. A *batch* is one HTTP request that carries several API requests, which are
+called its *items*.
 
-Batches are this project's own addition to the Kubernetes API. They let the items share one round trip through
-kube-apiserver.
+Batches are this project's own addition to the Kubernetes API. They let the items share one round
+trip through kube-apiserver.
 
 A batch is a POST to `COLLECTION/-/batch`. The `-` takes the place of an object's name, and no real object can
 have that name. RBAC sees the POST as a `create` on the `batch` subresource. That permission only lets a user

@@ -15,8 +15,8 @@ from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 class SpanRecorder(Protocol):
     """Records spans. `observability.tracing.spans.Spans` implements this interface.
 
-    The filter can't refer to that class directly, because its module is only imported if tracing is
-    configured.
+    The filter can't refer to that class directly, because its module is only imported if
+    tracing is configured.
     """
 
     def record(

@@ -130,8 +130,8 @@ def shape(
 
 
 def near_misses(resource: Resource, obj: Object, base: Record | None = None) -> list[str]:
-    """Returns a message for each likely misspelling of a field that affects quotas, such as `workerPools` for
-    `workers`.
+    """Returns a message for each likely misspelling of a field that affects quotas, such as
+    `workerPools` for `workers`.
 
     Misspellings that are already in the stored object `base` aren't reported.
     """

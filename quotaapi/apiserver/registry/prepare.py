@@ -113,8 +113,8 @@ def keep_status(resource: Resource, new: Object, old: Object) -> None:
 
 
 def keep_server_status(resource: Resource, new: Object, old: Object) -> None:
-    """Copies the `status` fields that only the server can set, such as a quota's `status.used`, from `old` to
-    `new`.
+    """Copies the `status` fields that only the server can set, such as a quota's `status.used`, from
+    `old` to `new`.
 
     This keeps clients from changing those fields, even through the status subresource.
     """

@@ -35,8 +35,8 @@ async def list_page(store: StoreOptions, namespace: str, query: ListQuery) -> Pa
 
 
 async def _list_one(store: StoreOptions, key: str, predicate: Predicate | None) -> Page:
-    """Serves a list request by reading a single object directly. This is used if the query can match no other
-    object.
+    """Serves a list request by reading a single object directly. This is used if the query can match
+    no other object.
 
     The function first gets etcd's current resourceVersion, and then reads the object. The object might have
     changed in between, so the list gets either etcd's version or the object's, whichever is higher. This way,

@@ -2,8 +2,8 @@
 assembles them.
 
 Admission is one of these dependencies, so that this package doesn't have to import its implementation.
-`mutate` and `validate` run the admission plugins. `final_admission` then checks the quotas and stores the
-object.
+`mutate` and `validate` run the admission plugins. `final_admission` then checks the quotas and
+stores the object.
 """
 
 import asyncio

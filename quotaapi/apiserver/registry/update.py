@@ -349,8 +349,8 @@ def _invalid_version(resource: Resource, name: str, value: object, why: str) -> 
 def _check_version(resource: Resource, wanted: Object, name: str, record: Record) -> None:
     """Checks that the client's resourceVersion matches that of `record`, this server's copy of the object.
 
-    Raises OutdatedError if the client's version is older. Raises StatusError if it is newer, missing or
-    malformed.
+    Raises OutdatedError if the client's version is older. Raises StatusError if it is newer,
+    missing or malformed.
 
     A newer version can mean that this server's copy is outdated. In that case, `guaranteed_update` reads the
     object from etcd and tries again, instead of sending the error to the client.

@@ -36,11 +36,11 @@ _INVALID_ENTRIES: Final = (
 
 
 def draft_of(attributes: WriteAttributes) -> WriteAttributes:
-    """Returns the draft that mutating webhooks get to see. In the draft, the object looks as it would in
-    kube-apiserver.
+    """Returns the draft that mutating webhooks get to see. In the draft, the object looks as it
+    would in kube-apiserver.
 
-    For example, a new object has no uid or generated name yet. The draft contains a shallow copy of the
-    object.
+    For example, a new object has no uid or generated name yet. The draft contains a shallow copy
+    of the object.
     """
     obj = metadata.shallow_copy(attributes.obj)
     sent = attributes.sent or attributes.obj

@@ -123,8 +123,8 @@ def set_running(
     metrics: Mapping[str, str] | None,
     node_labels: Mapping[str, str] | None = None,
 ) -> StoryRequest:
-    """Returns the API request that sets a claim's `status.running`, which contains the amounts that are
-    billed.
+    """Returns the API request that sets a claim's `status.running`, which contains the amounts
+    that are billed.
 
     If `metrics` is None, the field is removed, and the claim stops spending.
     """

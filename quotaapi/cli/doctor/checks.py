@@ -182,8 +182,8 @@ def check_deletion_policy(state: ClusterState) -> Iterator[Finding]:
 def check_quotas(state: ClusterState) -> Iterator[Finding]:
     """Yields warnings about quotas that might not be enforced, according to their `Enforced` condition.
 
-    Quotas whose conditions have the same reason share one warning. Its remedy is the message from the first
-    quota's condition.
+    Quotas that only warn, or that have no limits, are skipped. Quotas whose conditions have the same reason
+    share one warning. Its remedy is the message from the first quota's condition.
     """
     by_reason: dict[str, dict[str, str]] = {}
     for quota in state.quotas:
@@ -221,8 +221,8 @@ NEED_THE_API: Final = (check_meters, check_deletion_policy, check_quotas)
 def _is_taking_effect(meter: Object) -> bool:
     """Reports whether a Meter is about to become ready.
 
-    That is the case if its webhook is already active, but API requests that started before then can still
-    complete.
+    That is the case if its webhook is already active, but API requests that started before then
+    can still complete.
     """
     conditions = [ready_condition(cluster) for cluster in clusters_of(meter)]
     reasons = {ready.get("reason") for ready in conditions if ready.get("status") != "True"}

@@ -31,8 +31,8 @@ def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
     The objects are read from `object_files`, and the Meters from `meter_file`.
 
     Returns the exit code, which is 1 if an object can't be priced, and 0 otherwise. If a price depends on
-    another object, such as a pod's node, that object is looked up in the same files. Raises InvalidFile or
-    OSError.
+    another object, such as a pod's node, that object is looked up in the same files.
+    Raises InvalidFile or OSError.
     """
     meters = _read_meters(meter_file)
     objects = [obj for file in object_files for obj in _read(file)]

@@ -79,9 +79,9 @@ async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> i
 def _work_items_last(records: Iterable[Record]) -> Iterator[Record]:
     """Yields all records, but moves those under `PENDING_LIFETIMES` to the end.
 
-    Such a record tells a controller to make a quota's existing Shoots (Gardener's clusters) expire earlier. The
-    controller skips any Shoot that was written after the record. An import writes every Shoot again, so the
-    controller would skip them all if the record were imported first.
+    Such a record tells a controller to make a quota's existing Shoots (Gardener's clusters) expire earlier.
+    The controller only does that for Shoots that already existed when the record was stored. An import
+    creates every Shoot again, so the controller would skip them if the record were imported first.
     """
     work_items = []
     for record in records:

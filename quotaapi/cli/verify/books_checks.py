@@ -51,8 +51,8 @@ def wanted_history(step: Step) -> Iterator[str]:
 def index_keys(recorded_day: Record) -> list[str]:
     """Returns the keys of the index entries that must exist for a day in the history.
 
-    The index is used to find a quota's spending, so there is one entry for each quota that applied on that
-    day.
+    The index is used to find a quota's spending, so there is one entry for each quota that applied
+    on that day.
     """
     day, account = split_dated_key(recorded_day.key)
     return [

@@ -229,8 +229,8 @@ def _check_shown(key: str, expected: Sums, shown: Mapping[str, str], findings: F
 
 
 def check_increases(state: VerifiedState, affected: Affected, findings: Findings) -> None:
-    """Checks that a revision doesn't increase any usage beyond its limit. Quotas with `spec.action: Warn` are
-    skipped.
+    """Checks that a revision doesn't increase any usage beyond its limit.
+    Quotas with `spec.action: Warn` are skipped.
 
     Some changes are *exempt*, which means that they are allowed to exceed a limit. A price change is one
     example. One revision can contain both exempt and ordinary changes, and their order is unknown. To avoid

@@ -69,8 +69,8 @@ def check_corrections(step: Step, findings: Findings) -> None:
 
 
 def check_floor(key: str, day: Day | None, corrected: Sums, findings: Findings) -> None:
-    """Checks that spending was recorded for a day, and that adding the day's Corrections doesn't make it
-    negative.
+    """Checks that spending was recorded for a day, and that adding the day's Corrections doesn't
+    make it negative.
 
     `corrected` is the sum of the Corrections. `day` must have been converted to hours (see `Day.in_hours`).
     """

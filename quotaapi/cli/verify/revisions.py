@@ -125,8 +125,8 @@ async def _follow(
     verifier: Verifier,
     report: Callable[[LedgerViolation], None],
 ) -> None:
-    """Watches etcd, and passes the revisions to the verifier, starting after `span.first` and ending with
-    `span.last`.
+    """Watches etcd, and passes the revisions to the verifier, starting after `span.first` and
+    ending with `span.last`.
 
     The watch only delivers revisions that changed one of quotaapi's keys, so `span.last` might never arrive.
     Whenever events stop arriving, this function therefore compares the verifier's data with etcd's data at

@@ -8,8 +8,8 @@ is only allowed to change that sum by adding the Corrections that it creates.
 
 While a namespace uses a quota, the namespace's totals are stored in its QuotaUsage. When it stops, they move
 to an internal *idle* record. When the quota no longer selects the namespace, they move to a *retired* record,
-which the servers don't keep in memory. As long as the quota exists, the totals must survive all of these
-moves.
+which the servers don't keep in memory. As long as the quota exists, the totals must survive all
+of these moves.
 
 A quota's own total must always equal the sum over its namespaces. So when a namespace's usage changes, the
 namespace's total and the quota's total must be brought up to the same time.

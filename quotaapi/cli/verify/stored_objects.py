@@ -68,8 +68,8 @@ class StoredCharge:
 
     * `body` is a hash of the object. If the object is charged a different amount while the hash stays the
       same, the cause was a price change.
-    * `observed` contains the amounts of a claim that are allowed to exceed a limit, because they already
-      exist.
+    * `observed` contains the amounts of a claim that are allowed to exceed a limit, because
+      they already exist.
     * `spends` contains the amounts that the object should be billed for. It is None if the object is billed
       for everything that it counts against quotas.
 
@@ -176,8 +176,8 @@ def _running(claim: Object) -> Sums | None:
 
     The number of claims is a metric too (`CLAIM_COUNT`). It is 1 in the result if anything is running.
 
-    Returns None if the claim doesn't refer to an object in a cluster. Such a claim is billed for all of its
-    amounts.
+    Returns None if the claim doesn't refer to an object in a cluster. Such a claim is billed for all
+    of its amounts.
     """
     if not (claim["spec"].get("objectRef") or {}).get("cluster"):
         return None
@@ -186,8 +186,8 @@ def _running(claim: Object) -> Sums | None:
 
 
 def _observed(claim: Object) -> Sums:
-    """Returns the amounts of a claim that are allowed to exceed a limit, which come from its
-    `status.observed`.
+    """Returns the amounts of a claim that are allowed to exceed a limit, which come
+    from its `status.observed`.
 
     The number of claims is a metric too (`CLAIM_COUNT`). A claim whose spec asks for nothing is also allowed
     to exceed a limit on that number, so the result then includes 1 for this metric.

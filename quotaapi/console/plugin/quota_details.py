@@ -42,8 +42,8 @@ async def find(session: Session, namespace: str, name: str) -> RawAnyQuota:
     If `namespace` is empty, it first looks for a Quota in the session's namespace. If there is none, it looks
     among the quotas that apply to that namespace. Exactly one of them must have the name.
 
-    If the user may not read the Quota that was found, its AppliedQuota in the session's namespace is returned
-    instead.
+    If the user may not read the Quota that was found, its AppliedQuota in the session's namespace
+    is returned instead.
     """
     listed = (
         cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()

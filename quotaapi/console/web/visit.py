@@ -48,8 +48,8 @@ class Visit:
 
     * `form` contains the posted fields, or a form's initial values.
     * `error` says why the view or its form failed.
-    * `reads` is a cache of lists. It is only set during live updates, which rerun the view to refresh an open
-      page.
+    * `reads` is a cache of lists. It is only set during live updates, which rerun the view to refresh
+      an open page.
     * `outdated` gets a task for each list that is read from that cache. The task finishes when the list is
       out of date.
     * `everywhere` is true if the user may list quotas in all namespaces. Otherwise, `home` is the namespace
@@ -57,8 +57,8 @@ class Visit:
     * `has_profiles` is true if the installation has CloudProfiles, which Gardener clusters need. Without
       them, the web UI doesn't mention clusters, bindings, cloud accounts or lifetimes.
     * `currency` is the installation's currency, if it has one.
-    * `sees_quotas` and `sees_meters` say whether the navigation has links to the lists of quotas and of
-      Meters.
+    * `sees_quotas` and `sees_meters` say whether the navigation has links to the lists of quotas
+      and of Meters.
     """
 
     request: web.Request

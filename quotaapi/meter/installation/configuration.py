@@ -134,12 +134,12 @@ def token_in(stored: Sequence[Object]) -> str:
 def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[Object]:
     """Returns a Meter's webhooks.
 
-    The first webhook handles create requests. If an update can change the price, a second webhook handles
-    updates.
+    The first webhook handles create requests. If an update can change the price, a second
+    webhook handles updates.
 
     The two are separate because only updates need a match condition. If a webhook has a condition,
-    kube-apiserver has to convert the whole object for CEL. A separate webhook saves that work for create
-    requests.
+    kube-apiserver has to convert the whole object for CEL. A separate webhook saves that work
+    for create requests.
     """
     paths = [
         resource.plural,

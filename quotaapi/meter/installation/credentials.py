@@ -56,8 +56,8 @@ class WebhookSecret:
 
         The key or the certificate is only replaced if it is missing, unusable or about to expire.
 
-        The new CA bundle includes the old CAs, because replicas keep serving the old certificate for a few
-        seconds.
+        The new CA bundle includes the old CAs, because replicas keep serving the old certificate for
+        a few seconds.
 
         The new certificate is also valid for the old host names. Otherwise, two replicas with different
         addresses would keep replacing each other's certificates.

@@ -53,8 +53,8 @@ class Price:
 
     `usage` counts against limits, and assumes the worst case. It maps metric names (never aliases) to amounts
     in nanos (billionths of a unit), and contains no zeros. `running` counts against budgets, and is empty
-    unless the object is running. An absurdly large amount is capped at `LARGEST` in `usage`, and left out of
-    `running`.
+    unless the object is running. An absurdly large amount is capped at `LARGEST` in `usage`, and left
+    out of `running`.
 
     `dynamic` contains the metrics whose names the object's author can choose, such as extended resources.
     `read` contains the keys of the other objects that the price depends on, including missing ones.

@@ -24,8 +24,8 @@ _UNUSED_NAME = "~review"
 class _AmountsKind(ClaimKind):
     """Makes the quota check treat a review like a claim for exactly the given amounts.
 
-    A real claim would also add 1 to the metric `quotaclaims`, which is the number of claims. A review
-    doesn't.
+    A real claim would also add 1 to the metric `quotaclaims`, which is the number of claims.
+    A review doesn't.
     """
 
     def cost(self, _attributes: Attributes, claim: Object, _stored: Header, _read: Read) -> Cost:

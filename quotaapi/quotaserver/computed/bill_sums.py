@@ -135,8 +135,8 @@ class BillSums:
     def totals(self) -> Object:
         """Returns the bill's `total` and `days` fields.
 
-        A bill that is grouped by quota has neither field, because the same spending can appear under several
-        quotas.
+        A bill that is grouped by quota has neither field, because the same spending can appear
+        under several quotas.
         """
         if self._query.group_by == BY_QUOTA:
             return {}

@@ -1,5 +1,5 @@
-"""Decides which spending a bill includes, in which rows it appears, and which quotas the bill is allowed to
-name.
+"""Decides which spending a bill includes, in which rows it appears, and which quotas the bill is
+allowed to name.
 
 Spending is recorded by *account*. There are two types:
 

@@ -193,7 +193,8 @@ class DaysReader:
 
         An account such as `ml/platform.gpus` covers one quota's part of the spending in the namespace `ml`.
         For that account, the result contains the ledger of `ml`. Accounts that cover a whole namespace are
-        skipped.
+        skipped. If the bill is for one namespace, the result is empty, because its ledger has
+        already been read.
         """
         if self._query.namespace:
             return []  # `ledgers` has already returned it.
@@ -209,8 +210,8 @@ class DaysReader:
 
 
 class _OpenDays:
-    """The spending of the recent days that are still stored in ledgers, and haven't been moved to the history
-    yet.
+    """The spending of the recent days that are still stored in ledgers, and haven't been moved to
+    the history yet.
 
     A ledger can cover any number of days. To save memory, each day is only computed once the previous one has
     been taken.

@@ -1,5 +1,5 @@
-"""Finds the resource requests of pods that run inside Shoots, so that a bill doesn't count the same hardware
-twice.
+"""Finds the resource requests of pods that run inside Shoots, so that a bill doesn't count the
+same hardware twice.
 
 A Shoot is an object that describes a Gardener cluster. A meter with `--shoot` counts that cluster's pods in
 the namespace that contains the Shoot. The namespace's usage then includes both the CPUs of the cluster's
@@ -78,7 +78,7 @@ def hardware_requests(names: Iterable[str]) -> Collection[str]:
 async def _accounts_of(reader: Reader, views: ViewCache, shoot: Object) -> set[str]:
     """Returns the names under which a Shoot's usage is recorded (its *accounts*).
 
-    The first is the Shoot's namespace. The Shoot also refers to a binding, such as a SecretBinding, that
+    One of them is the Shoot's namespace. The Shoot also refers to a binding, such as a SecretBinding, that
     lists quotas. Each of those quotas adds a name of the form `{namespace}/{name of the QuotaUsage}`.
     """
     namespace = shoot["metadata"]["namespace"]

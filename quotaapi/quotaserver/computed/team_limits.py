@@ -1,7 +1,7 @@
 """Finds a bill's current teams in the watch cache, and reports the limits and the budget of each team.
 
-A *team* is a group of namespaces that share a quota, or else a single namespace. `teams.py` has the exact
-rules.
+A *team* is a group of namespaces that share a quota, or else a single namespace.
+`teams.py` has the exact rules.
 """
 
 import asyncio

@@ -2,13 +2,13 @@
 
 A bill with one row per quota has no total, because quotas overlap. A bill with one row per namespace has a
 total, but its rows don't match the limits, because most limits are shared by several namespaces. Teams solve
-both problems: each namespace is in exactly one team, and a team's usage is the usage that counts against its
-limits.
+both problems: each namespace is in exactly one team, and a team's usage is the usage that counts
+against its limits.
 
 Of the quotas that apply to a namespace, the *narrowest* is the one that selects the fewest namespaces. In a
 tie, a child wins over its parent, and `scope: project` wins over `scope: shared`. A shared quota's namespaces
-form a team if that quota is the narrowest for each of them. Every other namespace is a team on its own. For
-example:
+form a team if that quota is the narrowest for each of them. Every other namespace is a team on its own.
+For example:
 
     a shared quota for each team          one row per quota, even if another quota covers all namespaces
     one quota with `scope: project`       one row per namespace

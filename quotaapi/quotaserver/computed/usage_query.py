@@ -25,8 +25,8 @@ class UsageQuery:
     `group_by`, `within` and `sort_by` are empty if they weren't given.
 
     A report consists of several lists, followed by the bill. `start` names the part in which this page
-    begins, which is one of the lists or the bill. In a list, the page begins after the item whose sort key is
-    `after`.
+    begins, which is one of the lists or the bill. In a list, the page begins after the item whose sort
+    key is `after`.
     """
 
     now: datetime

@@ -206,8 +206,8 @@ class UsageReporter:
         return report | await self._bill(users.quota, query)
 
     async def _refusals(self, quota: QuotaView, query: UsageQuery) -> Object:
-        """Returns a dict with the report's `refusals` field. The dict is empty if the client didn't ask for
-        refusals.
+        """Returns a dict with the report's `refusals` field. The dict is empty if the client didn't
+        ask for refusals.
 
         If there is another page, the dict also contains the `continue` field.
         """
@@ -220,8 +220,8 @@ class UsageReporter:
         return {REFUSALS: list(page.items), **following}
 
     async def _bill(self, quota: QuotaView, query: UsageQuery) -> Object:
-        """Returns a dict with the report's `bill` field. The dict is empty if the client didn't ask for a
-        bill.
+        """Returns a dict with the report's `bill` field. The dict is empty if the client didn't ask
+        for a bill.
 
         If the bill has another page, the dict also contains the `continue` field.
         """

@@ -1,5 +1,5 @@
-"""Serves a few built-in Kubernetes APIs on a stand-alone server. Clients need these in addition to our API
-group.
+"""Serves a few built-in Kubernetes APIs on a stand-alone server. Clients need these in addition to
+our API group.
 
 For example, kubectl creates access reviews. It also fetches an object's namespace if the object isn't found.
 These APIs aren't listed in discovery.

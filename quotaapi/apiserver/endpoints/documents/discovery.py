@@ -51,12 +51,12 @@ def _document(document: Object) -> Handler:
 
 
 def _without_shapes(exchange: Exchange) -> str:
-    """Removes the media types for aggregated discovery from the request's Accept header, and returns the
-    rest.
+    """Removes the media types for aggregated discovery from the request's Accept header, and
+    returns the rest.
 
     For example, kubectl prefers `application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList`. It is
-    safe to send the legacy document instead, because kubectl checks the Content-Type to see which format it
-    received.
+    safe to send the legacy document instead, because kubectl checks the Content-Type to see which
+    format it received.
     """
     clauses = exchange.header("Accept").split(",")
     plain = [clause for clause in clauses if "as=" not in clause.lower()]

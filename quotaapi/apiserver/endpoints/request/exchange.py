@@ -26,8 +26,8 @@ This is shorter than the request timeout, so that there is still time to send th
 
 @dataclass(frozen=True, slots=True)
 class BatchItem:
-    """The headers and body of one request within a batch. A batch is a single POST that carries several API
-    requests.
+    """The headers and body of one request within a batch. A batch is a single POST that carries
+    several API requests.
     """
 
     headers: Mapping[str, str]
@@ -40,8 +40,8 @@ class Exchange:
 
     * `user` is anonymous until authentication has run.
     * `audit` is None if the request isn't audited.
-    * `warnings` are added to the headers of a streamed response. The handler must set them before streaming
-      begins.
+    * `warnings` are added to the headers of a streamed response. The handler must set them
+      before streaming begins.
     * `item` is set if this API request arrived in a batch, which is a single POST that carries several API
       requests (see `filters.batches`). In that case, `request` is the POST for the whole batch. The handler must
       then return a complete response rather than write it to the connection.

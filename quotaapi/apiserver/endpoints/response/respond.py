@@ -193,8 +193,8 @@ async def stream(
 async def _recorded(
     audit: AuditContext, parts: AsyncIterator[Bytes], *, yaml: bool
 ) -> AsyncIterator[Bytes]:
-    """Yields the chunks of a streamed response unchanged, and saves a copy of the response for the audit
-    event.
+    """Yields the chunks of a streamed response unchanged, and saves a copy of the response for
+    the audit event.
 
     If the response is too large, no copy is saved.
     """

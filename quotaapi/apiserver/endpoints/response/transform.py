@@ -34,8 +34,8 @@ _LARGE_JSON_BYTES: Final = 256 * 1024
 
 
 class Stored(Protocol):
-    """An object as encoded JSON. It was either read from storage (`Record`) or returned by a mutating request
-    (`Written`).
+    """An object as encoded JSON. It was either read from storage (`Record`) or returned by a
+    mutating request (`Written`).
     """
 
     @property
@@ -64,8 +64,8 @@ def include_object(text: str) -> IncludeObject:
 def check_shape(representation: Representation, *, is_list: bool) -> None:
     """Raises a 406 error if the requested shape doesn't fit the response.
 
-    A list can't be sent as PartialObjectMetadata, and a single object can't be sent as
-    PartialObjectMetadataList.
+    A list can't be sent as PartialObjectMetadata, and a single object can't be
+    sent as PartialObjectMetadataList.
     """
     if representation.shape is Shape.METADATA and is_list:
         raise errors.StatusError(406, "NotAcceptable", _REFUSED_LIST)

@@ -39,8 +39,8 @@ We keep the last entries, because each proxy adds its entry at the end.
 class Body:
     """A request or response body in JSON or YAML.
 
-    `decoded` is true if `data` is known to be well-formed, for example because the server has already parsed
-    it.
+    `decoded` is true if `data` is known to be well-formed, for example because the server has
+    already parsed it.
     """
 
     data: bytes

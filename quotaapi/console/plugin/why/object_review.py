@@ -7,8 +7,8 @@ workload, the check therefore has these steps:
    claim template.
 2. It creates each of them in a dry run. They go through the cluster's admission control, such as LimitRanges
    and sidecar injection.
-3. For each dry run, the meter reports the charge, which is the amount of each metric that would count against
-   quotas.
+3. For each dry run, the meter reports the charge, which is the amount of each metric that would
+   count against quotas.
 4. The plugin adds up the charges of all replicas, and asks the server in a QuotaReview whether the sum fits.
 
 If the meter doesn't report a charge, the plugin computes the built-in metrics itself. It can't compute the

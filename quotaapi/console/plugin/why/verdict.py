@@ -23,8 +23,8 @@ class ObjectVerdict:
     """The result of checking whether a Kubernetes object fits its quotas.
 
     * `notes` are sentences that say what was checked.
-    * `unchecked` contains the metrics that a quota limits, but whose total for all replicas couldn't be
-      checked.
+    * `unchecked` contains the metrics that a quota limits, but whose total for all replicas
+      couldn't be checked.
     * `refused` contains the messages from dry runs that were refused by something other than a quota, such as
       a LimitRange.
     * `charged` has an entry for each dry run for which the meter reported the usage. An entry contains the

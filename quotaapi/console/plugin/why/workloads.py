@@ -41,7 +41,8 @@ def templates_of(workload: Object) -> dict[str, Template]:
     therefore be used to match the templates before and after an update.
 
     Scheduling gates are left out of the pod template. A gated pod doesn't count fully against quotas yet, but
-    it will once its gates are removed.
+    it will once its gates are removed. For that reason, a single Pod counts as a workload too if it
+    has a gate.
     """
     if workload.get("kind") == "Pod" and is_gated(workload):
         return {"": Template(PODS, _instance("Pod", workload["metadata"]["name"], workload), 1)}

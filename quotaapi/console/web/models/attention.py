@@ -176,8 +176,8 @@ def missing_totals(
     with `scope: secret` limits the account as a whole. A binding is reported if it lists no such quota,
     although other bindings for the same account do.
 
-    A binding is skipped if it lists a quota that isn't in `quotas`, because that quota might be the overall
-    limit.
+    A binding is skipped if it lists a quota that isn't in `quotas`, because that quota might be
+    the overall limit.
     """
     known = set(map(full_name, quotas))
     totals = {full_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SECRET}

@@ -1,8 +1,8 @@
 """Tables that can be sorted, filtered, paginated and exported. The macro `show` in `templates/tables.html`
 renders them.
 
-A table's state is kept in the URL's query, so everything works without JavaScript. For a table with the key
-`quotas`:
+A table's state is kept in the URL's query, so everything works without JavaScript. For a table with
+the key `quotas`:
 
     quotas=blue        only the rows that contain these words
     quotas-sort=-gpu   the key of the column to sort by; "-" for descending

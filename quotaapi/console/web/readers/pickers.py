@@ -40,8 +40,8 @@ async def metrics(visit: Visit) -> list[str]:
 async def offers(visit: Visit) -> dict[str, Object]:
     """Returns the `machineTypes` and `volumeTypes` that Shoots can use.
 
-    They come from the CloudProfiles. Each key combines a profile's name and a cloud provider, as in
-    `profile/provider`.
+    They come from the CloudProfiles. Each key combines a profile's name and a cloud provider,
+    as in `profile/provider`.
     """
     return {
         f"{profile['metadata']['name']}/{provider}": {

@@ -48,8 +48,8 @@ class Comparison:
     """One row in the table that compares a cluster's maximum size with its actual usage.
 
     A cluster counts against its quotas at its maximum size, even if fewer machines are running. `worst` is
-    that amount, and `real` is the actual usage. Both are formatted in the same unit, and are empty if
-    unknown.
+    that amount, and `real` is the actual usage. Both are formatted in the same unit, and are
+    empty if unknown.
     """
 
     title: str

@@ -1,7 +1,7 @@
 """The Usage view, which shows the amounts that are currently running and pending.
 
-Its filters are described in `models/breakdowns.py`. The query parameter `by` chooses one of three kinds of
-tables:
+Its filters are described in `models/breakdowns.py`. The query parameter `by` chooses one of three
+kinds of tables:
 
 * `namespace`, `label:KEY` and `quota` show the current usage, which the server reports as part of the bill.
   KEY is one of the namespace labels that the bill records, such as `team`.

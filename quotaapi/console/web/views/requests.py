@@ -49,7 +49,8 @@ async def index(visit: Visit) -> Screen:
 async def ask(visit: Visit) -> Screen:
     """Shows the form for requesting more of the quota in the query parameter `quota`.
 
-    If that parameter is missing, the user chooses among the namespace's quotas, unless there is only one.
+    If that parameter is missing, the user chooses among the namespace's quotas that a request can raise,
+    unless there is only one.
     """
     await visit.require("create", "quotarequests", visit.namespace)
     applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", visit.namespace))
