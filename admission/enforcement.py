@@ -217,6 +217,8 @@ def correction_of(metric: str, metering: Metering) -> str:
     prefix, _, device_class = metric.partition(_DEVICE_CLASS_RESOURCE)
     if device_class and prefix in ("", "requests.", "limits."):
         return f"to limit these devices, use {device_class}{DEVICES_OF_CLASS}"
+    if metric.startswith(("requests.", "limits.")) and "kubernetes.io/" in metric:
+        return "remove this limit, because resources in the domain kubernetes.io are not counted"
     if metric in _OBJECT_COUNTS:
         return f"to limit their number, use count/{metric} and create the Meter {metric}"
     if resource.startswith(_DEVICE_VENDORS) or (resource != metric and "/" in resource):

@@ -39,6 +39,18 @@ def test_a_quota_that_limits_nothing_is_not_enforced(metrics, status, reason) ->
     assert judge(quota, {}, metering)[:2] == (status, reason)
 
 
+@pytest.mark.parametrize("prefix", ["requests.", "limits."])
+def test_a_limit_on_a_resource_in_the_domain_of_kubernetes_is_not_enforced(prefix: str) -> None:
+    meters = {"pods": MeterState(a_reporting_meter())}
+    metering = Metering(meters, has_profiles=False, now=datetime.now(UTC))
+    limits = {f"{prefix}kubernetes.io/batch-cpu": "1"}
+
+    verdict = judge(a_quota(scope="shared", metrics=limits, selects={}), {}, metering)
+
+    assert verdict[:2] == ("False", "NothingCharges")
+    assert "use requests." not in verdict.message
+
+
 @pytest.mark.parametrize("prefix", ["", "requests.", "limits."])
 def test_a_limit_on_the_resource_name_of_a_device_class_is_not_enforced(prefix: str) -> None:
     meters = {"pods": MeterState(a_reporting_meter())}
