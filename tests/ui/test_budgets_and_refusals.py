@@ -5,6 +5,7 @@ namespaces. Since before that week, a pod with 2 GPUs has cost 3.00 an hour in `
 `TEAM-b`. A pod with 4 GPUs is pending in `TEAM-a`.
 """
 
+import csv
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from xml.etree.ElementTree import Element
@@ -14,7 +15,7 @@ import pytest
 from tests.builders import a_claim, a_quota
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, Installation, installed
+from tests.ui.installation import ADMIN, Installation, fetch, installed
 from tests.ui.reader import Reader, text_of
 from tests.waiting import wait_until
 
@@ -152,6 +153,17 @@ def test_the_list_of_quotas_shows_the_running_cost_and_the_pending_cost_apart(
         cell = rows[f"platform/{name}"]["Other limits"]
         assert cell.startswith(amounts)
         assert cell.endswith("+ 6.00 pending")
+
+
+def test_the_export_of_the_list_of_quotas_has_running_and_pending_amounts_and_limits(site) -> None:
+    page = Reader(site.url, ADMIN, "/quotas")
+
+    exported = fetch("GET", site.url + page.control("Export CSV").attrib["href"], ADMIN)
+
+    rows = {row["Quota"]: row for row in csv.DictReader(exported.text.splitlines())}
+    steady = rows["platform/steady"]
+    assert [steady[column] for column in ("GPUs", "GPUs pending", "GPUs limit")] == ["3", "4", "8"]
+    assert 0 < int(steady["Budget (% used)"]) < 100
 
 
 def test_the_form_for_a_new_quota_shows_the_usage_of_the_team_that_it_selects(site) -> None:

@@ -41,11 +41,14 @@ def _applies_to(row: Fullness) -> str:
     return text if is_shared(row.source) else f"{text}, each separately"
 
 
+def _fullest_limit(measure: str, row: Fullness) -> AppliedLimit | None:
+    limits = (limit for limit in row.limits if counts_as(limit.metric, measure))
+    return max(limits, key=lambda limit: limit.percent, default=None)
+
+
 def _measure_cell(measure: str, usage: UsageByQuota, row: Fullness) -> Cell:
-    limits = [limit for limit in row.limits if counts_as(limit.metric, measure)]
-    if not limits:
+    if (limit := _fullest_limit(measure, row)) is None:
         return Cell()
-    limit = max(limits, key=lambda limit: limit.percent)
     unit = PlainUnit.of(measure)
     hard = unit.text(limit.limit.nanos)
     if not row.measured:
@@ -56,6 +59,22 @@ def _measure_cell(measure: str, usage: UsageByQuota, row: Fullness) -> Cell:
     return Cell(
         unit.text(running), unit.number(running), note=note, gauge=_gauge(limit, in_use, hard)
     )
+
+
+def _pending_cell(measure: str, usage: UsageByQuota, row: Fullness) -> Cell:
+    """Returns the pending amount for the CSV export. The cell is empty if that amount is unknown."""
+    if (limit := _fullest_limit(measure, row)) is None or not row.measured:
+        return Cell()
+    in_use = _in_use(usage, row, limit)
+    if in_use is None and limit.used_nanos:
+        return Cell()
+    _, pending = limit.running_and_pending(in_use)
+    return Cell(number=PlainUnit.of(measure).number(pending))
+
+
+def _limit_cell(measure: str, row: Fullness) -> Cell:
+    limit = _fullest_limit(measure, row)
+    return Cell() if limit is None else Cell(number=PlainUnit.of(measure).number(limit.limit.nanos))
 
 
 def _in_use(usage: UsageByQuota, row: Fullness, limit: AppliedLimit) -> InUse | None:
@@ -115,10 +134,18 @@ def _budget(row: Fullness) -> Cell:
     return budget_cell(budget.use, budget.period, level)
 
 
-def _measure_column(measure: str, usage: UsageByQuota) -> TableColumn[Fullness]:
+def _measure_columns(measure: str, usage: UsageByQuota) -> list[TableColumn[Fullness]]:
+    """Returns a measure's column, and two more for the CSV export, which can't show a note or a bar."""
     unit = PlainUnit.of(measure).name
-    cell = partial(_measure_cell, measure, usage)
-    return TableColumn(measure, metric_title(measure), cell, "number", unit, style="gauged")
+    title = metric_title(measure)
+    running = partial(_measure_cell, measure, usage)
+    pending = partial(_pending_cell, measure, usage)
+    limit = partial(_limit_cell, measure)
+    return [
+        TableColumn(measure, title, running, "number", unit, style="gauged"),
+        TableColumn(f"{measure}-pending", f"{title} pending", pending, "number", unit, shown=False),
+        TableColumn(f"{measure}-limit", f"{title} limit", limit, "number", unit, shown=False),
+    ]
 
 
 def quota_columns(usage: UsageByQuota, currency: str) -> list[TableColumn[Fullness]]:
@@ -127,11 +154,12 @@ def quota_columns(usage: UsageByQuota, currency: str) -> list[TableColumn[Fullne
     def contact(row: Fullness) -> Cell:
         return Cell(row.source["spec"].get("contact", ""))
 
+    other = partial(_other_cell, usage)
     return [
         TableColumn("name", "Quota", _name),
         TableColumn("selects", "Applies to", lambda row: Cell(_applies_to(row)), shown=False),
-        *(_measure_column(measure, usage) for measure in MEASURES),
-        TableColumn("other", "Other limits", partial(_other_cell, usage), "number", style="gauged"),
+        *(column for measure in MEASURES for column in _measure_columns(measure, usage)),
+        TableColumn("other", "Other limits", other, "number", style="gauged", is_percentage=True),
         budget_column(_budget, currency),
         TableColumn("enforced", "Enforcement", lambda row: enforcement(row.source)),
         TableColumn("contact", "Contact", contact, shown=False),

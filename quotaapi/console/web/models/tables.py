@@ -91,6 +91,8 @@ class TableColumn(Generic[T]):
     The filter searches the columns of kind `text` and `prose`, and long prose is truncated for display. Cells
     of kind `time` and `expiry` contain RFC 3339 times in UTC. `unit` is shown below the title. If `shown` is
     false, the column only appears in the CSV export. `style` is a CSS class for the column's cells.
+
+    Set `is_percentage` if the cells' numbers are percentages, so that the CSV export labels them correctly.
     """
 
     key: str
@@ -101,6 +103,12 @@ class TableColumn(Generic[T]):
     shown: bool = True
     sum: ColumnSum[T] | None = None
     style: str = ""
+    is_percentage: bool = False
+
+    @property
+    def exported_heading(self) -> str:
+        unit = "% used" if self.is_percentage else self.unit
+        return f"{self.title} ({unit})" if unit else self.title
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,10 +148,7 @@ class Table(Generic[T]):
 
     def exported(self) -> Iterator[list[str]]:
         """Yields the headings and all rows for a spreadsheet."""
-        yield [
-            f"{column.title} ({column.unit})" if column.unit else column.title
-            for column in self.columns
-        ]
+        yield [column.exported_heading for column in self.columns]
         for row in self.rows:
             cells = (column.cell(row) for column in self.columns)
             yield [
@@ -215,7 +220,7 @@ def budget_cell(use: BudgetUse, period: Period, level: str) -> Cell:
 def budget_column(cell: Callable[[T], Cell], currency: str) -> TableColumn[T]:
     """Returns a "Budget" column whose cells are made by `budget_cell`."""
     unit = f"{currency} a month".strip()
-    return TableColumn("budget", "Budget", cell, "number", unit, style="gauged")
+    return TableColumn("budget", "Budget", cell, "number", unit, style="gauged", is_percentage=True)
 
 
 def summed_column(
