@@ -125,8 +125,8 @@ async def count_by_team(asker: Asker, query: RefusalQuery) -> dict[str, RefusalC
     """Returns the number of refusals of each team that has any, as summed by the server.
 
     The teams depend on the query's quota and namespace, so partial responses can't be merged. If the user may
-    not read all refusals of the query's quota, only those in their home namespace are counted. Raises
-    Forbidden if they may not read those either, and KubeError for other failures.
+    not read all refusals of the query's quota, only those in their home namespace are counted, unless the
+    query names a team. Raises Forbidden if they may not read those either, and KubeError for other failures.
     """
     counts: dict[str, RefusalCount] = {}
     for item in await _first_allowed(asker, query, {"groupBy": BY_TEAM}, home=asker.home):
@@ -222,7 +222,7 @@ async def _first_allowed(
     """Tries each endpoint that can answer the query, and returns the first list of refusals that the user is
     allowed to read.
 
-    If the query is for a whole quota, the last attempt asks only for that quota's refusals in the namespace
+    If the query is for a whole quota and names no team, the last attempt asks only for that quota's refusals in the namespace
     `home`. Pass an empty `home` to skip that attempt.
 
     Raises Forbidden if all attempts are forbidden. If the query names a quota or a namespace, the error is
@@ -249,6 +249,7 @@ def _places(query: RefusalQuery, home: str) -> Iterator[tuple[str, dict[str, str
     yield path_of(REFUSAL.plural), {"quota": quota, "namespace": query.namespace}
     if query.quota:
         yield usage_path(*query.quota), {"include": REFUSAL.plural, "project": query.namespace}
-    # A team member who names a quota gets the refusals in their own namespace.
-    if namespace := query.namespace or (home if query.quota else ""):
+    # A user who names a quota gets the refusals in their own namespace. That won't do for a query about a
+    # team, because the server would form other teams from that one namespace and find nothing.
+    if namespace := query.namespace or (home if query.quota and not query.team else ""):
         yield path_of(REFUSAL.plural, namespace), {"quota": quota}

@@ -12,7 +12,7 @@ import pytest
 from tests.builders import a_claim, a_meter, a_quota
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, RULES, Installation, installed
+from tests.ui.installation import ADMIN, RULES, Installation, fetch, installed
 from tests.ui.reader import Reader
 from tests.ui.totals import comparisons, number_in
 from tests.waiting import wait_until
@@ -181,6 +181,16 @@ def test_the_number_of_refusals_leads_to_exactly_those_refusals(
         "Total": number,
     }
     assert {row["Namespace"]: row["Attempts"] for row in page.rows()} == expected
+
+
+@pytest.mark.usefixtures("_refusals")
+def test_a_link_to_refusals_that_the_user_cannot_read_does_not_say_that_there_are_none(
+    site,
+) -> None:
+    page = Reader(site.url, site.user("view@notebooks"), "/?namespace=notebooks")
+    address = f"{site.url}/refusals?team=leads/vision&quota=finance/research"
+
+    assert fetch("GET", address, "view@notebooks", cookies=page.cookies).status_code == 403
 
 
 def test_the_list_of_quotas_has_children_below_their_parents_and_shows_pending_pods_apart(

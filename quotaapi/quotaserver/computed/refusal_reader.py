@@ -110,7 +110,9 @@ class RefusalReader:
 
     async def _rows(self, query: RefusalQuery, day: date) -> AsyncIterator[_Row]:
         prefix = refusals_key(day)
-        async for record in self._records(prefix, query.namespace):
+        # A team is either a quota, named `namespace/name`, or a single namespace.
+        only_namespace = query.namespace or ("" if "/" in query.team else query.team)
+        async for record in self._records(prefix, only_namespace):
             # Most records belong to other teams, and searching a record is much faster than decoding it.
             if query.quota.encode() not in record.body:
                 continue
