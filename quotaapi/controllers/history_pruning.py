@@ -12,6 +12,10 @@ Two other kinds of record are pruned at the same time:
 * A *retired spending record* remembers what a namespace has spent against a quota that no longer
   selects it. It is only removed after the history of its last day, so it is safe from a wrong clock too.
 * Records of refused requests are only statistics, so all the old ones are removed at once.
+
+A second controller removes the retired spending records of deleted quotas, which nothing needs any more. It
+doesn't wait for midnight. Otherwise, a department admin could fill etcd within hours, by creating and
+deleting quotas with new names.
 """
 
 from collections.abc import Sequence
@@ -30,22 +34,50 @@ from apis.garden.storage_keys import (
     days_prefix,
     parse_day_key,
     refusals_key,
+    resource_prefix,
 )
 from apis.garden.v1beta1 import refusal
 from apis.garden.v1beta1.correction import CORRECTION, DATE_INDEX
+from apis.garden.v1beta1.quota import QUOTA
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Delete, Transaction
 from quotaapi.controllers.context import ControllerContext
-from quotaapi.controllers.controller import Controller
+from quotaapi.controllers.controller import ALL, Controller, Watch
 from quotaapi.kube.controller_loop import Again
+from storage.interface import ListOptions
 from storage.paging import read_pages
 
 DATES_PER_DAY: Final = 7
 """The maximum number of days of history that the leader removes in one day."""
 
+_SETTLE_SECONDS: Final = 60.0
+"""How long the leader waits after a quota is deleted, before it looks for that quota's retired spending records.
+
+It has to read all retired records to find them, so it handles many deletions at once.
+"""
+
 
 def history_pruning(context: ControllerContext) -> Controller:
     return Controller("history-pruning", _HistoryPruning(context).reconcile)
+
+
+def deleted_quota_pruning(context: ControllerContext) -> Controller:
+    """Returns the controller that removes the retired spending records of deleted quotas."""
+
+    async def reconcile(_key: str) -> Again:
+        # The list of quotas is at least as new as the records, so a missing quota has really been deleted.
+        # Records are only retired while their quota exists, so none can appear after the deletion.
+        revision = await context.backend.current_revision()
+        quotas = await context.reader.list(resource_prefix(QUOTA.plural), ListOptions())
+        uids = {context.evaluator.views.quota(quota).uid for quota in quotas.records}
+        async for page in read_pages(context.backend, RETIRED_SPENDING, revision=revision):
+            await _remove(context, [record for record in page if _quota_uid(record) not in uids])
+        return None
+
+    deletions = Watch(QUOTA.plural, lambda event: [ALL] if event.facts is None else [])
+    return Controller(
+        "deleted-quota-pruning", reconcile, [deletions], settle_seconds=_SETTLE_SECONDS
+    )
 
 
 class _HistoryPruning:
@@ -96,7 +128,8 @@ class _HistoryPruning:
         """
         reader = self._context.reader
         await reader.current_version()
-        await self._remove(reader.by_index(CORRECTION.plural, DATE_INDEX, day.isoformat()))
+        corrections = reader.by_index(CORRECTION.plural, DATE_INDEX, day.isoformat())
+        await _remove(self._context, corrections)
         await self._remove_all(corrected_key(day))
         await self._remove_all(days_prefix(day))
 
@@ -110,24 +143,30 @@ class _HistoryPruning:
     async def _remove_retired_before(self, first_kept: date) -> None:
         revision = await self._context.backend.current_revision()
         async for page in read_pages(self._context.backend, RETIRED_SPENDING, revision=revision):
-            await self._remove([record for record in page if _last_day(record) < first_kept])
+            old = [record for record in page if _last_day(record) < first_kept]
+            await _remove(self._context, old)
 
     async def _remove_all(self, prefix: str, end_before: str = "") -> None:
         backend = self._context.backend
         revision = await backend.current_revision()
         async for page in read_pages(backend, prefix, revision=revision, end_before=end_before):
-            await self._remove(page)
+            await _remove(self._context, page)
 
-    async def _remove(self, records: Sequence[Record]) -> None:
-        context = self._context
-        size = context.transactor.max_operations - 1
-        for start in range(0, len(records), size):
-            part = records[start : start + size]
-            token = context.fencing_token()
-            guards = {record.key: record.mod_revision for record in part}
-            guards[token.key] = token.mod_revision
-            deletes = [Delete(record.key) for record in part]
-            await context.run_write(context.transactor.commit(Transaction(guards, deletes)))
+
+async def _remove(context: ControllerContext, records: Sequence[Record]) -> None:
+    size = context.transactor.max_operations - 1
+    for start in range(0, len(records), size):
+        part = records[start : start + size]
+        token = context.fencing_token()
+        guards = {record.key: record.mod_revision for record in part}
+        guards[token.key] = token.mod_revision
+        deletes = [Delete(record.key) for record in part]
+        await context.run_write(context.transactor.commit(Transaction(guards, deletes)))
+
+
+def _quota_uid(retired: Record) -> str:
+    spending = spending_of(retired.header)
+    return "" if spending is None else spending.uid
 
 
 def _last_day(retired: Record) -> date:

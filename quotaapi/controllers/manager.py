@@ -24,7 +24,7 @@ from quotaapi.controllers.due_events import limit_event, request_event
 from quotaapi.controllers.expiration import shoot_expiration
 from quotaapi.controllers.garbage_collector import garbage_collector
 from quotaapi.controllers.grant_expiration import grant_expiration
-from quotaapi.controllers.history_pruning import history_pruning
+from quotaapi.controllers.history_pruning import deleted_quota_pruning, history_pruning
 from quotaapi.controllers.leader_election import LeaderElector, LeaderTask
 from quotaapi.controllers.lifetime_shortening import lifetime_shortening
 from quotaapi.controllers.namespace_selection import namespace_selection
@@ -107,6 +107,7 @@ def _controllers(
     yield budget_refresh(context)
     yield bookkeeping(context)
     yield history_pruning(context)
+    yield deleted_quota_pruning(context)
     yield protection(context)
     yield claim_expiration(context)
     yield claim_release(context)

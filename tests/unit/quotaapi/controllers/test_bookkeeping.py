@@ -1,7 +1,7 @@
 """The leader records the days that have ended, takes old records out of memory, and prunes after 400 days."""
 
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from unittest.mock import patch
 
@@ -23,12 +23,17 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.keys import UNCACHED
 from apis.meta.storage.transaction import Put, Transaction, TransactionConflict, Unavailable
 from quotaapi.controllers.bookkeeping import bookkeeping
-from quotaapi.controllers.history_pruning import DATES_PER_DAY, history_pruning
+from quotaapi.controllers.history_pruning import (
+    DATES_PER_DAY,
+    deleted_quota_pruning,
+    history_pruning,
+)
 from quotaapi.controllers.namespace_selection import namespace_selection
 from tests.builders import a_claim, a_correction, a_quota
-from tests.fakes.controllers import reconcile_again, reconcile_all
+from tests.fakes.controllers import reconcile_again, reconcile_all, start
 from tests.fakes.leader_replica import LeaderReplica, leader_replica
 from tests.unit.admission.quota.replica import replica
+from tests.waiting import until
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 WRITTEN_DAYS = 10
@@ -228,3 +233,39 @@ async def test_retired_spending_is_pruned_with_its_last_day(past: Past) -> None:
 
     await past.prune()
     assert past.keys(RETIRED_SPENDING) == []
+
+
+@pytest.mark.parametrize("is_name_reused", [False, True])
+async def test_retired_spending_is_kept_only_as_long_as_its_quota(
+    past: Past, *, is_name_reused: bool
+) -> None:
+    leader = past.leader
+    await spend_and_delete_namespace(past)
+    history = past.keys(DAYS)
+    first = leader.backend.revision
+    await reconcile_all(deleted_quota_pruning, leader.context())
+    assert len(past.keys(RETIRED_SPENDING)) == 1
+
+    await leader.one.write(None, "Quota", "garden-trial", "trial")
+    if is_name_reused:
+        quota = a_quota(name="trial", scope="project", selects={"team": "ci"})
+        quota["metadata"]["uid"] = "second-trial"
+        await leader.one.put(quota)
+    await reconcile_all(deleted_quota_pruning, leader.context())
+
+    assert past.keys(RETIRED_SPENDING) == []
+    assert past.keys(DAYS) == history
+    assert await leader.violations(first=first) == []
+
+
+async def test_deleting_a_quota_starts_the_removal_of_its_retired_spending(past: Past) -> None:
+    await spend_and_delete_namespace(past)
+    await start(
+        lambda context: replace(deleted_quota_pruning(context), settle_seconds=0),
+        past.leader.context(),
+    )
+    assert len(past.keys(RETIRED_SPENDING)) == 1
+
+    await past.leader.one.write(None, "Quota", "garden-trial", "trial")
+
+    await until(lambda: not past.keys(RETIRED_SPENDING))
