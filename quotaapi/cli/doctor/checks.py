@@ -16,7 +16,7 @@ from apis.garden.v1beta1.meter_status import (
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, find_condition, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.cli.doctor.dependencies import dependencies, intercepts
+from quotaapi.cli.doctor.dependencies import critical_daemon_sets, dependencies, intercepts
 from quotaapi.cli.doctor.state import API_SERVICE, REGISTER_BINDING, ClusterState
 from quotaapi.meter.installation.configuration import NAME as WEBHOOK_NAME
 
@@ -151,15 +151,29 @@ def check_dependencies(state: ClusterState) -> Iterator[Finding]:
         for webhook in state.webhooks
         if webhook.get("failurePolicy") == "Fail" and intercepts(webhook, "", "pods")
     ]
-    for namespace, component in sorted(dependencies(state).items()):
-        labels = state.namespaces.get(namespace)
-        if labels is not None and any(_selects(webhook, labels) for webhook in blocking):
-            problem = (
-                f"The namespace {namespace} is metered, but quotaapi depends on {component} there. "
-                "If both go down, neither can start again."
-            )
-            remedy = f"Add --exclude-namespace={namespace} to the Helm value meter.extraArgs."
-            yield Finding(Severity.ERROR, "CircularDependency", problem, remedy)
+    metered = {
+        namespace
+        for namespace, labels in state.namespaces.items()
+        if any(_selects(webhook, labels) for webhook in blocking)
+    }
+    components = dependencies(state)
+    for namespace in sorted(metered & components.keys()):
+        problem = (
+            f"The namespace {namespace} is metered, but quotaapi depends on {components[namespace]} there. "
+            "If both go down, neither can start again."
+        )
+        yield Finding(Severity.ERROR, "CircularDependency", problem, _exclusion_hint(namespace))
+    daemon_sets = critical_daemon_sets(state)
+    for namespace in sorted((metered & daemon_sets.keys()) - components.keys()):
+        problem = (
+            f"The namespace {namespace} is metered, and has the node-critical DaemonSet {daemon_sets[namespace]}. "
+            "If quotaapi needs that DaemonSet and both go down, neither can start again."
+        )
+        remedy = (
+            "Tenants can create such a DaemonSet too, so only act if it is your network or storage plugin. "
+            f"{_exclusion_hint(namespace)}"
+        )
+        yield Finding(Severity.WARNING, "CriticalDaemonSet", problem, remedy)
 
 
 def check_deletion_policy(state: ClusterState) -> Iterator[Finding]:
@@ -216,6 +230,13 @@ CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
 
 NEED_THE_API: Final = (check_meters, check_deletion_policy, check_quotas)
 """These checks can't find anything while the API is unavailable."""
+
+
+def _exclusion_hint(namespace: str) -> str:
+    return (
+        f"Add --exclude-namespace={namespace} to the Helm value meter.extraArgs. "
+        "Pods in that namespace are then neither limited nor billed."
+    )
 
 
 def _is_taking_effect(meter: Object) -> bool:

@@ -20,21 +20,26 @@ def dependencies(state: ClusterState) -> dict[str, str]:
     The result maps each namespace to a description of what runs there, such as "its etcd".
     """
     found = {}
-    for daemon_set in state.daemon_sets:
-        # Network plugins, kube-proxy and storage drivers run with this priority.
-        if (
-            text_at(daemon_set, "spec", "template", "spec", "priorityClassName")
-            == "system-node-critical"
-        ):
-            found[daemon_set["metadata"]["namespace"]] = (
-                f"the DaemonSet {daemon_set['metadata']['name']}"
-            )
     for webhook in state.other_webhooks:
         namespace = text_at(webhook, "clientConfig", "service", "namespace")
         if namespace and _can_block_quotaapi(webhook, state):
             found[namespace] = f"the webhook {webhook['name']}"
     for namespace in _etcd_namespaces(state.server_deployment):
         found[namespace] = "its etcd"
+    return found
+
+
+def critical_daemon_sets(state: ClusterState) -> dict[str, str]:
+    """Returns the name of one node-critical DaemonSet for each namespace that has any.
+
+    Network plugins, kube-proxy and storage drivers run with this priority, so quotaapi might depend on such a
+    DaemonSet. But this is only a hint, because a tenant can create one too.
+    """
+    found = {}
+    for daemon_set in state.daemon_sets:
+        priority = text_at(daemon_set, "spec", "template", "spec", "priorityClassName")
+        if priority == "system-node-critical":
+            found[daemon_set["metadata"]["namespace"]] = daemon_set["metadata"]["name"]
     return found
 
 

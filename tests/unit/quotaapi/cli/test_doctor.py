@@ -8,7 +8,7 @@ import pytest
 from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS
 from apis.garden.v1beta1.meter_status import EARLIER_WRITES, EMERGENCY_ANNOTATION
 from apis.meta.values import Object
-from quotaapi.cli.doctor.checks import CHECKS, check_quotas
+from quotaapi.cli.doctor.checks import CHECKS, Severity, check_dependencies, check_quotas
 from quotaapi.cli.doctor.state import ClusterState
 from tests.builders import a_meter, a_quota
 
@@ -65,6 +65,7 @@ SOUND = ClusterState(
     policy_binding={"spec": {"matchResources": METERED}},
 )
 CIRCULAR = ["CircularDependency"]
+CRITICAL = workload("vision", priorityClassName="system-node-critical")
 
 
 @pytest.mark.parametrize(
@@ -101,7 +102,8 @@ CIRCULAR = ["CircularDependency"]
         ({"other_webhooks": [webhook("vision", group="*", **METERED)]}, CIRCULAR),
         ({"other_webhooks": [webhook("vision", **METERED)]}, []),
         ({"other_webhooks": [webhook("vision", "Ignore"), webhook("vision", group="apps")]}, []),
-        ({"daemon_sets": [workload("vision", priorityClassName="system-node-critical")]}, CIRCULAR),
+        ({"daemon_sets": [CRITICAL]}, ["CriticalDaemonSet"]),
+        ({"daemon_sets": [CRITICAL], "other_webhooks": [webhook("vision")]}, CIRCULAR),
         (
             {
                 "daemon_sets": [
@@ -129,6 +131,12 @@ def test_each_problem_is_found(change: dict[str, Any], reasons: list[str]) -> No
     state = replace(SOUND, **change)
 
     assert [finding.reason for check in CHECKS.values() for finding in check(state)] == reasons
+
+
+def test_a_tenants_daemon_set_cannot_cause_an_error() -> None:
+    (finding,) = check_dependencies(replace(SOUND, daemon_sets=[CRITICAL]))
+
+    assert finding.severity is Severity.WARNING
 
 
 def test_unenforced_quotas_are_grouped_by_reason_and_come_with_the_servers_advice() -> None:
