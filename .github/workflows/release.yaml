@@ -13,8 +13,12 @@ jobs:
   settings:
     runs-on: ubuntu-latest
     timeout-minutes: 5
+    outputs:
+      image: ${{ steps.names.outputs.image }}
+      version: ${{ steps.names.outputs.version }}
     steps:
-    - name: Check that there is a registry
+    - name: Name the image after this repository
+      id: names
       env:
         REGISTRY: ${{ vars.IMAGE_REGISTRY }}
       run: |
@@ -22,25 +26,21 @@ jobs:
           echo "::error::Set the repository variable IMAGE_REGISTRY to your registry's host. See RELEASING.md."
           exit 1
         fi
+        echo "image=$REGISTRY/${GITHUB_REPOSITORY,,}" >>"$GITHUB_OUTPUT"
+        echo "version=${GITHUB_REF_NAME#v}" >>"$GITHUB_OUTPUT"
 
   test:
     needs: settings
     uses: ./.github/workflows/test.yaml
 
-  publish:
-    needs: test
+  # This job runs build tools from PyPI, so it gets neither write permissions nor the registry's password.
+  build:
+    needs: settings
     runs-on: ubuntu-latest
-    timeout-minutes: 60
-    permissions:
-      contents: write
-      packages: write
+    timeout-minutes: 15
+    env:
+      IMAGE: ${{ needs.settings.outputs.image }}
     steps:
-    - name: Name the image after this repository
-      env:
-        REGISTRY: ${{ vars.IMAGE_REGISTRY }}
-      run: |
-        echo "IMAGE=$REGISTRY/${GITHUB_REPOSITORY,,}" >>"$GITHUB_ENV"
-        echo "VERSION=${GITHUB_REF_NAME#v}" >>"$GITHUB_ENV"
     - uses: actions/checkout@v4
       with:
         persist-credentials: false
@@ -50,6 +50,29 @@ jobs:
         version: v4.2.0
     - name: Build the files
       run: hack/release --image "$IMAGE" --tag "$GITHUB_REF_NAME"
+    - uses: actions/upload-artifact@v4
+      with:
+        name: dist
+        path: dist
+
+  publish:
+    needs: [settings, test, build]
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    permissions:
+      contents: write
+      packages: write
+    env:
+      IMAGE: ${{ needs.settings.outputs.image }}
+      VERSION: ${{ needs.settings.outputs.version }}
+    steps:
+    - uses: actions/checkout@v4
+      with:
+        persist-credentials: false
+    - uses: actions/download-artifact@v4
+      with:
+        name: dist
+        path: dist
 
     - uses: docker/setup-qemu-action@v3
     - uses: docker/setup-buildx-action@v3
