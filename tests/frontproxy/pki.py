@@ -2,7 +2,6 @@
 
 import hashlib
 import ipaddress
-import subprocess
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -12,6 +11,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from tests.openssl import openssl, sign_as_version_1
 
 SERVICE_NAMES = ("localhost", "quotaapi.quotaapi.svc")
 _SIGNS_CERTIFICATES = x509.KeyUsage(
@@ -87,13 +88,10 @@ class Authority:
         signer = self._directory / "signer.key"
         request = self._directory / "request.csr"
         signer.write_bytes(_pem(self._key))
-        for arguments in (
-            ("req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-             "-keyout", pair.key, "-out", request, "-subj", f"/CN={common}"),
-            ("x509", "-req", "-in", request, "-out", pair.cert, "-days", "1", "-CA", self.path,
-             "-CAkey", signer, "-set_serial", "7"),
-        ):  # fmt: skip
-            subprocess.run(["openssl", *arguments], check=True, capture_output=True, timeout=20)
+        openssl("req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                "-keyout", pair.key, "-out", request, "-subj", f"/CN={common}")  # fmt: skip
+        issuer = ("-CA", self.path, "-CAkey", signer)
+        sign_as_version_1(request, pair.cert, *issuer, "-days", "1", "-set_serial", "7")
         return pair
 
     def server(self, file_name: str, dns_names: Sequence[str] = SERVICE_NAMES) -> Pair:

@@ -1,6 +1,5 @@
 """Client certificates are accepted if Go's verifier, and so kube-apiserver, accepts them."""
 
-import subprocess
 from collections.abc import Sequence
 from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
@@ -13,13 +12,14 @@ from quotaapi.apiserver.certificates.authorities import (
     ServerCertificate,
     UntrustedCertificate,
 )
+from tests.openssl import openssl, sign_as_version_1
 
 AUTHORITY = "basicConstraints=critical,CA:TRUE"
 P_256 = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")
 
 
 class Pki:
-    """Certificates as openssl makes them; without extensions they are of version 1."""
+    """Creates certificates with openssl. A certificate without extensions is of version 1."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -32,16 +32,22 @@ class Pki:
         digest: str = "sha256",
         key: Sequence[str] = P_256,
     ) -> str:
-        """Self-signed without an issuer."""
+        """Creates a certificate and returns its name. Without an issuer, the certificate is self-signed."""
+        request = self._directory / f"{name}.csr"
+        certificate = self._directory / f"{name}.crt"
         self._run("req", "-new", "-newkey", *key, "-nodes",
-                  "-keyout", f"{name}.key", "-out", f"{name}.csr", "-subj", f"/CN={name}")  # fmt: skip
-        signer = ("-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key", "-CAcreateserial")
-        arguments = list(signer if issuer else ("-signkey", f"{name}.key"))
+                  "-keyout", f"{name}.key", "-out", request, "-subj", f"/CN={name}")  # fmt: skip
+        arguments = ["-days", "2", f"-{digest}"]
+        if issuer:
+            arguments += ["-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key"]
+        else:
+            arguments += ["-key", f"{name}.key"]
         if extensions:
             (self._directory / f"{name}.ext").write_text("\n".join(extensions))
             arguments += ["-extfile", f"{name}.ext"]
-        self._run("x509", "-req", "-in", f"{name}.csr", "-out", f"{name}.crt", "-days", "2",
-                  f"-{digest}", *arguments)  # fmt: skip
+            self._run("x509", "-req", "-in", request, "-out", certificate, *arguments)
+        else:
+            sign_as_version_1(request, certificate, *arguments)
         return name
 
     def pem(self, name: str) -> bytes:
@@ -51,14 +57,8 @@ class Pki:
         ders = [ServerCertificate.all_of(self.pem(name))[0].der for name in chain]
         return Authorities(self.pem(root)).verify(ders, now)
 
-    def _run(self, *arguments: str) -> None:
-        subprocess.run(
-            ["openssl", *arguments],
-            cwd=self._directory,
-            check=True,
-            capture_output=True,
-            timeout=20,
-        )
+    def _run(self, *arguments: str | Path) -> None:
+        openssl(*arguments, directory=self._directory)
 
 
 @pytest.fixture
