@@ -1,6 +1,7 @@
 """The CI jobs of docs/tasks/claims.md take two licences, and return them whether the build succeeds or fails."""
 
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -13,6 +14,8 @@ from tests.builders import a_claim
 from tests.documented import example
 from tests.harness.api import have
 from tests.harness.server import ServerProcess
+
+pytestmark = pytest.mark.skipif(shutil.which("curl") is None, reason="there is no curl")
 
 PAGE = "docs/tasks/claims.md"
 LICENSES = "example.com/licenses"

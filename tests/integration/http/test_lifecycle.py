@@ -1,6 +1,7 @@
 """Start, log, files and exit code of a server process."""
 
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -15,6 +16,7 @@ from tests.builders import a_quota
 from tests.harness.server import GROUP_PATH, READY_SECONDS, ROOT, ServerProcess
 
 pytestmark = pytest.mark.integration
+needs_curl = pytest.mark.skipif(shutil.which("curl") is None, reason="there is no curl")
 
 QUOTAS = "namespaces/garden-trial/quotas"
 
@@ -72,6 +74,7 @@ def test_the_end_of_its_terminal_ends_it_cleanly(tmp_path) -> None:
         assert (code, "stopped" in server.log()) == (0, True), server.log()
 
 
+@needs_curl
 def test_the_printed_lines_can_be_pasted_whatever_the_directory_is_called(tmp_path) -> None:
     with ServerProcess(tmp_path / "a directory's name") as server:
         curl = next(line for line in server.log().splitlines() if line.startswith("  curl "))
@@ -81,6 +84,7 @@ def test_the_printed_lines_can_be_pasted_whatever_the_directory_is_called(tmp_pa
         assert b"APIResourceList" in done.stdout, done.stderr
 
 
+@needs_curl
 @pytest.mark.parametrize(
     "names", ["IP:127.0.0.1", "DNS:*.example.org,DNS:example.org,DNS:localhost"]
 )
