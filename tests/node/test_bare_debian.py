@@ -1,4 +1,4 @@
-"""The README's demo and first session, in a fresh clone on a Debian that has not even Python."""
+"""Runs the README's two commands and its first session in a fresh clone, on a Debian that doesn't even have Python."""
 
 import os
 import re
@@ -21,6 +21,10 @@ _ENVIRONMENT = (
     *("PATH=/usr/sbin:/usr/bin", "HOME=/root", "LANG=C.UTF-8", f"PIP_CERT={_TRUSTED}"),
     *("TTY_COMPATIBLE=1", "TERM=xterm", "COLUMNS=120"),
 )
+_NOT_IN_A_CLONE = (
+    *(".git", ".venv", ".hypothesis", ".*_cache"),
+    *("__pycache__", "*.egg-info", "quotaapi.data"),
+)
 _ENTER = 'mount --rbind /dev "$0/dev" && mount -t proc proc "$0/proc" && exec chroot "$0" "$@"'
 
 
@@ -34,7 +38,7 @@ def debian(tmp_path: Path) -> Path:
     for name in ("etc/hosts", "etc/resolv.conf"):
         shutil.copy(Path("/", name), root / name)
     shutil.copy("/etc/ssl/certs/ca-certificates.crt", f"{root}{_TRUSTED}")
-    left_out = shutil.ignore_patterns(".*", "__pycache__", "*.egg-info", "quotaapi.data")
+    left_out = shutil.ignore_patterns(*_NOT_IN_A_CLONE)
     shutil.copytree(ROOT, root / "clone", symlinks=True, ignore=left_out)
     return root
 
@@ -69,3 +73,12 @@ def test_the_demo_installs_what_it_needs_and_the_first_session_runs(debian: Path
             command, _, shown = step.partition("\n")
             printed = printed_by(debian, f"{exports}\n{command}")
             assert re.fullmatch(re.escape(shown).replace("…", "(?s:.*)"), printed), printed
+
+
+@pytest.mark.slow
+def test_the_test_command_installs_what_it_needs_and_passes(debian: Path) -> None:
+    (test_command,) = re.findall(r"hack/test", example("README.md", "two-commands"))
+
+    printed = printed_by(debian, f"{test_command}; echo exit status $?")
+
+    assert printed.endswith("exit status 0\n"), printed[-10_000:]
