@@ -5,7 +5,7 @@ import gc
 import inspect
 import os
 from asyncio.sslproto import SSLProtocolState
-from collections.abc import AsyncIterator, Generator
+from collections.abc import AsyncIterator, Generator, Iterator
 
 import hypothesis
 import pytest
@@ -23,6 +23,17 @@ hypothesis.settings.register_profile("ci", max_examples=100, deadline=None, dera
 hypothesis.settings.load_profile("ci" if os.environ.get("CI") else "dev")
 
 _NEED_NEW_INTERPRETERS = ("tests/e2e/", "tests/faults/", "tests/integration/http/test_lifecycle.py")
+
+_TERMINAL_VARIABLES = ("TTY_COMPATIBLE", "FORCE_COLOR", "NO_COLOR", "COLUMNS", "LINES")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _default_terminal() -> Iterator[None]:
+    """Keeps the terminal settings in your shell from changing the output of the programs under test."""
+    with pytest.MonkeyPatch.context() as patch:
+        for name in _TERMINAL_VARIABLES:
+            patch.delenv(name, raising=False)
+        yield
 
 
 @pytest.hookimpl(wrapper=True)
