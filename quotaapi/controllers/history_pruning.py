@@ -1,7 +1,8 @@
-"""Removes spending history that is older than `KEPT_DAYS`, together with the Corrections for those days.
+"""Removes old spending history, and the spending records of deleted quotas.
 
 The history records what each namespace has spent on each day (see `admission.quota.history`). The leader
-prunes it at midnight (UTC), even if it has only just become the leader.
+prunes it at midnight (UTC), even if it has only just become the leader. It removes the days that are older
+than `KEPT_DAYS`, together with their Corrections.
 
 Bills are based on the history, and removed days are gone for good. So a leader whose clock is far ahead must
 not be able to remove all of it. Each day, the leader removes only the few oldest dates. It removes nothing at
@@ -10,7 +11,8 @@ startup, because a wrong clock is usually corrected soon afterwards.
 Two other kinds of record are pruned at the same time:
 
 * A *retired spending record* remembers what a namespace has spent against a quota that no longer
-  selects it. It is only removed after the history of its last day, so it is safe from a wrong clock too.
+  selects it. While the quota exists, the record is only removed after the history of its last day, so it is
+  safe from a wrong clock too.
 * Records of refused requests are only statistics, so all the old ones are removed at once.
 
 A second controller removes the retired spending records of deleted quotas, which nothing needs any more. It
@@ -41,6 +43,8 @@ from apis.garden.v1beta1.correction import CORRECTION, DATE_INDEX
 from apis.garden.v1beta1.quota import QUOTA
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Delete, Transaction
+from apis.meta.unstructured import text_at
+from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.context import ControllerContext
 from quotaapi.controllers.controller import ALL, Controller, Watch
 from quotaapi.kube.controller_loop import Again
@@ -53,7 +57,7 @@ DATES_PER_DAY: Final = 7
 _SETTLE_SECONDS: Final = 60.0
 """How long the leader waits after a quota is deleted, before it looks for that quota's retired spending records.
 
-It has to read all retired records to find them, so it handles many deletions at once.
+Finding them means reading all retired records, so the wait lets one pass cover many deletions.
 """
 
 
@@ -65,11 +69,13 @@ def deleted_quota_pruning(context: ControllerContext) -> Controller:
     """Returns the controller that removes the retired spending records of deleted quotas."""
 
     async def reconcile(_key: str) -> Again:
-        # The list of quotas is at least as new as the records, so a missing quota has really been deleted.
-        # Records are only retired while their quota exists, so none can appear after the deletion.
+        # Take the revision before listing the quotas. If a record's quota is then missing from the list, it
+        # has really been deleted.
         revision = await context.backend.current_revision()
-        quotas = await context.reader.list(resource_prefix(QUOTA.plural), ListOptions())
-        uids = {context.evaluator.views.quota(quota).uid for quota in quotas.records}
+        listed = await context.reader.list(resource_prefix(QUOTA.plural), ListOptions())
+        uids: set[str] = set()
+        async for quotas in in_parts(listed.records):
+            uids.update(text_at(quota.object(), "metadata", "uid") for quota in quotas)
         async for page in read_pages(context.backend, RETIRED_SPENDING, revision=revision):
             await _remove(context, [record for record in page if _quota_uid(record) not in uids])
         return None
