@@ -13,12 +13,8 @@ jobs:
   settings:
     runs-on: ubuntu-latest
     timeout-minutes: 5
-    outputs:
-      image: ${{ steps.names.outputs.image }}
-      version: ${{ steps.names.outputs.version }}
     steps:
-    - name: Name the image after this repository
-      id: names
+    - name: Check that there is a registry
       env:
         REGISTRY: ${{ vars.IMAGE_REGISTRY }}
       run: |
@@ -26,8 +22,6 @@ jobs:
           echo "::error::Set the repository variable IMAGE_REGISTRY to your registry's host. See RELEASING.md."
           exit 1
         fi
-        echo "image=$REGISTRY/${GITHUB_REPOSITORY,,}" >>"$GITHUB_OUTPUT"
-        echo "version=${GITHUB_REF_NAME#v}" >>"$GITHUB_OUTPUT"
 
   test:
     needs: settings
@@ -38,8 +32,6 @@ jobs:
     needs: settings
     runs-on: ubuntu-latest
     timeout-minutes: 15
-    env:
-      IMAGE: ${{ needs.settings.outputs.image }}
     steps:
     - uses: actions/checkout@v4
       with:
@@ -49,23 +41,28 @@ jobs:
         # The version that .ci/run tests.
         version: v4.2.0
     - name: Build the files
-      run: hack/release --image "$IMAGE" --tag "$GITHUB_REF_NAME"
+      env:
+        REGISTRY: ${{ vars.IMAGE_REGISTRY }}
+      run: hack/release --image "$REGISTRY/${GITHUB_REPOSITORY,,}" --tag "$GITHUB_REF_NAME"
     - uses: actions/upload-artifact@v4
       with:
         name: dist
         path: dist
 
   publish:
-    needs: [settings, test, build]
+    needs: [test, build]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     permissions:
       contents: write
       packages: write
-    env:
-      IMAGE: ${{ needs.settings.outputs.image }}
-      VERSION: ${{ needs.settings.outputs.version }}
     steps:
+    - name: Name the image after this repository
+      env:
+        REGISTRY: ${{ vars.IMAGE_REGISTRY }}
+      run: |
+        echo "IMAGE=$REGISTRY/${GITHUB_REPOSITORY,,}" >>"$GITHUB_ENV"
+        echo "VERSION=${GITHUB_REF_NAME#v}" >>"$GITHUB_ENV"
     - uses: actions/checkout@v4
       with:
         persist-credentials: false
