@@ -21,6 +21,7 @@ from quotaapi.cli.doctor.state import API_SERVICE, REGISTER_BINDING, ClusterStat
 from quotaapi.meter.installation.configuration import NAME as WEBHOOK_NAME
 
 _RECOVERY_HINT: Final = 'Then see docs/tasks/troubleshooting.md, "If the namespace was deleted".'
+_EXCLUSION_HINT: Final = "Pods in that namespace are then neither limited nor billed."
 _SWITCH_HINT: Final = (
     'To admit pods meanwhile, see docs/tasks/troubleshooting.md, "The emergency switch".'
 )
@@ -162,7 +163,8 @@ def check_dependencies(state: ClusterState) -> Iterator[Finding]:
             f"The namespace {namespace} is metered, but quotaapi depends on {components[namespace]} there. "
             "If both go down, neither can start again."
         )
-        yield Finding(Severity.ERROR, "CircularDependency", problem, _exclusion_hint(namespace))
+        remedy = f"Add --exclude-namespace={namespace} to the Helm value meter.extraArgs. {_EXCLUSION_HINT}"
+        yield Finding(Severity.ERROR, "CircularDependency", problem, remedy)
     daemon_sets = critical_daemon_sets(state)
     for namespace in sorted((metered & daemon_sets.keys()) - components.keys()):
         problem = (
@@ -170,8 +172,8 @@ def check_dependencies(state: ClusterState) -> Iterator[Finding]:
             "If quotaapi needs that DaemonSet and both go down, neither can start again."
         )
         remedy = (
-            "Tenants can create such a DaemonSet too, so only act if it is your network or storage plugin. "
-            f"{_exclusion_hint(namespace)}"
+            "Tenants can create such a DaemonSet too, so check that it is your network or storage plugin. "
+            f"Only if it is, add --exclude-namespace={namespace} to the Helm value meter.extraArgs. {_EXCLUSION_HINT}"
         )
         yield Finding(Severity.WARNING, "CriticalDaemonSet", problem, remedy)
 
@@ -230,13 +232,6 @@ CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
 
 NEED_THE_API: Final = (check_meters, check_deletion_policy, check_quotas)
 """These checks can't find anything while the API is unavailable."""
-
-
-def _exclusion_hint(namespace: str) -> str:
-    return (
-        f"Add --exclude-namespace={namespace} to the Helm value meter.extraArgs. "
-        "Pods in that namespace are then neither limited nor billed."
-    )
 
 
 def _is_taking_effect(meter: Object) -> bool:

@@ -151,8 +151,8 @@ async def test_no_pod_or_quota_makes_the_server_refuse_a_claim_for_a_pod_that_ex
     hostile["metadata"]["ownerReferences"] = [owner]
     assert (await create(metered, hostile)).status == 201
     await start(metered, team, "x" * 253)
-    # So many quotas block all new usage in the namespace. Quotas from the same second are ordered by name, so
-    # these names must sort after `quota`. Otherwise, that quota could be the one that is left out.
+    # This many quotas block all new usage in the namespace. Quotas from the same second are ordered by name,
+    # so these names must sort after `quota`. Otherwise, that quota could be the one that is left out.
     crowd = a_quota(
         namespace=team,
         scope="shared",
