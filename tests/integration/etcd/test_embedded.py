@@ -17,6 +17,7 @@ from storage.etcd.embedded import MAX_TXN_OPERATIONS, EmbeddedEtcd, running_endp
 from storage.etcd.releases import EmbeddedEtcdError
 from storage.etcd.txn_merging import TxnLimits
 from tests.contract.stacks import etcd_stack
+from tests.facts import mentions
 from tests.integration.etcd.helpers import ENVIRONMENT, ENVIRONMENTS, create, embedded
 
 pytestmark = pytest.mark.integration
@@ -198,7 +199,7 @@ async def test_an_orphaned_etcd_on_the_same_data_is_ended(
 
     async with embedded(data, ENVIRONMENT) as etcd, etcd_stack(etcd.endpoint) as stack:
         await stack.store.current_revision()
-    assert "that a killed server left" in caplog.text
+    assert any(mentions(message, "killed", data) for message in caplog.messages)
 
 
 async def test_another_process_with_the_recorded_id_is_not_ended(tmp_path: Path) -> None:

@@ -5,6 +5,7 @@ import pytest
 from storage.etcd.client import Client
 from storage.etcd.releases import check_external_release, find_binary, loses_writes
 from tests.etcd_process import EtcdProcess
+from tests.facts import mentions
 
 pytestmark = pytest.mark.integration
 
@@ -18,4 +19,9 @@ async def test_an_external_etcd_is_reported_only_if_it_loses_writes(
     await check_external_release(client)
     await client.close()
 
-    assert ("may lose acknowledged writes" in caplog.text) == loses_writes(version)
+    release = ".".join(map(str, version))
+    warned = any(
+        record.levelname == "WARNING" and mentions(record.message, release)
+        for record in caplog.records
+    )
+    assert warned == loses_writes(version)

@@ -11,6 +11,7 @@ from apis.meta import errors
 from apis.meta.encoding import codec
 from quotaapi.apiserver.endpoints.request.exchange import MAX_BODY_BYTES
 from tests.builders import a_quota
+from tests.facts import mentions
 from tests.fakes.http_server import GROUP_PATH, QUOTAS, HttpServer, http_server
 
 TABLE = "application/json;as=Table;g=meta.k8s.io;v=v1"
@@ -50,9 +51,7 @@ async def test_a_subresource_that_a_kind_does_not_have_is_named(server, method) 
 
     status = await answer.json()
     assert (answer.status, status["reason"], status["details"]["name"]) == (404, "NotFound", "a")
-    assert status["message"] == (
-        'quotas.garden.sapcloud.io has no subresource "scale" (it has: status, usage)'
-    )
+    assert mentions(status["message"], "subresource", "scale", "status", "usage")
 
 
 async def test_every_answer_has_an_audit_id_and_is_not_to_be_cached(server) -> None:

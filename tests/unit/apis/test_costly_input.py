@@ -15,7 +15,6 @@ from apis.meta.encoding.codec import (
     encode_pretty,
     encode_yaml,
 )
-from apis.meta.errors import StatusError
 from apis.meta.field_errors import FieldError
 from apis.meta.patch.strategic_merge import merge_object
 from apis.meta.schema.object_meta import OBJECT_META, validate_object_meta
@@ -30,6 +29,7 @@ from quotaapi.apiserver.endpoints.request.negotiation import clauses
 from quotaapi.apiserver.endpoints.request.query import create_options
 from quotaapi.apiserver.observability.audit.event import source_ips
 from tests.pace import times_longer
+from tests.status_errors import raises_status
 
 LONG = "a" * 100_000
 REPEATED_KEYS = b"{" + b"a," * 5000 + b"}"
@@ -61,7 +61,7 @@ def test_costly_input_takes_about_as_long_as_harmless_input(name: str) -> None:
 
 
 def test_a_long_field_manager_gets_one_error() -> None:
-    with pytest.raises(StatusError, match=r"is invalid: fieldManager: Too long: [^,]*$"):
+    with raises_status(422, causes=[("fieldManager", "FieldValueTooLong")]):
         create_options("fieldManager=" + "%01" * 200, "")
 
 
@@ -122,7 +122,7 @@ def test_merges_into_one_list_item_are_limited() -> None:
         return {"ownerReferences": [{"uid": "u"}] * count}
 
     assert merge_object(owners(1), owners(16), OBJECT_META) == owners(1)
-    with pytest.raises(StatusError, match="more than 16 list items have the same uid"):
+    with raises_status(400, 16, "uid"):
         merge_object(owners(1), owners(17), OBJECT_META)
 
 

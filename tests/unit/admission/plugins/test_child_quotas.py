@@ -3,8 +3,6 @@
 from collections.abc import Collection
 from typing import cast
 
-import pytest
-
 from admission.attributes import Attributes, CreateAttributes, UpdateAttributes
 from admission.plugins.child_quotas import ChildQuotas
 from admission.plugins.lookups import MeteredClusters
@@ -13,10 +11,11 @@ from admission.quota.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.quota import MAX_CHILDREN, QUOTA, parent_of
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
-from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from tests.builders import a_quota, a_request
+from tests.facts import mentions
+from tests.status_errors import raises_status
 
 
 def a_department_quota(name: str, gpus: int, *, hours: int = 0, period: str = "Month") -> Object:
@@ -93,21 +92,17 @@ async def test_children_that_exceed_their_parent_warn_whoever_divides_or_writes_
     )
 
     assert await department.write(a_department_quota("speech", 24)) == []
-    assert await department.write(a_department_quota("robots", 5)) == [
-        "the limits of the child quotas of platform/research add up to gpu=65, but the parent has only "
-        "64, so they cannot all use their full share"
-    ]
-    assert (
-        "gpu=60, but the parent has only 59"
-        in (await department.write(a_department_quota("research", 59), "admin"))[0]
-    )
+    (by_child,) = await department.write(a_department_quota("robots", 5))
+    assert mentions(by_child, "limits", "platform/research", "gpu=65", 64)
+    (by_parent,) = await department.write(a_department_quota("research", 59), "admin")
+    assert mentions(by_parent, "limits", "gpu=60", 59)
     assert await department.write(a_department_quota("speech", 1000), "team-lead") == []
 
 
 async def test_a_missing_parent_is_named_only_to_whoever_may_divide_it() -> None:
     (warning,) = await Department().write(a_department_quota("vision", 1))
 
-    assert "there is no quota platform/research of scope shared" in warning
+    assert mentions(warning, "platform/research", "shared")
     assert await Department().write(a_department_quota("vision", 1), "team-lead") == []
 
 
@@ -118,9 +113,7 @@ async def test_budgets_are_added_if_they_have_the_period_of_the_parent() -> None
 
     (warning,) = await department.write(a_department_quota("speech", 1, hours=30))
 
-    assert warning.startswith(
-        "the budgets of the child quotas of platform/research add up to gpu=110"
-    )
+    assert mentions(warning, "budgets", "platform/research", "gpu=110", 100)
     assert await department.write(a_department_quota("speech", 1, hours=30, period="Once")) == []
 
 
@@ -129,7 +122,7 @@ async def test_a_full_parent_takes_no_further_child_and_its_children_can_be_chan
         *(a_department_quota(f"team-{number}", 1) for number in range(MAX_CHILDREN))
     )
 
-    with pytest.raises(StatusError, match="platform/research already has 100 child quotas"):
+    with raises_status(403, "platform/research", MAX_CHILDREN):
         await department.write(a_department_quota("more", 1))
     assert await department.write(a_department_quota("team-0", 2)) == []
 

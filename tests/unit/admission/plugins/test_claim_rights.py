@@ -25,6 +25,7 @@ from quotaapi.meter.claim_format import claim_name
 from quotaapi.meter.keys import ApiResource
 from tests.admission_examples import NAMESPACE, FakeLookups, a_binding
 from tests.builders import a_claim
+from tests.status_errors import raises_status
 
 CLAIMANT = UserInfo("claimant", ())
 OBSERVER = UserInfo("observer", ())
@@ -64,7 +65,7 @@ async def test_only_an_observer_writes_a_claim_for_an_object_of_a_cluster(
     lookups: FakeLookups, new: Object | None, old: Object | None
 ) -> None:
     await validate(lookups, write(OBSERVER, new, old))
-    with pytest.raises(StatusError, match="requires the update verb on quotaclaims/status"):
+    with raises_status(403, "update", "quotaclaims/status"):
         await validate(lookups, write(CLAIMANT, new, old))
 
 
@@ -76,7 +77,7 @@ async def test_a_claimant_cannot_plant_a_claim_under_the_name_that_a_meter_will_
     claim = a_claim(name, namespace=NAMESPACE)
 
     await validate(lookups, CreateAttributes(*common, OBSERVER, claim))
-    with pytest.raises(StatusError, match="requires the update verb on quotaclaims/status"):
+    with raises_status(403, "update", "quotaclaims/status"):
         await validate(lookups, CreateAttributes(*common, CLAIMANT, claim))
 
 
@@ -86,13 +87,13 @@ async def test_a_terminating_namespace_can_be_emptied_but_finalizers_stay_protec
     lookups.phases[NAMESPACE] = NamespacePhase.TERMINATING
 
     await validate(lookups, write(CLAIMANT, None, OF_CLUSTER))
-    with pytest.raises(StatusError, match="quotaclaims/status"):
+    with raises_status(403, "update", "quotaclaims/status"):
         await validate(lookups, write(CLAIMANT, OF_CLUSTER, OF_CLUSTER))
     unchanged = DeleteOptions(resource_version="7")
     await validate(lookups, replace(write(CLAIMANT, None, OF_CLUSTER), options=unchanged))
     release = DeleteOptions(release_finalizer=True)
     await validate(lookups, replace(write(OBSERVER, None, OF_CLUSTER), options=release))
-    with pytest.raises(StatusError, match="quotaclaims/status"):
+    with raises_status(403, "update", "quotaclaims/status"):
         await validate(lookups, replace(write(CLAIMANT, None, OF_CLUSTER), options=release))
 
 
@@ -103,7 +104,7 @@ async def test_a_terminating_namespace_takes_only_the_empty_claims_of_observers(
 
     await validate(lookups, write(OBSERVER, EMPTY))
     for refused in (write(OBSERVER, PLAIN), write(CLAIMANT, EMPTY)):
-        with pytest.raises(StatusError, match="being terminated"):
+        with raises_status(403, causes=[("metadata.namespace", "NamespaceTerminating")]):
             await validate(lookups, refused)
 
 
@@ -113,7 +114,7 @@ async def test_a_claim_that_has_outlived_its_namespace_can_be_released(
     lookups.phases[NAMESPACE] = None
 
     await validate(lookups, write(OBSERVER, OF_CLUSTER, OF_CLUSTER))
-    with pytest.raises(StatusError, match="not found"):
+    with raises_status(404, "namespaces", NAMESPACE):
         await validate(lookups, write(OBSERVER, EMPTY))
 
 
@@ -136,7 +137,7 @@ async def test_the_number_of_claims_in_a_namespace_is_bounded_only_for_claimants
     common = QUOTA_CLAIM, NAMESPACE, "claim"
 
     await full.validate(CreateAttributes(*common, OBSERVER, PLAIN, dry_run=True))
-    with pytest.raises(StatusError, match="non-administrators is 500"):
+    with raises_status(403, 500, "--max-objects-per-namespace"):
         await full.validate(CreateAttributes(*common, CLAIMANT, PLAIN, dry_run=True))
 
 
@@ -148,5 +149,5 @@ async def test_a_binding_that_waits_for_its_secret_admits_no_increase(lookups: F
     await validate(lookups, write(OBSERVER, EMPTY))
     await validate(lookups, write(CLAIMANT, EMPTY, PLAIN))
     for refused in (write(CLAIMANT, PLAIN), write(CLAIMANT, PLAIN, EMPTY)):
-        with pytest.raises(StatusError, match="which does not exist"):
+        with raises_status(403, "secret", f"{NAMESPACE}/core"):
             await validate(lookups, refused)

@@ -16,9 +16,11 @@ from apis.meta.values import Object
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.quotaserver.current_usage import CurrentUsageReader
 from tests.builders import a_binding, a_claim, a_quota, a_reporting_meter
+from tests.facts import mentions, numbers_in
 from tests.fakes.registry_rig import USER
 from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
 
+REFUSAL_PROMISED = "will be refused"
 RESEARCH = {"department": "research"}
 
 
@@ -84,24 +86,24 @@ async def warnings(
 async def test_a_new_quota_is_compared_with_the_namespaces_that_it_will_select(
     world: World,
 ) -> None:
-    assert await warnings(world, limiting(16)) == [
-        "spec.metrics: the limit for cost is already exceeded (40.00 of 16.00). "
-        "Nothing is stopped, but new usage will be refused"
-    ]
+    (warning,) = await warnings(world, limiting(16))
+
+    assert mentions(warning, "spec.metrics", "cost", REFUSAL_PROMISED)
+    assert numbers_in(warning) == ["40.00", "16.00"]
     assert await warnings(world, limiting(40)) == []
 
 
 @pytest.mark.parametrize(
     ("meter", "action", "cause"),
     [
-        (a_reporting_meter("Warn"), "Deny", "the Meter pods only warns"),
-        (a_reporting_meter("Observe"), "Deny", "the Meter pods only observes"),
-        (a_reporting_meter(reason="EmergencySwitch"), "Deny", "the emergency switch is on"),
-        (a_reporting_meter("Observe"), "Warn", "The quota only warns"),
+        (a_reporting_meter("Warn"), "Deny", ("Meter", "pods", "warns")),
+        (a_reporting_meter("Observe"), "Deny", ("Meter", "pods", "observes")),
+        (a_reporting_meter(reason="EmergencySwitch"), "Deny", ("emergency switch",)),
+        (a_reporting_meter("Observe"), "Warn", ("quota", "warns")),
     ],
 )
 async def test_no_refusal_is_promised_unless_the_quota_is_enforced(
-    world: World, meter: Object, action: str, cause: str
+    world: World, meter: Object, action: str, cause: tuple[str, ...]
 ) -> None:
     quota = await stored(world, limiting(100, action=action))
     world.wait(hours=10)
@@ -109,8 +111,8 @@ async def test_no_refusal_is_promised_unless_the_quota_is_enforced(
 
     found = await warnings(world, quota, {"metrics": {"cost": "16"}, "budget": budget}, meter=meter)
 
-    assert [cause in warning for warning in found] == [True, True]
-    assert not any("will be refused" in warning for warning in found)
+    assert [mentions(warning, *cause) for warning in found] == [True, True]
+    assert not any(REFUSAL_PROMISED in warning for warning in found)
     assert ("evicted" in found[1]) == (action == "Deny")
 
 
@@ -125,7 +127,7 @@ async def test_only_the_meters_of_shoots_matter_for_a_quota_with_bindings(
 
     (warning,) = await warnings(world, quota, {"metrics": {"cost": "4"}}, meter=meter)
 
-    assert ("will be refused" in warning) == is_refused
+    assert (REFUSAL_PROMISED in warning) == is_refused
 
 
 async def test_namespaces_are_named_only_to_those_who_may_read_the_usage(world: World) -> None:

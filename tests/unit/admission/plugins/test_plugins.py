@@ -34,8 +34,12 @@ from tests.admission_examples import (
     updating,
 )
 from tests.builders import a_claim
+from tests.facts import mentions
+from tests.status_errors import raises_status
 
 LATEST = "2019-04-15T12:00:00Z"
+INVALID_EXPIRATION = [(f"metadata.annotations[{EXPIRATION}]", "FieldValueInvalid")]
+MISSING_SECRET = [("secretRef.name", "FieldValueNotFound")]
 
 
 @pytest.fixture
@@ -95,8 +99,9 @@ async def test_the_first_refusal_ends_the_chain() -> None:
     said: list[str] = []
     refusal = StatusError(403, "Forbidden", "no")
     chain = Chain(validating=[Saying(said, "a", refusal), Saying(said, "b")])
-    with pytest.raises(StatusError, match="no"):
+    with pytest.raises(StatusError) as caught:
         await chain.validate(creating(shoot_with()))
+    assert caught.value is refusal
     assert said == ["a"]
 
 
@@ -105,7 +110,7 @@ async def test_the_duration_of_each_plugin_is_measured_by_operation_and_outcome(
     chain = Chain([Saying([], "a")], [Saying([], "b"), Saying([], "c", refusal)])
     await chain.mutate(creating(shoot_with()))
     for _ in range(2):
-        with pytest.raises(StatusError, match="no"):
+        with raises_status(403):
             await chain.validate(updating(shoot_with(), shoot_with()))
 
     assert counted.by_labels("apiserver_admission_step_admission_duration_seconds_count") == {
@@ -182,16 +187,8 @@ async def test_an_expiration_beyond_the_lifetime_is_a_422_at_the_annotation(
 ) -> None:
     lookups.quotas = [a_quota("a", days=14)]
     attributes = creating(shoot_with(annotations={EXPIRATION: "2019-05-01T00:00:00Z"}))
-    with pytest.raises(StatusError) as caught:
+    with raises_status(422, LATEST, 14, "garden-trial/a", causes=INVALID_EXPIRATION):
         await lending(lookups).admit(attributes)
-    assert caught.value.code == 422
-    assert caught.value.message == (
-        'Shoot.garden.sapcloud.io "demo" is invalid: '
-        "metadata.annotations[shoot.garden.sapcloud.io/expirationTimestamp]: Invalid value: "
-        '"2019-05-01T00:00:00Z": must not be later than 2019-04-15T12:00:00Z, the creation time '
-        "plus 14 days (clusterLifetimeDays of quota garden-trial/a); only a quota owner may set a "
-        "later time"
-    )
 
 
 async def test_an_update_without_the_expiration_keeps_it(lookups: FakeLookups) -> None:
@@ -207,7 +204,7 @@ async def test_the_clock_extends_no_life(lookups: FakeLookups) -> None:
     old = shoot_with(annotations={EXPIRATION: "2019-04-02T00:00:00Z"})
     await lending(lookups).admit(updating(shoot_with(annotations={EXPIRATION: LATEST}), old))
     later = shoot_with(annotations={EXPIRATION: "2019-04-15T12:00:01Z"})
-    with pytest.raises(StatusError, match="must not be later than 2019-04-15T12:00:00Z"):
+    with raises_status(422, LATEST, causes=INVALID_EXPIRATION):
         await lending(lookups).admit(updating(later, old))
 
 
@@ -224,7 +221,7 @@ async def test_the_owner_of_every_quota_that_is_exceeded_may_extend(
     lookups.quota_owners = {("mia", "garden-trial/a")}
     await extend("2019-05-01T12:00:00Z")
     assert lookups.asked == ["update quotas garden-trial/a"]
-    with pytest.raises(StatusError, match="of quota garden-trial/b"):
+    with raises_status(422, "garden-trial/b", causes=INVALID_EXPIRATION):
         await extend("2019-05-01T12:00:01Z")
     lookups.quota_owners |= {("mia", "garden-trial/b")}
     await extend("2099-05-01T12:00:01Z")
@@ -255,7 +252,7 @@ async def test_a_terminating_shoot_gets_no_later_expiration(
 ) -> None:
     old = deleting(shoot_with(annotations={EXPIRATION: LATEST}))
     attributes = updating(deleting(shoot_with(annotations={EXPIRATION: wanted})), old)
-    with pytest.raises(StatusError, match=r"expirationTimestamp.*must"):
+    with raises_status(422, causes=INVALID_EXPIRATION):
         await lending(lookups).admit(attributes)
 
 
@@ -270,6 +267,8 @@ async def test_a_terminating_shoot_keeps_its_expiration_or_gets_an_earlier_one(
 
 
 # ShootLimitRange
+
+UNKNOWN_MACHINE_TYPE = [("spec.cloud.aws.workers[0].machineType", "FieldValueNotSupported")]
 
 
 def limited(lookups: FakeLookups) -> LimitRanger:
@@ -313,7 +312,7 @@ async def test_an_update_that_keeps_the_demand_is_not_judged(lookups: FakeLookup
 async def test_an_update_that_raises_the_demand_is_judged(lookups: FakeLookups) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "1"}})]
     attributes = updating(shoot_with(a_worker(autoScalerMax=3)), shoot_with(a_worker()))
-    with pytest.raises(StatusError, match="maximum cpu usage per Worker is 1, but limit is 6"):
+    with raises_status(403, "cpu", "Worker", 1, 6, "garden-dev/a"):
         await limited(lookups).validate(attributes)
 
 
@@ -333,7 +332,7 @@ async def test_an_update_of_other_parts_passes_beside_a_worker_above_a_new_maxim
     ):
         await limited(lookups).validate(updating(new, old))
     for new in (shoot_with(large, a_worker("second", autoScalerMax=2)), shoot_with(a_worker("x"))):
-        with pytest.raises(StatusError, match="maximum machines usage per Worker is 1, but"):
+        with raises_status(403, "machines", "Worker", 1, 2, "garden-dev/a"):
             await limited(lookups).validate(updating(new, old))
 
 
@@ -350,7 +349,7 @@ async def test_an_update_from_a_type_that_has_no_price_is_judged_as_a_whole(
 ) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "1"}})]
     attributes = updating(shoot_with(a_worker()), shoot_with(a_worker(machineType="gone")))
-    with pytest.raises(StatusError, match="maximum cpu usage per Worker is 1, but limit is 4"):
+    with raises_status(403, "cpu", "Worker", 1, 4, "garden-dev/a"):
         await limited(lookups).validate(attributes)
 
 
@@ -379,28 +378,23 @@ async def test_a_default_that_has_no_price_is_told_as_a_default(lookups: FakeLoo
     ]
     attributes = creating(shoot_with(a_worker(machineType=None)))
     await limited(lookups).admit(attributes)
-    with pytest.raises(StatusError) as caught:
+    with raises_status(422, "unheard", "default", "garden-dev/a", causes=UNKNOWN_MACHINE_TYPE):
         await limited(lookups).validate(attributes)
-    assert caught.value.code == 422
-    assert caught.value.message.endswith("; this is the default of ShootLimitRange garden-dev/a")
 
 
 async def test_the_author_of_a_range_is_warned_of_contradictions(lookups: FakeLookups) -> None:
     old = a_range("a", {"type": "Worker", "max": {"cpu": "9"}})
     new = a_range("a", {"type": "Worker", "max": {"cpu": "1"}})
     lookups.ranges = [a_range("b", {"type": "Worker", "min": {"cpu": "2"}}), old]
-    warning = (
-        "contradicts ShootLimitRange garden-dev/b: "
-        "the other's min of cpu per Worker, 2, is greater than its max, 1"
-    )
-    for attributes, warnings in (
-        (creating(new), [warning]),
-        (updating(new, old), [warning]),
-        (updating(new, new), []),
-        (creating(old), []),
+    for attributes, count in (
+        (creating(new), 1),
+        (updating(new, old), 1),
+        (updating(new, new), 0),
+        (creating(old), 0),
     ):
         await limited(lookups).validate(attributes)
-        assert attributes.warnings == warnings
+        assert len(attributes.warnings) == count
+        assert all(mentions(text, "garden-dev/b", "cpu", 2, 1) for text in attributes.warnings)
 
 
 async def test_status_and_deletes_are_not_judged(lookups: FakeLookups) -> None:
@@ -419,7 +413,7 @@ async def test_an_increase_of_a_terminating_shoot_is_judged_and_nothing_else_of_
     old = deleting(shoot_with(a_worker()))
     for fields in ({"autoScalerMax": 1}, {"autoScalerMin": 0}, {"labels": {"a": "b"}}):
         await limited(lookups).validate(updating(deleting(shoot_with(a_worker(**fields))), old))
-    with pytest.raises(StatusError, match="maximum cpu usage per Worker is 1, but limit is 6"):
+    with raises_status(403, "cpu", "Worker", 1, 6, "garden-dev/a"):
         await limited(lookups).validate(
             updating(deleting(shoot_with(a_worker(autoScalerMax=3))), old)
         )
@@ -436,9 +430,8 @@ async def test_a_refusal_tells_two_hundred_faults_at_most(lookups: FakeLookups) 
 
 async def test_an_unknown_type_is_a_422_where_ranges_need_its_price(lookups: FakeLookups) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "1"}})]
-    with pytest.raises(StatusError, match=r"workers\[0\].machineType: Unsupported value") as caught:
+    with raises_status(422, causes=UNKNOWN_MACHINE_TYPE):
         await limited(lookups).validate(creating(shoot_with(a_worker(machineType="x"))))
-    assert caught.value.code == 422
 
 
 async def test_a_type_off_the_profile_is_judged_by_the_price_it_was_admitted_under(
@@ -448,7 +441,7 @@ async def test_a_type_off_the_profile_is_judged_by_the_price_it_was_admitted_und
     lookups.prices = {"machines": {"gone": {"cpu": "3", "gpu": "0", "memory": "1Gi"}}}
     old = shoot_with(a_worker(machineType="gone", autoScalerMax=1))
     attributes = updating(shoot_with(a_worker(machineType="gone")), old)
-    with pytest.raises(StatusError, match="maximum cpu usage per Worker is 5, but limit is 6"):
+    with raises_status(403, "cpu", "Worker", 5, 6, "garden-dev/a"):
         await limited(lookups).validate(attributes)
 
 
@@ -473,7 +466,7 @@ async def test_a_changed_range_counts_at_once(lookups: FakeLookups) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "100"}})]
     await plugin.validate(creating(shoot_with(a_worker())))
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "1"}})]
-    with pytest.raises(StatusError):
+    with raises_status(403, "cpu", 1, 4, "garden-dev/a"):
         await plugin.validate(creating(shoot_with(a_worker())))
 
 
@@ -551,31 +544,22 @@ async def test_a_secret_that_its_author_may_not_read_is_not_bound(
     lookups: FakeLookups, kind: str
 ) -> None:
     lookups.unreadable = {("secrets", NAMESPACE, "core")}
-    with pytest.raises(StatusError) as caught:
+    with raises_status(403, "secret", "read"):
         await referring(lookups).validate(creating(a_binding(kind)))
-    assert caught.value.code == 403
-    assert caught.value.message.endswith(
-        "SecretBinding cannot reference a secret you are not allowed to read"
-    )
     assert not any(question.startswith("exists") for question in lookups.asked)
 
 
 async def test_a_quota_that_its_author_may_not_read_is_not_bound(lookups: FakeLookups) -> None:
     lookups.unreadable = {("quotas", "garden-trial", "b")}
     binding = a_binding(quotas=["garden-trial/a", "garden-trial/b"])
-    with pytest.raises(StatusError, match="cannot reference a quota you are not allowed to read"):
+    with raises_status(403, "quota", "read"):
         await referring(lookups).validate(creating(binding))
 
 
 async def test_a_secret_that_does_not_exist_is_a_422(lookups: FakeLookups) -> None:
     lookups.missing_secrets = {(NAMESPACE, "core")}
-    with pytest.raises(StatusError, match=r'secretRef\.name: Not found: "core"') as caught:
+    with raises_status(422, "core", NAMESPACE, ALLOW_MISSING, causes=MISSING_SECRET):
         await referring(lookups).validate(creating(a_binding()))
-    assert caught.value.code == 422
-    assert caught.value.message.endswith(
-        f': there is no Secret of this name in namespace "{NAMESPACE}"; create it first, or annotate '
-        f'the binding with {ALLOW_MISSING}: "true"'
-    )
 
 
 def a_waiting_binding(**fields: Any) -> Object:
@@ -590,10 +574,9 @@ async def test_an_annotated_binding_may_precede_its_secret(lookups: FakeLookups)
 
     await referring(lookups).validate(attributes)
 
-    assert attributes.warnings == [
-        f"secretRef.name: the Secret {NAMESPACE}/core does not exist; until it is created, everything that uses this binding is refused"
-    ]
-    with pytest.raises(StatusError, match="there is no Secret"):
+    (warning,) = attributes.warnings
+    assert mentions(warning, "secretRef.name", f"{NAMESPACE}/core")
+    with raises_status(422, causes=MISSING_SECRET):
         await referring(lookups).validate(updating(a_binding(), a_waiting_binding()))
 
 
@@ -603,7 +586,7 @@ async def test_an_annotated_binding_needs_the_same_rights(
 ) -> None:
     lookups.missing_secrets = {(NAMESPACE, "core")}
     lookups.unreadable = {what}
-    with pytest.raises(StatusError, match="you are not allowed to read"):
+    with raises_status(403, what[0].removesuffix("s"), "read"):
         await referring(lookups).validate(creating(a_waiting_binding(quotas=["b"])))
 
 
@@ -613,7 +596,7 @@ async def test_an_annotated_binding_admits_no_shoot_until_its_secret_exists(
     lookups.bound = a_waiting_binding()
     lookups.missing_secrets = {(NAMESPACE, "core")}
     shoot = shoot_with(a_worker())
-    with pytest.raises(StatusError, match=f"the secret {NAMESPACE}/core, which does not exist"):
+    with raises_status(403, "secret", f"{NAMESPACE}/core"):
         await referring(lookups).validate(creating(shoot))
     await referring(lookups).validate(updating(shoot, shoot))
 
@@ -645,7 +628,7 @@ async def test_a_shoot_on_a_binding_whose_secret_is_gone_gets_a_warning(
     await referring(lookups).validate(attributes)
 
     (warning,) = attributes.warnings
-    assert f"refers to the secret {NAMESPACE}/core, which does not exist" in warning
+    assert mentions(warning, "secret", f"{NAMESPACE}/core")
     assert lookups.asked == [f"existed {NAMESPACE}/core"]
 
 
@@ -658,15 +641,13 @@ async def test_only_changed_references_are_checked(lookups: FakeLookups) -> None
 
 async def test_a_shoot_s_profile_must_exist(lookups: FakeLookups) -> None:
     lookups.profiles = {}
-    with pytest.raises(StatusError, match=r'spec\.cloud\.profile: Not found: "aws"') as caught:
+    with raises_status(422, "aws", causes=[("spec.cloud.profile", "FieldValueNotFound")]):
         await referring(lookups).validate(creating(shoot_with(a_worker())))
-    assert caught.value.code == 422
-    assert caught.value.message.endswith(": there is no CloudProfile of this name")
 
 
 async def test_a_shoot_s_profile_must_be_of_its_provider(lookups: FakeLookups) -> None:
     lookups.profiles = {"aws": a_profile("packet")}
-    with pytest.raises(StatusError, match="the profile has no aws section"):
+    with raises_status(422, "aws", causes=[("spec.cloud.profile", "FieldValueInvalid")]):
         await referring(lookups).validate(creating(shoot_with(a_worker())))
 
 

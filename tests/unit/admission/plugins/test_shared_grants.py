@@ -10,9 +10,9 @@ from admission.cluster_lookups import NamespacePhase
 from admission.plugins.shared_grants import SharedGrants
 from admission.quota.views import BindingView, QuotaView, quota_view
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
-from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from tests.builders import a_quota, a_request
+from tests.status_errors import raises_status
 
 
 @dataclass
@@ -55,7 +55,7 @@ class Case:
 
 @pytest.mark.parametrize("phase", [NamespacePhase.ACTIVE, NamespacePhase.UNKNOWN])
 async def test_a_user_cannot_delete_a_grant_that_others_rely_on(phase: NamespacePhase) -> None:
-    with pytest.raises(StatusError, match="this requires the approve verb"):
+    with raises_status(403, "approve", "garden-trial/quota"):
         await Case(namespace_phase=phase).delete()
 
 

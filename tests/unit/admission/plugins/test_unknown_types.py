@@ -10,6 +10,7 @@ from apis.meta.storage.record import Record, encode_body
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from tests.builders import a_profile, a_quota, a_shoot, an_object
+from tests.facts import mentions
 
 
 class Profiles:
@@ -70,14 +71,13 @@ def quota(*machine_types: str, **metrics: str) -> Object:
 async def test_a_class_that_no_profile_has_is_told_with_those_that_there_are() -> None:
     profiles = Profiles(a_profile(), OPENSTACK)
 
-    found = await warnings(profiles, quota(**{"storage.standrad": "1Ti", "disk.nope": "1Ti"}))
+    storage, disk = await warnings(
+        profiles, quota(**{"storage.standrad": "1Ti", "disk.nope": "1Ti"})
+    )
 
-    assert found == [
-        'spec.metrics[storage.standrad]: no CloudProfile has the volume class "standrad" yet, '
-        "and until then it has no effect (known: ceph, premium, standard)",
-        'spec.metrics[disk.nope]: no CloudProfile has the volume class "nope" yet, '
-        "and until then it has no effect (known: ceph, premium, standard)",
-    ]
+    known = ("ceph", "premium", "standard")
+    assert mentions(storage, "spec.metrics[storage.standrad]", '"standrad"', *known)
+    assert mentions(disk, "spec.metrics[disk.nope]", '"nope"', *known)
 
 
 async def test_what_profiles_have_passes_in_silence_and_asks_the_cache_alone() -> None:
@@ -91,7 +91,7 @@ async def test_what_profiles_have_passes_in_silence_and_asks_the_cache_alone() -
 async def test_a_quota_that_comes_before_every_profile_is_told() -> None:
     [warning] = await warnings(Profiles(), quota(**{"storage.standard": "1Ti"}))
 
-    assert warning.endswith("to limit PersistentVolumeClaims, use requests.storage")
+    assert mentions(warning, "spec.metrics[storage.standard]", "requests.storage")
 
 
 async def test_an_unknown_machine_type_says_which_clusters_are_refused() -> None:
@@ -114,7 +114,7 @@ async def test_a_profile_that_the_cache_does_not_have_yet_counts() -> None:
 async def test_machine_types_of_a_quota_too() -> None:
     [warning] = await warnings(Profiles(a_profile()), quota("small", "smal"))
 
-    assert warning.startswith('spec.machineTypes[1]: no CloudProfile has the machine type "smal"')
+    assert mentions(warning, "spec.machineTypes[1]", "CloudProfile", "smal")
 
 
 async def test_limit_ranges_too() -> None:

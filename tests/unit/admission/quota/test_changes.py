@@ -4,17 +4,22 @@ import pytest
 
 from admission.quota.views import QuotaLifetime
 from admission.shoots.lifetimes import LIFETIMES
+from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from tests import builders
 from tests.builders import a_shoot
+from tests.facts import mentions
 from tests.fakes.quota_simulator import QuotaSimulator
+from tests.status_errors import exceeded_limits, raises_status
 
 SECRET = "garden.sapcloud.io/quotas/garden-trial/secret"
 PER_NAMESPACE = "garden.sapcloud.io/quotas/garden-trial/project"
 NAMESPACE_USAGE = "garden.sapcloud.io/quotausages/garden-dev/garden-trial.project"
 SECRET_USAGE = "garden.sapcloud.io/quotausages/garden-dev/garden-trial.secret"
 LEDGER = ".ledger/bindings/crosssecretbindings/garden-dev/binding"
+MACHINE_TYPE = "spec.cloud.aws.workers[0].machineType"
+OVER_NAMESPACE_LIMIT = [("garden-trial/project[cpu]", "QuotaExceeded")]
 
 
 @pytest.fixture
@@ -70,14 +75,14 @@ def test_a_create_touches_as_many_keys_with_many_shoots_on_the_quota_as_with_few
 
 
 def test_every_quota_that_refuses_is_named(simulator: QuotaSimulator) -> None:
-    with pytest.raises(StatusError) as refused:
+    with raises_status(403) as refused:
         simulator.put(a_shoot(machines=11))
 
-    assert refused.value.code == 403
-    assert (
-        "exceeded quota: project, requested: cpu=22, used: cpu=0, limited: cpu=8; "
-        "exceeded quota: secret, requested: cpus=22, used: cpus=0, limited: cpus=20"
-    ) in refused.value.message
+    assert exceeded_limits(refused.value) == {
+        "garden-trial/project[cpu]": ("22", "0", "8"),
+        "garden-trial/secret[cpus]": ("22", "0", "20"),
+    }
+    assert mentions(refused.value.message, "garden-trial/project", "garden-trial/secret")
 
 
 def test_a_dry_run_is_judged_and_not_charged(simulator: QuotaSimulator) -> None:
@@ -86,7 +91,7 @@ def test_a_dry_run_is_judged_and_not_charged(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot(machines=4), dry_run=True)
 
     assert simulator.records == before
-    with pytest.raises(StatusError):
+    with raises_status(403, causes=OVER_NAMESPACE_LIMIT):
         simulator.put(a_shoot(machines=5), dry_run=True)
 
 
@@ -106,7 +111,7 @@ def test_scaling_down_passes_above_a_lowered_limit(simulator: QuotaSimulator) ->
 
     status = simulator.get(NAMESPACE_USAGE)["status"]
     assert (status["used"], status["hard"]) == ({"cpu": "6"}, {"cpu": "2"})
-    with pytest.raises(StatusError):
+    with raises_status(403, causes=OVER_NAMESPACE_LIMIT):
         simulator.put(a_shoot(machines=4))
 
 
@@ -152,11 +157,8 @@ def test_a_machine_type_removed_from_the_profile_blocks_nobody_else(
     simulator.put(profile)
 
     simulator.put(a_shoot(name="two", workers=[builders.a_worker(machine="large")]))
-    with pytest.raises(StatusError) as unknown:
+    with raises_status(422, causes=[(MACHINE_TYPE, "FieldValueNotSupported")]):
         simulator.put(a_shoot("three"))
-
-    assert unknown.value.code == 422
-    assert "spec.cloud.aws.workers[0].machineType" in unknown.value.message
 
 
 def test_a_shoot_whose_machine_type_is_gone_can_be_scaled_down(simulator: QuotaSimulator) -> None:
@@ -178,7 +180,7 @@ def test_a_terminating_shoot_cannot_grow_even_within_its_quotas(simulator: Quota
     simulator.put(a_shoot(machines=1))
     simulator.put(terminating(1))
 
-    with pytest.raises(StatusError, match="is being deleted, so its usage cannot increase"):
+    with raises_status(403, "being deleted", causes=[]):
         simulator.put(terminating(2))
     assert simulator.get(NAMESPACE_USAGE)["status"]["used"] == {"cpu": "2"}
 
@@ -226,8 +228,9 @@ def test_an_increase_after_a_price_rise_has_to_fit_at_the_new_price_and_is_charg
 
     simulator.put(a_shoot(machines=2))
     assert used(simulator) == "4"
-    with pytest.raises(StatusError, match="requested: cpu=20, used: cpu=4, limited: cpu=16"):
+    with raises_status(403) as refused:
         simulator.put(a_shoot(machines=4))
+    assert exceeded_limits(refused.value)["garden-trial/project[cpu]"] == ("20", "4", "16")
 
 
 def test_a_change_to_a_type_that_only_the_new_prices_have_is_charged_by_them(
@@ -257,14 +260,10 @@ def test_an_update_after_a_fall_of_prices_has_the_new_ones(simulator: QuotaSimul
 
 
 def test_a_shoot_without_its_binding_is_refused_at_the_field(simulator: QuotaSimulator) -> None:
-    with pytest.raises(StatusError) as refused:
-        simulator.put(a_shoot(binding="missing"))
+    causes = [("spec.cloud.secretBindingRef.name", "FieldValueNotFound")]
 
-    assert refused.value.code == 422
-    assert refused.value.message.endswith(
-        'spec.cloud.secretBindingRef.name: Not found: "missing": there is no CrossSecretBinding '
-        'of this name in namespace "garden-dev"'
-    )
+    with raises_status(422, "missing", "CrossSecretBinding", "garden-dev", causes=causes):
+        simulator.put(a_shoot(binding="missing"))
 
 
 def test_a_machine_type_outside_the_quotas_list_is_refused(simulator: QuotaSimulator) -> None:
@@ -272,23 +271,18 @@ def test_a_machine_type_outside_the_quotas_list_is_refused(simulator: QuotaSimul
     quota["spec"]["machineTypes"] = ["large"]
     simulator.put(quota)
 
-    with pytest.raises(StatusError) as refused:
+    with raises_status(403, "garden-trial/project", MACHINE_TYPE, causes=[("", "Objection")]):
         simulator.put(a_shoot())
-
-    assert refused.value.code == 403
-    assert "quota garden-trial/project: spec.cloud.aws.workers[0]" in refused.value.message
 
 
 def test_a_shoot_without_its_profile_is_told_what_was_looked_for(simulator: QuotaSimulator) -> None:
     shoot = a_shoot()
     shoot["spec"]["cloud"]["profile"] = "missing"
 
-    with pytest.raises(StatusError) as refused:
+    with raises_status(
+        422, "missing", "CloudProfile", causes=[("spec.cloud.profile", "FieldValueNotFound")]
+    ):
         simulator.put(shoot)
-
-    assert refused.value.message.endswith(
-        'spec.cloud.profile: Not found: "missing": there is no CloudProfile of this name'
-    )
 
 
 def test_a_refusal_says_where_its_quotas_lie_after_the_words_of_a_resource_quota(
@@ -337,15 +331,10 @@ def test_deleting_a_binding_frees_its_quotas(simulator: QuotaSimulator) -> None:
 
 
 def test_a_binding_to_a_missing_quota_is_refused_at_the_field(simulator: QuotaSimulator) -> None:
-    with pytest.raises(StatusError) as refused:
-        simulator.put(builders.a_binding(name="other", quotas=["secret", "missing"]))
+    causes = [("quotas[1]", "FieldValueNotFound")]
 
-    assert refused.value.code == 422
-    assert refused.value.message.endswith(
-        'quotas[1]: Not found: "missing": there is no Quota of this name in namespace '
-        '"garden-trial"; create it first, or annotate the binding with '
-        'quota.garden.sapcloud.io/allow-missing-references: "true"'
-    )
+    with raises_status(422, "missing", "garden-trial", ALLOW_MISSING, causes=causes):
+        simulator.put(builders.a_binding(name="other", quotas=["secret", "missing"]))
 
 
 def test_a_binding_to_a_quota_that_is_going_is_refused(simulator: QuotaSimulator) -> None:
@@ -354,18 +343,14 @@ def test_a_binding_to_a_quota_that_is_going_is_refused(simulator: QuotaSimulator
     going["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": ["a/b"]}
     simulator.put(going)
 
-    with pytest.raises(StatusError) as refused:
+    with raises_status(422, "going", "being deleted", causes=[("quotas[0]", "FieldValueNotFound")]):
         simulator.put(builders.a_binding(name="other", quotas=["going"]))
-
-    assert refused.value.message.endswith(
-        'quotas[0]: Not found: "going": the Quota in namespace "garden-trial" is being deleted'
-    )
 
 
 def test_two_quotas_of_one_scope_are_refused(simulator: QuotaSimulator) -> None:
     simulator.put(builders.a_quota(name="second", metrics={"cpu": "1"}))
 
-    with pytest.raises(StatusError, match="Only one quota per scope"):
+    with raises_status(403, "scope", causes=[]):
         simulator.put(builders.a_binding(name="other", quotas=["secret", "second"]))
 
 
@@ -387,8 +372,10 @@ def test_charges_do_not_move_into_a_full_quota(simulator: QuotaSimulator) -> Non
     simulator.put(a_shoot(machines=3))
     simulator.put(builders.a_quota(name="second", metrics={"cpu": "5"}))
 
-    with pytest.raises(StatusError, match="exceeded quota: second, requested: cpu=6"):
+    with raises_status(403) as refused:
         simulator.put(builders.a_binding(quotas=["second", "project"]))
+
+    assert exceeded_limits(refused.value) == {"garden-trial/second[cpu]": ("6", "0", "5")}
 
 
 def test_a_shoot_keeps_its_type_under_a_new_quota_that_forbids_it_and_cannot_grow(
@@ -401,9 +388,7 @@ def test_a_shoot_keeps_its_type_under_a_new_quota_that_forbids_it_and_cannot_gro
 
     simulator.put(builders.a_binding(quotas=["secret", "strict"]))
 
-    with pytest.raises(
-        StatusError, match=r"quota garden-trial/strict: .*machineType.*\"small\".*\"large\""
-    ):
+    with raises_status(403, "garden-trial/strict", MACHINE_TYPE, "small", "large"):
         simulator.put(a_shoot(machines=3))
     simulator.put(a_shoot(machines=1))
     usage = simulator.get("garden.sapcloud.io/quotausages/garden-dev/garden-trial.strict")
@@ -419,8 +404,9 @@ def test_a_metric_added_to_a_quota_counts_what_exists(simulator: QuotaSimulator)
 
     assert simulator.get(SECRET)["status"]["used"] == {"machines": "3", "shoots": "1"}
     assert simulator.get(SECRET_USAGE)["status"]["used"] == {"machines": "3", "shoots": "1"}
-    with pytest.raises(StatusError, match="exceeded quota: secret, requested: machines=1"):
+    with raises_status(403) as refused:
         simulator.put(a_shoot("more"))
+    assert exceeded_limits(refused.value) == {"garden-trial/secret[machines]": ("1", "3", "3")}
 
 
 def _with_hard(simulator: QuotaSimulator, key: str, metrics: dict[str, str]) -> Object:
@@ -445,7 +431,7 @@ def test_a_new_expiration_rests_on_the_lifetimes_that_it_was_checked_against(
     simulator.run(extended)
     outdated = simulator.write(key, a_shoot(machines=2))
     outdated.attributes.relied_on[LIFETIMES] = ()
-    with pytest.raises(StatusError, match="changed while the request"):
+    with raises_status(504, "lifetime"):
         simulator.run(outdated)
 
     assert simulator.charge(key) == charged

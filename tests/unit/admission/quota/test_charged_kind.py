@@ -9,11 +9,11 @@ from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE
-from apis.meta.errors import StatusError
 from apis.meta.storage.record import Header
 from apis.meta.values import Object
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
+from tests.status_errors import exceeded_limits, raises_status
 
 
 class TrialKind:
@@ -69,8 +69,9 @@ def used(simulator: QuotaSimulator) -> list[str | None]:
 
 def test_an_object_is_charged_on_all_of_its_bindings_or_on_none(simulator: QuotaSimulator) -> None:
     simulator.put(a_trial("4", "wide", "narrow"))
-    with pytest.raises(StatusError, match="exceeded quota: narrow, requested: cpu=2, used: cpu=4"):
+    with raises_status(403) as refused:
         simulator.put(a_trial("6", "wide", "narrow"))
+    assert exceeded_limits(refused.value) == {"garden-trial/narrow[cpu]": ("2", "4", "5")}
     assert used(simulator) == ["4", "4"]
 
     simulator.delete("ShootLimitRange", "garden-dev", "trial")
@@ -93,5 +94,5 @@ def test_two_kinds_share_a_ledger_and_resync_agrees(simulator: QuotaSimulator) -
 
     assert used(simulator) == ["6", "4"]
     assert not any(recount.findings())
-    with pytest.raises(StatusError, match="it is used by 2 objects"):
+    with raises_status(409, "wide", "2 objects"):
         simulator.delete("CrossSecretBinding", "garden-dev", "wide")

@@ -22,6 +22,7 @@ from apis.meta.values import Object
 from tests import builders
 from tests.fakes.memory_backend import Deaf, MemoryBackend
 from tests.object_writes import object_write
+from tests.status_errors import raises_status
 from tests.unit.admission.quota.replica import Replica, replica
 from tests.waiting import until
 
@@ -224,10 +225,9 @@ async def test_a_waiter_that_is_in_no_batch_in_time_is_withdrawn() -> None:
         first = asyncio.ensure_future(one.put(nth_shoot(1)))
         await started.wait()
 
-        with pytest.raises(StatusError, match="no admission decision") as late:
+        with raises_status(504, "admission", 0.05):
             await one.put(nth_shoot(2))
 
-        assert late.value.code == 504
         assert one.evaluator.waiting == 0
         gate.set()
         await first

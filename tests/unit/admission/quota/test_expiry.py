@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from apis.meta.errors import StatusError
 from tests import builders
 from tests.fakes.clock import Clock
 from tests.fakes.memory_backend import MemoryBackend
+from tests.status_errors import raises_status
 from tests.unit.admission.quota.replica import replica
 
 QUOTA = "garden.sapcloud.io/quotas/garden-trial/quota"
@@ -28,5 +28,5 @@ async def test_each_waiter_expires_at_its_own_deadline(monkeypatch: pytest.Monke
             for write in writes:
                 assert not write.done()
                 await clock.advance(4)
-                with pytest.raises(StatusError, match="no admission decision"):
+                with raises_status(504, "admission", 10):
                     write.result()

@@ -4,10 +4,10 @@ import pytest
 
 from admission.quota.write_rules.metric_bounds import MAX_PER_NAMESPACE, MAX_PER_QUOTA
 from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
-from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from tests.builders import a_binding, a_claim, a_quota
 from tests.fakes.quota_simulator import QuotaSimulator
+from tests.status_errors import raises_status
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ def test_a_namespace_with_too_many_metrics_blocks_only_its_own_new_ones(
 ) -> None:
     flood(simulator, "noisy", "quota")
 
-    with pytest.raises(StatusError, match=r"at most 128 different metrics .* noisy.io/more"):
+    with raises_status(403, "namespace", MAX_PER_NAMESPACE, "noisy.io/more"):
         simulator.put(a_claim("more", {"noisy.io/more": "1"}, namespace="noisy", binding=None))
     simulator.put(a_claim("known", {"noisy.io/m1-1": "1", "pods": "1"}, namespace="noisy"))
     simulator.put(a_claim("other", {"example.com/new": "1"}))
@@ -47,7 +47,7 @@ def test_a_quota_with_too_many_metrics_still_takes_those_that_it_limits(
     flood(simulator, "late")
 
     for refused in (a_claim("many", many), a_binding(namespace="late", quotas=["quota"])):
-        with pytest.raises(StatusError, match="quota garden-trial/quota tracks at most 1024"):
+        with raises_status(403, "garden-trial/quota", MAX_PER_QUOTA):
             simulator.put(refused)
     simulator.put(a_quota(metrics=many))
     simulator.put(a_claim("many", many | {"requests.cpu": "1"}))
@@ -70,5 +70,5 @@ def test_long_names_take_more_space(simulator: QuotaSimulator) -> None:
     simulator.put(claim("first"))
     simulator.put(claim("second"))
 
-    with pytest.raises(StatusError, match="at most 128 different metrics"):
+    with raises_status(403, "namespace", MAX_PER_NAMESPACE):
         simulator.put(claim("third"))

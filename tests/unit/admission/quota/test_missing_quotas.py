@@ -8,12 +8,12 @@ from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.charged_change import CHECKED_BINDINGS
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
-from apis.meta.errors import StatusError
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.fakes.quota_simulator import QuotaSimulator
+from tests.status_errors import raises_status
 
 LATE = "garden.sapcloud.io/quotas/garden-trial/late"
 
@@ -40,7 +40,7 @@ def has_drift(simulator: QuotaSimulator) -> bool:
 
 def test_a_binding_admits_nothing_until_its_quota_exists(simulator: QuotaSimulator) -> None:
     simulator.put(waiting("early", "late"))
-    with pytest.raises(StatusError, match="the quota garden-trial/late, which does not exist"):
+    with raises_status(403, "garden-trial/late", "not exist", causes=[]):
         simulator.put(a_shoot(machines=1))
     assert not has_drift(simulator)
 
@@ -55,14 +55,14 @@ def test_a_late_quota_is_in_use_from_its_creation_on(simulator: QuotaSimulator) 
     simulator.put(waiting("late"))
     simulator.put(a_quota(name="late"))
 
-    with pytest.raises(StatusError, match="it is used by 1 binding"):
+    with raises_status(409, "late", "1 binding"):
         simulator.delete("Quota", "garden-trial", "late")
 
 
 def test_a_late_quota_of_the_same_scope_closes_the_binding(simulator: QuotaSimulator) -> None:
     simulator.put(waiting("early", "late"))
     simulator.put(a_quota(name="late", scope="project"))
-    with pytest.raises(StatusError, match="which have the same scope"):
+    with raises_status(403, "garden-trial/early", "garden-trial/late", "scope"):
         simulator.put(a_shoot(machines=1))
 
     simulator.put(waiting("late"))
@@ -75,15 +75,13 @@ def test_a_binding_with_charges_cannot_wait_for_a_quota(simulator: QuotaSimulato
     simulator.put(waiting("early"))
     simulator.put(a_shoot(machines=1))
 
-    with pytest.raises(
-        StatusError, match="a binding that is in use cannot refer to a missing quota"
-    ):
+    with raises_status(422, "late", "in use", causes=[("quotas[0]", "FieldValueNotFound")]):
         simulator.put(waiting("late"))
 
 
 def test_the_annotation_stays_while_a_quota_is_missing(simulator: QuotaSimulator) -> None:
     simulator.put(waiting("late"))
-    with pytest.raises(StatusError, match="there is no Quota"):
+    with raises_status(422, "late", ALLOW_MISSING, causes=[("quotas[0]", "FieldValueNotFound")]):
         simulator.put(a_binding(quotas=["late"]))
 
     simulator.put(a_quota(name="late"))
@@ -91,7 +89,7 @@ def test_the_annotation_stays_while_a_quota_is_missing(simulator: QuotaSimulator
 
 
 def test_a_binding_cannot_wait_for_more_quotas_than_scopes(simulator: QuotaSimulator) -> None:
-    with pytest.raises(StatusError, match="Only one quota per scope"):
+    with raises_status(403, "scope", causes=[]):
         simulator.put(waiting("a", "b", "c"))
 
 
@@ -112,7 +110,7 @@ def test_a_binding_whose_secret_was_not_looked_for_admits_nothing(
     write.attributes.relied_on[CHECKED_BINDINGS] = set()
     simulator.put(waiting("early"))
 
-    with pytest.raises(StatusError, match="the secret binding was created while the request"):
+    with raises_status(504, "binding", "created"):
         simulator.run(write)
 
 

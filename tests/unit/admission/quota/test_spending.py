@@ -14,7 +14,7 @@ from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.repair_change import LedgerRepair
 from apis.garden.storage_keys import idle_spending_key
 from apis.garden.v1beta1.period import Period
-from apis.meta.errors import StatusError
+from apis.garden.v1beta1.refusal_causes import ExhaustedBudget
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
@@ -22,6 +22,7 @@ from quotaapi.cli.verify.verifier import Verifier
 from tests.builders import a_binding, a_claim, a_quota
 from tests.fakes.leader_replica import QUOTA, USAGE
 from tests.fakes.quota_simulator import QuotaSimulator
+from tests.status_errors import raises_status, shortages
 
 CPU_HOUR = NANOS * HOUR
 NOON = millis_of(datetime(2028, 2, 27, 12, tzinfo=UTC))
@@ -152,11 +153,12 @@ def test_a_new_budget_counts_what_was_spent_before_in_its_period(simulator: Quot
     simulator.put(cpus(3))
     simulator.put(budgeted("9", "Once"))
 
-    with pytest.raises(
-        StatusError,
-        match=r"\(1496 of 9 hours\), and it never renews .*; to get more, ask the owner",
-    ):
+    with raises_status(403) as refused:
         simulator.put(cpus(4))
+    (budget,) = shortages(refused.value)
+    assert isinstance(budget, ExhaustedBudget)
+    assert (budget.spent, budget.budget, budget.renews_at) == (1496 * NANOS, 9 * NANOS, None)
+    assert not budget.next_steps.requestable
     simulator.put(cpus(1))
 
 
@@ -165,11 +167,8 @@ def test_a_binding_cannot_move_its_charges_to_a_spent_budget(simulator: QuotaSim
     simulator.now += timedelta(hours=5)
     simulator.put(a_binding())
 
-    with pytest.raises(StatusError, match="the budget of cpu is spent") as refused:
+    with raises_status(403, causes=[("garden-trial/quota[cpu]", "BudgetSpent")]):
         simulator.put(a_binding(quotas=["quota"]))
-    assert [cause["field"] for cause in (refused.value.details or {})["causes"]] == [
-        "garden-trial/quota[cpu]"
-    ]
 
 
 def test_a_total_is_the_sum_of_its_namespaces_although_clocks_differ(

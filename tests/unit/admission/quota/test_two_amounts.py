@@ -11,14 +11,15 @@ from hypothesis import strategies as st
 from admission.quota.spending import HOUR
 from admission.quota.usage import add, adjustments, rate_of, without_adjustments
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, state_of
-from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message, shortages_of
-from apis.meta.errors import StatusError
+from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from tests.builders import a_binding, a_claim, a_quota
+from tests.facts import mentions
 from tests.fakes.leader_replica import QUOTA, USAGE
 from tests.fakes.quota_simulator import QuotaSimulator
 from tests.prepared import faults
+from tests.status_errors import raises_status, shortages
 from tests.unit.admission.quota.test_spending import budgeted, cpus, resync, spending_in
 
 usages = st.dictionaries(st.sampled_from("abc"), st.integers(1, 5))
@@ -113,23 +114,21 @@ def test_a_request_that_would_spend_a_budget_in_a_minute_is_no_exceeded_quota() 
     simulator = with_quota(quota)
     simulator.put(cpus(599, "fast"))
 
-    with pytest.raises(StatusError) as refused:
+    with raises_status(403, "cpu=600", "10 hours", "garden-trial/quota") as refused:
         simulator.put(cpus(600))
 
-    assert refused.value.message.endswith(
-        "is forbidden: cpu=600 would spend the whole budget of 10 hours within a minute: "
-        "check the amount and its unit (quota garden-trial/quota)"
-    )
-    _limit, budget = shortages_of(refused.value.status()["details"]["causes"])
+    assert "exceeded quota" not in refused.value.message
+    _limit, budget = shortages(refused.value)
     assert isinstance(budget, TooFastForBudget)
     assert (budget.requested, budget.budget) == (600 * NANOS, 10 * NANOS)
 
 
 @pytest.mark.parametrize(
-    ("cost", "words"),
-    [("600", "the whole budget of 10.00 EUR within"), ("2", "is spent (12.00 of 10.00 EUR)")],
+    ("cost", "amounts"), [("600", ("cost=600.00", "10.00 EUR")), ("2", ("12.00", "10.00 EUR"))]
 )
-def test_a_refusal_by_a_budget_of_money_names_the_currency(cost: str, words: str) -> None:
+def test_a_refusal_by_a_budget_of_money_names_the_currency(
+    cost: str, amounts: tuple[str, ...]
+) -> None:
     quota = a_quota()
     quota["spec"]["budget"] = {"period": "Month", "metrics": {"cost": "10"}}
     simulator = with_quota(quota)
@@ -137,9 +136,8 @@ def test_a_refusal_by_a_budget_of_money_names_the_currency(cost: str, words: str
     simulator.put(a_claim("first", {"cost": "1"}))
     simulator.now += timedelta(hours=12)
 
-    with pytest.raises(StatusError) as refused:
+    with raises_status(403, *amounts) as refused:
         simulator.put(a_claim("second", {"cost": cost}))
 
-    assert words in refused.value.message
     # The meter writes the sentence anew from the causes.
-    assert words in refusal_message(shortages_of(refused.value.status()["details"]["causes"]))
+    assert mentions(refusal_message(shortages(refused.value)), *amounts)

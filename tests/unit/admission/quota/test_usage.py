@@ -1,12 +1,13 @@
 import pytest
 
 from admission.quota.usage import add, difference, encode, limits_of, shown
+from apis.meta.storage.record import InconsistentRecord
 
 NANO = 10**9
 
 
 def test_a_ledger_that_would_fall_below_zero_is_an_error() -> None:
-    with pytest.raises(ValueError, match="would become negative"):
+    with pytest.raises(InconsistentRecord, match="cpu"):
         add({"cpu": NANO}, {"cpu": -2 * NANO})
 
 

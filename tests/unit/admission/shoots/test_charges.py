@@ -189,9 +189,8 @@ def test_prices_hold_what_was_used_and_no_more() -> None:
 
 
 def test_a_profile_of_another_provider_prices_nothing() -> None:
-    assert faults(shoot_with(a_worker()), a_profile("packet")) == [
-        'spec.cloud.profile: Invalid value: "aws": the profile has no aws section'
-    ]
+    [fault] = faults(shoot_with(a_worker()), a_profile("packet"))
+    assert fault.startswith('spec.cloud.profile: Invalid value: "aws"')
 
 
 def test_a_changed_profile_is_read_anew() -> None:

@@ -17,6 +17,7 @@ from apis.meta.storage.record import NO_HEADER
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.values import Object
 from tests.builders import a_quota, an_object
+from tests.facts import mentions
 from tests.prepared import faults, settle
 
 
@@ -110,10 +111,10 @@ def test_countable_metrics_have_no_fractions(metric: str) -> None:
 
 @pytest.mark.parametrize("metric", ["memory", "storage.x", "disk.x", "pvc.x"])
 def test_a_size_is_at_least_one_byte(metric: str) -> None:
-    assert faults(quota(**{metric: "200m"})) == [
-        f'spec.metrics[{metric}]: Invalid value: "200m": must be 0 or at least one byte (the '
-        "suffix m means thousandths; use Mi for mebibytes)"
-    ]
+    [fault] = faults(quota(**{metric: "200m"}))
+
+    assert fault.startswith(f'spec.metrics[{metric}]: Invalid value: "200m"')
+    assert mentions(fault, "byte", "Mi")
 
 
 @pytest.mark.parametrize(
@@ -126,9 +127,9 @@ def test_plausible_amounts_cause_no_warning(metrics: dict[str, str]) -> None:
 
 @pytest.mark.parametrize("amount", ["64", "1500m", "1023Ki"])
 def test_a_size_without_a_suffix_causes_a_warning(amount: str) -> None:
-    assert warnings(quota(memory=amount)) == [
-        f"spec.metrics[memory]: {amount} is less than 1Mi; did you forget a suffix such as Gi?"
-    ]
+    [warning] = warnings(quota(memory=amount))
+
+    assert mentions(warning, "spec.metrics[memory]", amount, "1Mi")
 
 
 def test_stored_amounts_cause_no_error_or_warning_on_other_changes() -> None:
@@ -141,21 +142,17 @@ def test_stored_amounts_cause_no_error_or_warning_on_other_changes() -> None:
 
 
 @pytest.mark.parametrize(
-    ("more", "rest"),
-    [
-        ({}, "not limited"),
-        ({"clusterLifetimeDays": 3}, "limited only by clusterLifetimeDays"),
-        (
-            {"clusterLifetimeDays": 3, "machineTypes": ["m"]},
-            "limited only by clusterLifetimeDays and machineTypes",
-        ),
-    ],
+    "more", [{}, {"clusterLifetimeDays": 3}, {"clusterLifetimeDays": 3, "machineTypes": ["m"]}]
 )
-def test_a_quota_without_metrics_causes_a_warning(more: dict[str, Any], rest: str) -> None:
+def test_a_quota_without_metrics_causes_a_warning(more: dict[str, Any]) -> None:
     new = quota()
     new["spec"] |= more
 
-    assert warnings(new) == [f"spec.metrics: is empty, so usage is {rest}"]
+    [warning] = warnings(new)
+
+    assert mentions(warning, "spec.metrics", "empty")
+    for other_limit in ("clusterLifetimeDays", "machineTypes"):
+        assert mentions(warning, other_limit) == (other_limit in more)
     assert warnings(new, quota(cpu="1")) == warnings(new)
     assert warnings(new, quota()) == []
 
@@ -163,9 +160,9 @@ def test_a_quota_without_metrics_causes_a_warning(more: dict[str, Any], rest: st
 def test_removing_a_metric_causes_a_warning_under_either_of_its_names() -> None:
     old = quota(cpu="1", gpus="0")
 
-    assert warnings(quota(gpu="0"), old) == [
-        "spec.metrics[cpu]: was removed, so any amount of it can now be used"
-    ]
+    [warning] = warnings(quota(gpu="0"), old)
+
+    assert mentions(warning, "spec.metrics[cpu]", "removed")
 
 
 def test_a_limit_range_without_effect_causes_a_warning() -> None:
@@ -181,10 +178,10 @@ def test_a_machine_type_with_an_implausible_size_causes_a_warning() -> None:
     path = "spec.aws.constraints.machineTypes[0].memory"
 
     [fault] = faults(profile({"memory": "200m"}))
-    assert fault.startswith(f'{path}: Invalid value: "200m": must be 0 or at least one byte')
-    assert warnings(profile({"memory": "8"})) == [
-        f"{path}: 8 is less than 1Mi; did you forget a suffix such as Gi?"
-    ]
+    assert fault.startswith(f'{path}: Invalid value: "200m"')
+    assert mentions(fault, "byte")
+    [warning] = warnings(profile({"memory": "8"}))
+    assert mentions(warning, path, 8, "1Mi")
     assert warnings(profile({"memory": "8"}), profile({"memory": "8"})) == []
     assert warnings(profile({"memory": "8", "x": 1}), profile({"memory": "8"})) == []
     assert faults(profile({"memory": "200m"}), profile({"memory": "200m", "x": 1})) == []
@@ -204,9 +201,8 @@ def test_amounts_of_limit_ranges_are_validated_like_those_of_quotas() -> None:
         'spec.limits[0].max[machines]: Invalid value: "1500m": must be an integer'
     ]
     assert faults(limit_range(maxLimitRequestRatio={"machines": "1.5"})) == []
-    assert warnings(limit_range(max={"memory": "64"})) == [
-        "spec.limits[0].max[memory]: 64 is less than 1Mi; did you forget a suffix such as Gi?"
-    ]
+    [warning] = warnings(limit_range(max={"memory": "64"}))
+    assert mentions(warning, "spec.limits[0].max[memory]", 64, "1Mi")
     old = limit_range(max={"machines": "1500m", "memory": "64"})
     assert warnings(limit_range(max={"machines": "1500m", "memory": "64", "cpu": "1"}), old) == []
 

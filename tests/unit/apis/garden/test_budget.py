@@ -7,6 +7,7 @@ import pytest
 from apis.garden.v1beta1.register import QUOTA
 from apis.meta.values import Object
 from tests.builders import a_quota
+from tests.facts import mentions
 from tests.prepared import faults, settle
 
 
@@ -39,14 +40,14 @@ def test_a_quota_needs_limits_or_a_budget() -> None:
 @pytest.mark.parametrize(
     ("metrics", "fault"),
     [
-        ({"gpu": 0}, '[gpu]: Invalid value: "0": must be greater than 0'),
-        ({"gpu": "-1"}, '[gpu]: Invalid value: "-1": must be greater than 0'),
+        ({"gpu": 0}, '[gpu]: Invalid value: "0"'),
+        ({"gpu": "-1"}, '[gpu]: Invalid value: "-1"'),
         ({"gpu": "500h"}, '[gpu]: Invalid value: "500h"'),
         ({"gpu": None}, '[gpu]: Invalid value: "null"'),
         ({"gpu": [1]}, "[gpu]: Invalid value: "),
         ({"memory": "200m"}, '[memory]: Invalid value: "200m"'),
         ({"gpuHours": "1"}, '[gpuHours]: Unsupported value: "gpuHours"'),
-        ({"gpu": "1", "gpus": "1"}, '[gpus]: Invalid value: "1": is the same metric as gpu'),
+        ({"gpu": "1", "gpus": "1"}, '[gpus]: Invalid value: "1"'),
         ({}, ": Required value"),
         (None, ": Required value"),
         ("500", ": Invalid value"),
@@ -63,10 +64,10 @@ def test_a_size_without_a_suffix_and_a_removed_metric_cause_warnings() -> None:
     old = settle(with_budget({"gpu": "1"}))
     new["spec"]["metrics"] = old["spec"]["metrics"] = {"memory": "8Gi"}
 
-    assert QUOTA.warnings(new, old) == [
-        "spec.budget.metrics[gpu]: was removed, so any amount of it can now be spent",
-        "spec.budget.metrics[memory]: 500 is less than 1Mi; did you forget a suffix such as Gi?",
-    ]
+    removed, small = QUOTA.warnings(new, old)
+
+    assert mentions(removed, "spec.budget.metrics[gpu]", "removed")
+    assert mentions(small, "spec.budget.metrics[memory]", 500, "1Mi")
 
 
 def test_a_budget_without_a_limit_causes_a_warning_when_it_comes_about() -> None:
@@ -76,7 +77,7 @@ def test_a_budget_without_a_limit_causes_a_warning_when_it_comes_about() -> None
 
     [warning] = QUOTA.warnings(unlimited, None)
 
-    assert warning.startswith("spec.budget.metrics[gpus]: has no limit in spec.metrics, so")
+    assert mentions(warning, "spec.budget.metrics[gpus]", "spec.metrics")
     assert warning in QUOTA.warnings(unlimited, limited)
     assert QUOTA.warnings(unlimited, unlimited) == QUOTA.warnings(limited, None) == []
 

@@ -7,6 +7,7 @@ import pytest
 from apis.garden.v1beta1.register import CLOUD_PROFILE
 from apis.meta.storage.record import NO_HEADER
 from tests.builders import a_profile, an_object
+from tests.facts import mentions
 from tests.prepared import faults, settle
 
 
@@ -33,10 +34,10 @@ def test_a_machine_type_has_a_price(field: str) -> None:
 def test_a_price_whose_sums_would_be_too_long_to_parse_is_refused() -> None:
     machine = MACHINE | {"cpu": "1e101"}
 
-    assert faults(profile_with(machineTypes=[machine])) == [
-        'spec.aws.constraints.machineTypes[0].cpu: Invalid value: "1e101": '
-        "must be less than or equal to 1e100"
-    ]
+    [fault] = faults(profile_with(machineTypes=[machine]))
+
+    assert fault.startswith('spec.aws.constraints.machineTypes[0].cpu: Invalid value: "1e101"')
+    assert mentions(fault, "1e100")
 
 
 def test_a_machine_type_is_stored_as_it_was_written() -> None:

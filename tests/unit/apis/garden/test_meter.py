@@ -8,6 +8,7 @@ from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.storage.record import Header
 from apis.meta.values import Object
 from tests.builders import a_meter, a_metered_claim, an_object
+from tests.facts import mentions
 from tests.prepared import faults, settle
 
 OPT_IN = {"matchLabels": {"metered": "true"}}
@@ -21,26 +22,27 @@ def test_any_resource_can_be_counted(name: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("meter", "fault"),
+    ("meter", "start", "facts"),
     [
-        (a_meter("deployments"), "must be <plural>.<group>, such as deployments.apps"),
-        (a_meter("1x.example.com"), "must be <plural>.<group>"),
-        (a_meter("quotaclaims.garden.sapcloud.io"), "this server already counts its own objects"),
-        (a_meter("namespaces"), "need this resource in order to start"),
-        (a_meter("apiservices.apiregistration.k8s.io"), "need this resource in order to start"),
-        (a_meter("leases.coordination.k8s.io"), "unable to renew their leases"),
-        (a_meter(version="v2"), 'spec.version: Unsupported value: "v2"'),
-        (a_meter("jobs.batch", version="batch/v1"), "v1beta2, without the group"),
-        (a_meter("jobs.batch", version=None), "spec.version: Required"),
-        (a_meter(action="Audit"), '"Deny", "Observe", "Warn"'),
-        (a_meter(namespaceSelector=None), "spec.namespaceSelector: Required"),
-        (a_meter(namespaceSelector={"team": "blue"}), "put labels under matchLabels"),
+        (a_meter("deployments"), "metadata.name: Invalid value", ["<plural>.<group>"]),
+        (a_meter("1x.example.com"), "metadata.name: Invalid value", ["<plural>.<group>"]),
+        (a_meter("quotaclaims.garden.sapcloud.io"), "metadata.name: Forbidden", ["ResourceQuota"]),
+        (a_meter("namespaces"), "metadata.name: Forbidden", ["start"]),
+        (a_meter("apiservices.apiregistration.k8s.io"), "metadata.name: Forbidden", ["start"]),
+        (a_meter("leases.coordination.k8s.io"), "metadata.name: Forbidden", ["renew"]),
+        (a_meter(version="v2"), "spec.version: Unsupported value", ["v2", "v1"]),
+        (a_meter("jobs.batch", version="batch/v1"), "spec.version: Invalid value", ["group"]),
+        (a_meter("jobs.batch", version=None), "spec.version: Required", []),
+        (a_meter(action="Audit"), "spec.action: Unsupported value", ["Deny", "Observe", "Warn"]),
+        (a_meter(namespaceSelector=None), "spec.namespaceSelector: Required", []),
+        (a_meter(namespaceSelector={"team": "blue"}), "spec.namespaceSelector", ["matchLabels"]),
     ],
 )
-def test_a_meter_that_cannot_work_is_refused(meter: Object, fault: str) -> None:
+def test_a_meter_that_cannot_work_is_refused(meter: Object, start: str, facts: list[str]) -> None:
     (found,) = faults(meter)
 
-    assert fault in found
+    assert found.startswith(start)
+    assert all(mentions(found, fact) for fact in facts)
 
 
 def test_the_meter_of_nodes_needs_no_field() -> None:
@@ -55,20 +57,21 @@ def test_the_meter_of_nodes_needs_no_field() -> None:
 
 
 @pytest.mark.parametrize(
-    ("meter", "warning"),
+    ("meter", "facts"),
     [
-        (a_meter(), "selects all namespaces"),
-        (a_meter("deployments.v1.apps", action="Warn"), '"v1.apps" is interpreted as an API group'),
-        (a_meter("pods.core", action="Warn"), "no group for core resources"),
-        (a_meter(action="Warn"), ""),
-        (a_meter(failurePolicy="Ignore"), ""),
-        (a_meter(namespaceSelector=OPT_IN), ""),
+        (a_meter(), ["spec.namespaceSelector", "all namespaces"]),
+        (a_meter("deployments.v1.apps", action="Warn"), ["metadata.name", '"v1.apps"']),
+        (a_meter("pods.core", action="Warn"), ["metadata.name", '"core"']),
+        (a_meter(action="Warn"), []),
+        (a_meter(failurePolicy="Ignore"), []),
+        (a_meter(namespaceSelector=OPT_IN), []),
     ],
 )
-def test_likely_mistakes_get_a_warning(meter: Object, warning: str) -> None:
+def test_likely_mistakes_get_a_warning(meter: Object, facts: list[str]) -> None:
     warnings = METER.warnings(settle(meter), None)
 
-    assert [warning in text for text in warnings] == [True] * bool(warning)
+    assert len(warnings) == (1 if facts else 0)
+    assert all(mentions(warning, *facts) for warning in warnings)
 
 
 @pytest.mark.parametrize(

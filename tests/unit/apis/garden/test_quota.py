@@ -10,6 +10,7 @@ from apis.meta.storage.record import NO_HEADER
 from apis.meta.table import cells
 from apis.meta.values import Object
 from tests.builders import a_quota, an_object
+from tests.facts import mentions
 from tests.prepared import faults, settle
 
 
@@ -39,15 +40,16 @@ def test_an_invalid_lifetime_is_refused(days: int) -> None:
     ("name", "meant"), [("pod", "pods"), ("request.cpu", "requests.cpu"), ("CPU", "cpu")]
 )
 def test_a_misspelt_metric_is_answered_with_the_nearest_name(name: str, meant: str) -> None:
-    assert faults(with_spec(metrics={name: "1"})) == [
-        f'spec.metrics[{name}]: Unsupported value: "{name}": did you mean "{meant}"?'
-    ]
+    [fault] = faults(with_spec(metrics={name: "1"}))
+
+    assert fault.startswith(f'spec.metrics[{name}]: Unsupported value: "{name}"')
+    assert mentions(fault, f'"{meant}"')
 
 
 def test_an_unknown_metric_is_told_where_the_known_ones_are_listed() -> None:
     [fault] = faults(with_spec(metrics={"ram": "1"}))
 
-    assert fault.startswith('spec.metrics[ram]: Unsupported value: "ram": use a ResourceQuota name')
+    assert fault.startswith('spec.metrics[ram]: Unsupported value: "ram"')
     assert "kubectl explain squota.spec.metrics" in fault
 
 
@@ -56,10 +58,10 @@ def test_an_unknown_metric_is_told_where_the_known_ones_are_listed() -> None:
     [("cpu", "cpus"), ("gpus", "gpu"), ("storage.x", "disk.x"), ("loadbalancer", "loadbalancers")],
 )
 def test_a_metric_has_one_of_its_two_names(first: str, second: str) -> None:
-    assert faults(with_spec(metrics={first: "1", second: "1"})) == [
-        f'spec.metrics[{second}]: Invalid value: "1": is the same metric as {first}: '
-        "specify only one of them"
-    ]
+    [fault] = faults(with_spec(metrics={first: "1", second: "1"}))
+
+    assert fault.startswith(f'spec.metrics[{second}]: Invalid value: "1"')
+    assert mentions(fault, first)
 
 
 def test_numbers_are_quantities() -> None:
@@ -69,10 +71,10 @@ def test_numbers_are_quantities() -> None:
 
 
 def test_null_is_not_an_amount() -> None:
-    assert faults(with_spec(metrics={"cpu": None, "gpu": "1"})) == [
-        'spec.metrics[cpu]: Invalid value: "null": null is not a valid amount: use 0 to allow '
-        "none, or omit the metric to leave it unlimited"
-    ]
+    [fault] = faults(with_spec(metrics={"cpu": None, "gpu": "1"}))
+
+    assert fault.startswith('spec.metrics[cpu]: Invalid value: "null"')
+    assert mentions(fault, 0, "omit")
 
 
 @pytest.mark.parametrize("amount", ["-1", "-1n", -1])

@@ -5,8 +5,10 @@ from datetime import UTC, datetime
 import pytest
 
 from apis.garden.v1beta1.quotadecision import DECISION, check, status_of
+from apis.meta.field_errors import ErrorType
 from apis.meta.values import Object
 from tests.builders import a_request
+from tests.facts import mentions
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 REQUEST = a_request(metrics={"gpus": "4", "cpu": "8"}, days=14, until="2026-06-01T00:00:00Z")
@@ -112,18 +114,19 @@ def test_budget_is_granted_as_requested_or_in_part(terms: Object, granted: str) 
 
 
 @pytest.mark.parametrize(
-    ("verdict", "metrics", "fault"),
+    ("verdict", "metrics", "field", "error_type", "fact"),
     [
-        ("Grant", {"gpu": "101"}, "must not be more than requested (100)"),
-        ("Grant", {"cpu": "1"}, "must not be more than requested (0)"),
-        ("Grant", {"gpu": "-1"}, "must be greater than 0"),
-        ("Grant", {}, "this would grant nothing"),
-        ("Deny", {"gpu": "1"}, "may not be set when the request is denied"),
+        ("Grant", {"gpu": "101"}, "budget.metrics[gpu]", ErrorType.INVALID, 100),
+        ("Grant", {"cpu": "1"}, "budget.metrics[cpu]", ErrorType.INVALID, 0),
+        ("Grant", {"gpu": "-1"}, "budget.metrics[gpu]", ErrorType.INVALID, 0),
+        ("Grant", {}, "metrics", ErrorType.REQUIRED, "nothing"),
+        ("Deny", {"gpu": "1"}, "budget", ErrorType.FORBIDDEN, "denied"),
     ],
 )
 def test_a_decision_grants_only_budget_that_was_requested(
-    verdict: str, metrics: Object, fault: str
+    verdict: str, metrics: Object, field: str, error_type: ErrorType, fact: object
 ) -> None:
     [found] = check({"decision": verdict, "budget": {"metrics": metrics}}, FOR_BUDGET, NOW)
 
-    assert fault in str(found)
+    assert (found.field, found.type) == (field, error_type)
+    assert mentions(found.message, fact)

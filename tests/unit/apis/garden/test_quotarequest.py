@@ -3,7 +3,9 @@
 import pytest
 
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
+from apis.meta.field_errors import ErrorType
 from tests.builders import a_request
+from tests.facts import mentions
 
 
 @pytest.mark.parametrize("metrics", [{}, {"cpu": "0"}, {"cpu": "0", "memory": "0Gi"}])
@@ -13,7 +15,7 @@ def test_a_request_for_nothing_is_refused(metrics: dict[str, str]) -> None:
 
     [fault] = QUOTA_REQUEST.rules(request, None)
 
-    assert str(fault).startswith("spec.metrics: Required value: request a positive amount")
+    assert (fault.field, fault.type) == ("spec.metrics", ErrorType.REQUIRED)
 
 
 def test_an_amount_of_0_is_valid_beside_something_else() -> None:
@@ -29,5 +31,5 @@ def test_a_size_without_a_suffix_causes_a_warning_once() -> None:
 
     [warning] = QUOTA_REQUEST.warnings(request, None)
 
-    assert warning.endswith("8 is less than 1Mi; did you forget a suffix such as Gi?")
+    assert mentions(warning, "spec.metrics[requests.memory]", 8, "1Mi")
     assert QUOTA_REQUEST.warnings(request, request) == []

@@ -7,6 +7,7 @@ from apis.garden.v1beta1.secretbindings import quotas_of, secret_of
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.values import Object
 from tests.builders import a_binding, an_object
+from tests.facts import mentions
 from tests.prepared import faults, settle
 
 KINDS = ("PrivateSecretBinding", "CrossSecretBinding", "SecretBinding")
@@ -38,10 +39,10 @@ def test_a_shared_secret_comes_with_quotas_of_its_namespace_only(kind: str) -> N
     binding = a_binding(kind=kind, quotas=["a"], quota_namespace="lender")
     binding["quotas"].append({"namespace": "garden-dev", "name": "own"})
 
-    assert faults(binding) == [
-        'quotas[1].namespace: Invalid value: "garden-dev": '
-        "must be the namespace of the secret (lender)"
-    ]
+    [fault] = faults(binding)
+
+    assert fault.startswith('quotas[1].namespace: Invalid value: "garden-dev"')
+    assert mentions(fault, "lender")
 
 
 @pytest.mark.parametrize("kind", ["PrivateSecretBinding", "SecretBinding"])

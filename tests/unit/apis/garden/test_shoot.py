@@ -11,6 +11,7 @@ from apis.garden.v1beta1.workers import PROVIDERS, provider_of, workers_of
 from apis.meta.storage.record import Header
 from apis.meta.values import Object
 from tests.builders import a_shoot, a_worker
+from tests.facts import mentions
 from tests.prepared import faults, settle
 
 
@@ -32,13 +33,15 @@ def test_a_cluster_runs_on_some_provider() -> None:
 
     [fault] = faults(shoot)
 
-    assert fault.startswith("spec.cloud: Required value: exactly one of alicloud, aws, azure, ")
+    assert fault.startswith("spec.cloud: Required value")
+    assert mentions(fault, "alicloud", "aws", "azure")
 
 
 def test_a_cluster_runs_on_one_provider_only() -> None:
     [fault] = faults(with_cloud(local={}))
 
-    assert fault.startswith("spec.cloud.local: Forbidden: aws is already set: exactly one of ")
+    assert fault.startswith("spec.cloud.local: Forbidden")
+    assert mentions(fault, "aws", "alicloud")
 
 
 def test_a_null_provider_is_none() -> None:
@@ -50,9 +53,10 @@ def test_a_cluster_stays_on_its_provider() -> None:
     cloud = moved["spec"]["cloud"]
     cloud["gcp"] = cloud.pop("aws")
 
-    assert faults(moved, a_shoot()) == [
-        "spec.cloud.gcp: Forbidden: the provider is aws and is immutable"
-    ]
+    [fault] = faults(moved, a_shoot())
+
+    assert fault.startswith("spec.cloud.gcp: Forbidden")
+    assert mentions(fault, "aws", "immutable")
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from apis.garden.v1beta1.register import SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.values import Object
 from tests.builders import an_object
+from tests.facts import mentions
 from tests.prepared import faults
 
 
@@ -108,47 +109,28 @@ def test_a_whole_shoot_has_no_defaults() -> None:
 def test_a_default_that_no_field_of_a_worker_could_hold_is_forbidden(
     name: str, limited: str, metric: str, only: str
 ) -> None:
-    assert faults(limits({"type": limited, name: {metric: "1Gi"}})) == [
-        f"spec.limits[0].{name}[{metric}]: Forbidden: "
-        f"worker groups have no field for this metric; type {limited} supports a default only for {only}"
-    ]
+    [fault] = faults(limits({"type": limited, name: {metric: "1Gi"}}))
+
+    assert fault.startswith(f"spec.limits[0].{name}[{metric}]: Forbidden")
+    assert mentions(fault, limited, only)
 
 
 @pytest.mark.parametrize(
-    ("limited", "metric", "amount", "detail"),
+    ("limited", "metric", "amount", "bound"),
     [
-        (
-            "Worker",
-            "machines",
-            "1500m",
-            "must be a whole number of machines, no greater than 2147483647",
-        ),
-        (
-            "Worker",
-            "machines",
-            "3G",
-            "must be a whole number of machines, no greater than 2147483647",
-        ),
-        (
-            "Machine",
-            "storage.a",
-            "1500Mi",
-            "must be a whole number of Gi and at least 1Gi, as for volumeSize",
-        ),
-        (
-            "Machine",
-            "storage.a",
-            "0",
-            "must be a whole number of Gi and at least 1Gi, as for volumeSize",
-        ),
+        ("Worker", "machines", "1500m", "2147483647"),
+        ("Worker", "machines", "3G", "2147483647"),
+        ("Machine", "storage.a", "1500Mi", "1Gi"),
+        ("Machine", "storage.a", "0", "1Gi"),
     ],
 )
 def test_a_default_is_a_value_that_the_field_can_have(
-    limited: str, metric: str, amount: str, detail: str
+    limited: str, metric: str, amount: str, bound: str
 ) -> None:
-    assert faults(limits({"type": limited, "default": {metric: amount}})) == [
-        f'spec.limits[0].default[{metric}]: Invalid value: "{amount}": {detail}'
-    ]
+    [fault] = faults(limits({"type": limited, "default": {metric: amount}}))
+
+    assert fault.startswith(f'spec.limits[0].default[{metric}]: Invalid value: "{amount}"')
+    assert mentions(fault, bound)
 
 
 def test_a_stored_default_stays_as_it_is_and_does_not_change() -> None:

@@ -5,6 +5,7 @@ import pytest
 from apis.meta.storage.record import Header
 from storage.etcd import records
 from storage.interface import UnreadableRecord
+from tests.facts import mentions
 
 ID = b"0123456789abcdef"
 
@@ -23,12 +24,16 @@ def test_every_header_field_that_this_release_writes_is_read() -> None:
 def test_a_header_field_of_a_later_release_is_not_dropped(header: Header) -> None:
     value = stored(header).replace(b"}\n{", b',"lease":"x"}\n{')
 
-    with pytest.raises(UnreadableRecord, match="k at revision 5 has a header with parts"):
+    with pytest.raises(UnreadableRecord) as caught:
         records.decode("k", 5, value)
+
+    assert mentions(str(caught.value), "k", "revision 5", "header")
 
 
 def test_a_later_format_is_named_in_the_error() -> None:
     value = stored(Header(count=1)).replace(b'{"v":5', b'{"v":6')
 
-    with pytest.raises(UnreadableRecord, match="k at revision 5 is stored in format 6"):
+    with pytest.raises(UnreadableRecord) as caught:
         records.decode("k", 5, value)
+
+    assert mentions(str(caught.value), "k", "revision 5", "format 6")

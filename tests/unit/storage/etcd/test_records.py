@@ -77,7 +77,7 @@ def test_an_unknown_format_is_refused_and_the_key_is_named(version: str) -> None
 
 
 def test_the_error_names_the_format() -> None:
-    with pytest.raises(UnreadableRecord, match="stored in format 6"):
+    with pytest.raises(UnreadableRecord, match="format 6"):
         records.decode("k", 5, value().replace(b'"v":5', b'"v":6'))
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from storage.etcd.releases import EmbeddedEtcdError, find_binary, loses_writes, parse_version
+from tests.facts import mentions
 
 Install = Callable[..., dict[str, str]]
 
@@ -84,8 +85,10 @@ def test_the_etcd_of_the_set_up_comes_after_a_durable_one_on_the_path(
 def test_data_are_not_given_to_an_older_a_lossy_or_a_much_newer_release(
     install: Install, tmp_path: Path, installed: str, written_by: str
 ) -> None:
-    with pytest.raises(EmbeddedEtcdError, match=f"written by etcd {written_by}.* is {installed}"):
+    with pytest.raises(EmbeddedEtcdError) as caught:
         find_binary(install(installed), database(tmp_path, written_by))
+
+    assert mentions(str(caught.value), written_by, installed)
 
 
 def test_the_configured_etcd_wins_unless_it_cannot_open_the_data(
@@ -94,12 +97,16 @@ def test_the_configured_etcd_wins_unless_it_cannot_open_the_data(
     environment = install("3.4.23") | {"QUOTAAPI_ETCD": fake_etcd(tmp_path / "mine", "3.5.1")}
 
     assert find_binary(environment, database(tmp_path, "3.4")).version == (3, 5, 1)
-    with pytest.raises(EmbeddedEtcdError, match=r"cannot open .* written by etcd 3\.6"):
+    with pytest.raises(EmbeddedEtcdError) as too_old:
         find_binary(environment, database(tmp_path, "3.6"))
-    with pytest.raises(EmbeddedEtcdError, match="does not run"):
+    assert mentions(str(too_old.value), "QUOTAAPI_ETCD", "3.5.1", "3.6")
+    with pytest.raises(EmbeddedEtcdError) as missing:
         find_binary({"QUOTAAPI_ETCD": str(tmp_path / "missing")})
+    assert mentions(str(missing.value), "QUOTAAPI_ETCD", tmp_path / "missing")
 
 
 def test_without_an_etcd_the_error_names_the_ways_out(install: Install) -> None:
-    with pytest.raises(EmbeddedEtcdError, match=r"no etcd found.*--etcd-servers"):
+    with pytest.raises(EmbeddedEtcdError) as caught:
         find_binary(install())
+
+    assert mentions(str(caught.value), "PATH", "QUOTAAPI_ETCD", "--etcd-servers")

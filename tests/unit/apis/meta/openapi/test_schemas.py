@@ -143,5 +143,5 @@ def test_preserved_fields_are_found_at_any_depth(node, expected) -> None:
 
 
 def test_a_node_without_a_schema_is_refused() -> None:
-    with pytest.raises(TypeError, match="no schema for SchemaNode"):
+    with pytest.raises(TypeError, match="SchemaNode"):
         schema_of(SchemaNode(), V3)

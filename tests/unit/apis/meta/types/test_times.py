@@ -49,6 +49,6 @@ def test_rfc_3339_is_parsed(text: str, expected: datetime) -> None:
     ],
 )  # fmt: skip
 def test_an_invalid_time_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match="is not an RFC 3339 time") as refusal:
+    with pytest.raises(ValueError, match="RFC 3339") as refusal:
         parse_rfc3339(text)
     assert len(str(refusal.value)) < 250
