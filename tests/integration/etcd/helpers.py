@@ -12,7 +12,11 @@ from storage.etcd import wire
 from storage.etcd.embedded import EmbeddedEtcd
 from storage.etcd.store import EtcdStore
 from storage.etcd.watch import RawRevision
+from tests.contract.stacks import EtcdStack
 from tests.etcd_process import BINARIES
+from tests.waiting import until
+
+TXN = b"/v3/kv/txn"
 
 
 def body(value: str = "x") -> bytes:
@@ -69,3 +73,13 @@ async def embedded(directory: Path, environment: dict[str, str]) -> AsyncIterato
     finally:
         await etcd.stop()
         await running
+
+
+async def stored(stack: EtcdStack, key: str) -> object:
+    return (await stack.store.read([key]))[1][key].record
+
+
+async def next_lost_answer(stack: EtcdStack) -> None:
+    """Waits until one more answer is lost. On a slow machine, earlier writes may have timed out too."""
+    before = stack.commits.statistics().lost_answers
+    await until(lambda: stack.commits.statistics().lost_answers > before)

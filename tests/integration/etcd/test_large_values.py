@@ -9,11 +9,9 @@ from storage.etcd.group_commit import LARGE_VALUE_BYTES
 from tests.contract.stacks import etcd_stack
 from tests.etcd_process import EtcdProcess
 from tests.harness.fault_proxy import fault_proxy
-from tests.integration.etcd.helpers import body, create, writes
+from tests.integration.etcd.helpers import TXN, body, create, writes
 
 pytestmark = pytest.mark.integration
-
-TXN = b"/v3/kv/txn"
 
 
 def create_large(key: str) -> Transaction:

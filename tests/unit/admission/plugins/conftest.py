@@ -1,0 +1,10 @@
+"""Fixtures for the tests of the admission plugins."""
+
+import pytest
+
+from tests.admission_examples import FakeLookups
+
+
+@pytest.fixture
+def lookups() -> FakeLookups:
+    return FakeLookups()
