@@ -177,8 +177,9 @@ def test_a_terminating_shoot_cannot_grow_even_within_its_quotas(simulator: Quota
     simulator.put(a_shoot(machines=1))
     simulator.put(terminating(1))
 
-    with raises_status(403, "being deleted", causes=[]):
+    with raises_status(403, "being deleted", causes=[]) as refused:
         simulator.put(terminating(2))
+    assert not mentions(refused.value.message, "binding")
     assert simulator.get(NAMESPACE_USAGE)["status"]["used"] == {"cpu": "2"}
 
 

@@ -6,6 +6,7 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.charge_targets import ChargeTargets
 from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
+from admission.quota.write_rules.binding_change import ONE_PER_SCOPE
 from admission.quota.write_rules.charged_change import CHECKED_BINDINGS
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta.storage.record import Record, encode_body
@@ -89,7 +90,7 @@ def test_the_annotation_stays_while_a_quota_is_missing(simulator: QuotaSimulator
 
 
 def test_a_binding_cannot_wait_for_more_quotas_than_scopes(simulator: QuotaSimulator) -> None:
-    with raises_status(403, "scope", causes=[]):
+    with raises_status(403, ONE_PER_SCOPE):
         simulator.put(waiting("a", "b", "c"))
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from admission.quota.write_rules.binding_change import ONE_PER_SCOPE
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
 from tests import builders
@@ -113,7 +114,7 @@ def test_a_binding_to_a_quota_that_is_going_is_refused(simulator: QuotaSimulator
 def test_two_quotas_of_one_scope_are_refused(simulator: QuotaSimulator) -> None:
     simulator.put(builders.a_quota(name="second", metrics={"cpu": "1"}))
 
-    with raises_status(403, "scope", causes=[]):
+    with raises_status(403, ONE_PER_SCOPE):
         simulator.put(builders.a_binding(name="other", quotas=["secret", "second"]))
 
 
