@@ -134,8 +134,10 @@ async def test_namespaces_are_named_only_to_those_who_may_read_the_usage(world: 
     (named,) = await warnings(world, limiting(5, "project"))
     (unnamed,) = await warnings(world, limiting(5, "project"), may_see=False)
 
-    assert "in vision (30.00 of 5.00), speech (10.00 of 5.00)." in named
-    assert "in 2 namespaces (up to 30.00 of 5.00)." in unnamed
+    assert mentions(named, "vision (30.00 of 5.00)", "speech (10.00 of 5.00)")
+    assert numbers_in(unnamed) == ["2", "30.00", "5.00"]
+    assert "vision" not in unnamed
+    assert "speech" not in unnamed
 
 
 async def test_a_child_learns_nothing_about_namespaces_outside_its_parent(world: World) -> None:
@@ -179,7 +181,8 @@ async def test_a_wider_selector_warns_only_about_the_new_namespaces(world: World
 
     (warning,) = await warnings(world, quota, {"namespaceSelector": {}})
 
-    assert "in shop (50.00 of 5.00)." in warning
+    assert mentions(warning, "shop")
+    assert numbers_in(warning) == ["50.00", "5.00"]
 
 
 @pytest.mark.parametrize(("scope", "spent"), [("shared", "(400.00"), ("project", "vision (300.00")])

@@ -8,7 +8,6 @@ import pytest
 from admission.interface import FencingToken
 from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
-from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import (
     Committed,
     Delete,
@@ -22,7 +21,7 @@ from apis.meta.values import Object
 from tests import builders
 from tests.fakes.memory_backend import Deaf, MemoryBackend
 from tests.object_writes import object_write
-from tests.status_errors import raises_status
+from tests.status_errors import exceeded_limits, raises_status
 from tests.unit.admission.quota.replica import Replica, replica
 from tests.waiting import until
 
@@ -86,8 +85,9 @@ async def test_a_dry_run_is_judged_and_not_stored(one: Replica) -> None:
     assert await one.put(nth_shoot(1), dry_run=True) is None
 
     workers = [builders.a_worker(maximum=11)]
-    with pytest.raises(StatusError, match="requested: cpu=22, used: cpu=0, limited: cpu=20"):
+    with raises_status(403) as refused:
         await one.put(nth_shoot(1, workers=workers), dry_run=True)
+    assert exceeded_limits(refused.value) == {"garden-trial/quota[cpu]": ("22", "0", "20")}
     assert await used(one) == "0"
 
 

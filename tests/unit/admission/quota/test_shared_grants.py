@@ -10,10 +10,10 @@ from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.repair_change import LedgerRepair
 from apis.garden.storage_keys import object_key
-from apis.meta.errors import StatusError
 from quotaapi.cli.verify.verifier import Verifier
 from tests.builders import a_quota, a_request
 from tests.fakes.quota_simulator import QuotaSimulator
+from tests.status_errors import raises_status
 
 TEAM = object_key("quotas", "garden-trial", "team")
 
@@ -34,7 +34,7 @@ def test_a_full_ledger_takes_no_new_grant_but_a_changed_one(simulator: QuotaSimu
     for number in range(MAX_GRANTS):
         grant(simulator, f"ns-{number}")
 
-    with pytest.raises(StatusError, match="already has 100 grants"):
+    with raises_status(422, MAX_GRANTS, causes=[("spec.quotaRef", "FieldValueForbidden")]):
         grant(simulator, "one-more")
     grant(simulator, "ns-0", cpus=3)
 

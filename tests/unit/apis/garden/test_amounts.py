@@ -193,7 +193,7 @@ def test_the_volume_of_a_machine_type_with_an_implausible_size_causes_a_warning(
 
     [warning] = warnings(profile(own, "openstack"))
 
-    assert warning.startswith("spec.openstack.constraints.machineTypes[0].volumeSize: 20 is less")
+    assert mentions(warning, "spec.openstack.constraints.machineTypes[0].volumeSize", 20, "1Mi")
 
 
 def test_amounts_of_limit_ranges_are_validated_like_those_of_quotas() -> None:
