@@ -12,6 +12,7 @@ import aiohttp
 import requests
 
 from apis.meta.encoding.codec import encode_yaml
+from tests.facts import mentions
 from tests.frontproxy.cluster import TOKEN
 from tests.frontproxy.pki import Authority, Pair
 from tests.harness.ports import reserved_port
@@ -139,6 +140,10 @@ class BehindCluster(ServerProcess):
             session.get(path) as answer,
         ):
             return await answer.text()
+
+    def logged(self, *facts: object) -> list[str]:
+        """Returns the lines of the server's log that mention all the facts."""
+        return [line for line in self.log().splitlines() if mentions(line, *facts)]
 
     async def ask(
         self,

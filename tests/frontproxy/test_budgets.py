@@ -10,6 +10,7 @@ from apis.garden.v1beta1.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDG
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.facts import mentions
 from tests.frontproxy.cluster import EVENTS, Cluster
 from tests.frontproxy.scene import Authorities, BehindCluster
 from tests.harness.api import path_of
@@ -91,7 +92,7 @@ async def test_a_spent_budget_is_announced_once_and_only_its_sponsor_can_postpon
         for apply in (False, True):
             status, body = await annotate({EXPIRATION: at(85)}, apply=apply)
             assert status == 422
-            assert "because the budget of quota garden-trial/quota is spent" in body["message"]
+            assert mentions(body["message"], at(60 + 24), "budget", "garden-trial/quota")
             await annotate({SPENT_BUDGETS: "", REGULAR_EXPIRATION: at(999)}, apply=apply)
         await annotate({}, apply=True)
         await annotate(dict.fromkeys(marked))
@@ -116,4 +117,4 @@ async def test_a_spent_budget_is_announced_once_and_only_its_sponsor_can_postpon
 
     assert reasons() == {"NearLimit": 1, "Exhausted": 1, "ExpiresIn24Hours": 1, "Expired": 1}
     messages = {event["reason"]: event["message"] for event in the_cluster.events.values()}
-    assert messages["Expired"].endswith("the budget of quota garden-trial/quota is spent")
+    assert mentions(messages["Expired"], "budget", "garden-trial/quota")

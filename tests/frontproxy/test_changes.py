@@ -84,7 +84,7 @@ async def test_a_new_serving_certificate_is_served_and_open_connections_stay(
         answer = await session.get(PATH)
 
     assert (answer.status, before) == (200, 1)
-    assert "the serving certificate was reloaded" in server.log()
+    assert server.logged("serving certificate", "reloaded")
 
 
 @pytest.mark.slow

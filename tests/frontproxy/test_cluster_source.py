@@ -20,6 +20,7 @@ from quotaapi.apiserver.composition.secure_serving import ClusterTasks
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
 from tests.admission_configurations import a_policy, a_resource_quota, an_object
+from tests.facts import mentions
 from tests.frontproxy.cluster import Cluster
 from tests.frontproxy.scene import kubeconfig
 from tests.waiting import until
@@ -97,15 +98,16 @@ async def test_without_the_cluster_policies_stay_and_counted_creates_are_refused
     cluster.put(a_policy("a"), a_resource_quota("dev", "5"))
     seen = follow(source)
     quotas = ClusterResourceQuotas(source.require(RESOURCE_QUOTAS), str)
-    with pytest.raises(StatusError, match="cannot be read"):
+    with pytest.raises(StatusError, match=r"ResourceQuotas .* other") as unsynced:
         quotas.limits("other", SHOOT)
     await until(lambda: not source.check())
 
     await asyncio.to_thread(cluster.go)
     await until(lambda: not any(watches(source).values()))
     assert (seen, source.check(), quotas.limits("other", SHOOT)) == (["a"], "", [])
-    with pytest.raises(StatusError, match="cannot be read"):
+    with pytest.raises(StatusError, match=r"ResourceQuotas .* dev") as outdated:
         quotas.limits("dev", SHOOT)
+    assert unsynced.value.code == outdated.value.code == 503
 
     cluster.remove(a_policy("a"))
     cluster.come()
@@ -139,20 +141,23 @@ async def test_params_without_a_namespace_are_for_every_namespace(cluster, sourc
 
 
 @pytest.mark.parametrize(
-    ("kind", "message"),
+    ("kind", "code", "facts"),
     [
-        (ParamKind("example.com/v2", "Limit"), "failed to find resource"),
-        (ParamKind("example.com/v1", "Other"), "failed to find resource"),
-        (LIMIT, "permission to list and watch limits"),
+        (ParamKind("example.com/v2", "Limit"), 404, ["example.com/v2", "Limit"]),
+        (ParamKind("example.com/v1", "Other"), 404, ["example.com/v1", "Other"]),
+        (LIMIT, 503, ["list", "watch", "limits"]),
     ],
 )
 async def test_unreadable_params_are_an_error_of_their_policy_only(
-    cluster, source, kind, message
+    cluster, source, kind, code, facts
 ) -> None:
     cluster.refuses["limits"] = 403
 
-    with pytest.raises(StatusError, match=message):
+    with pytest.raises(StatusError) as refused:
         await source.params(kind, "dev")
+
+    assert refused.value.code == code
+    assert mentions(refused.value.message, *facts)
     assert not source.check()
 
 
@@ -184,8 +189,9 @@ async def test_deleted_params_are_not_used(cluster, source, monkeypatch) -> None
 
     # The kind is deleted too, but the watch doesn't report that its last object is gone.
     cluster.status = 404
-    with pytest.raises(StatusError, match="failed to find resource"):
+    with pytest.raises(StatusError, match="paramKind") as refused:
         await source.params(LIMIT, "dev")
+    assert refused.value.code == 404
 
 
 async def test_params_outlast_a_long_absence_of_the_cluster(cluster, source, monkeypatch) -> None:

@@ -128,7 +128,7 @@ async def test_without_the_cluster_what_is_known_holds_and_the_rest_is_refused(
 
     assert (known, unknown, master) == (200, 503, 200)
     assert "[-]kube-apiserver failed" in text
-    assert "readyz check failed: kube-apiserver:" in server.log()
+    assert server.logged("readyz", "failed", "kube-apiserver")
 
 
 async def test_a_write_is_logged_with_its_user_and_audit_id(

@@ -5,6 +5,7 @@ import pytest
 from admission.plugins.deletion_confirmation import CONFIRMS_DELETION
 from apis.garden.v1beta1.shoot import CONFIRMATION
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.facts import mentions
 
 pytestmark = pytest.mark.integration
 
@@ -34,9 +35,7 @@ async def test_users_must_confirm_deletions_and_controllers_of_the_cluster_need_
     async def delete(path: str, user: str) -> int:
         pair = authorities.users.client(user, "system:authenticated")
         status, answer = await server.ask(path, pair=pair, method="DELETE")
-        assert status == 200 or answer["message"].endswith(
-            'must have a "confirmation.garden.sapcloud.io/deletion" annotation to delete (value "true")'
-        )
+        assert status == 200 or mentions(answer["message"], CONFIRMATION, "true")
         return int(status)
 
     assert await delete(f"{shoots}/open", "developer") == 200

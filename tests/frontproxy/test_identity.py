@@ -117,7 +117,7 @@ async def test_a_proxy_with_another_name_gets_a_401_and_is_logged_once(
     statuses = [(await server.ask(quotas, pair=proxy, headers=CLAIM))[0] for _ in range(2)]
 
     assert (statuses, cluster.reviewed) == ([401, 401], [])
-    assert server.log().count("CN 'somebody' is refused") == 1
+    assert len(server.logged("somebody", "--requestheader-allowed-names")) == 1
 
 
 async def test_a_certificate_of_the_requestheader_ca_does_not_authenticate_a_user(
@@ -138,7 +138,7 @@ async def test_a_certificate_of_an_unknown_ca_ends_the_handshake(
     with pytest.raises(aiohttp.ClientConnectionError):
         await server.ask(quotas, pair=stranger, headers=CLAIM)
 
-    assert "a client's certificate was refused: unable to get local issuer" in server.log()
+    assert server.logged("refused", "unable to get local issuer")
 
 
 async def test_an_expired_certificate_ends_the_handshake(server, quotas, authorities) -> None:
@@ -147,7 +147,7 @@ async def test_an_expired_certificate_ends_the_handshake(server, quotas, authori
     with pytest.raises(aiohttp.ClientConnectionError):
         await server.ask(quotas, pair=expired)
 
-    assert "a client's certificate was refused: certificate has expired" in server.log()
+    assert server.logged("refused", "certificate has expired")
 
 
 @pytest.mark.parametrize(

@@ -59,7 +59,7 @@ async def test_a_missing_object_raises_not_found(client) -> None:
 async def test_a_request_to_a_slow_cluster_times_out(client, cluster) -> None:
     cluster.hold.set()
 
-    with pytest.raises(KubeUnavailable, match=r"no response within 0\.2 s"):
+    with pytest.raises(KubeUnavailable, match=r"response .*0\.2 s"):
         await client.request("GET", NAMESPACES, timeout_seconds=0.2)
 
 
@@ -68,7 +68,7 @@ async def test_a_stalled_handshake_is_not_reported_as_a_slow_response(authoritie
         url = f"https://127.0.0.1:{silent.getsockname()[1]}"
         client = KubeClient.anonymous(url, authorities.kube.path, clock)
 
-        with pytest.raises(KubeUnavailable, match="no connection within 3 s"):
+        with pytest.raises(KubeUnavailable, match=r"connection .*\b3 s"):
             await client.request("GET", NAMESPACES, timeout_seconds=60)
         await client.close()
 

@@ -8,6 +8,7 @@ import pytest
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.facts import mentions
 from tests.frontproxy.pki import Pair
 from tests.frontproxy.scene import Authorities, BehindCluster
 
@@ -62,7 +63,7 @@ async def test_only_users_who_may_update_the_quota_can_exceed_its_lifetime(
     cluster.may = may
     status, body = await set_expiration(server, shoot, member, end + second)
     assert (status, body["reason"]) == (422, "Invalid")
-    assert f"clusterLifetimeDays of quota {namespace}/quota" in body["message"]
+    assert mentions(body["message"], "clusterLifetimeDays", f"{namespace}/quota")
     review = {
         "verb": "update",
         "group": "garden.sapcloud.io",

@@ -6,6 +6,7 @@ import pytest
 import requests
 
 from tests.builders import a_binding, a_quota
+from tests.facts import mentions
 from tests.frontproxy.pki import Pair
 from tests.frontproxy.scene import Authorities, BehindCluster
 from tests.waiting import until
@@ -98,9 +99,7 @@ async def test_a_binding_needs_the_right_to_read_its_secret_and_its_quotas(
     cluster.secrets.add((namespace, "account"))
     await create(server, user, a_quota(namespace=namespace))
     binding = a_binding(namespace=namespace, quotas=["quota"], quota_namespace=namespace)
-    forbidden = {"secrets": "account", "quotas": "quota"}
-    messages = []
-    for resource in forbidden:
+    for resource, noun in (("secrets", "secret"), ("quotas", "quota")):
         # The decision is cached by name, so each case uses its own.
         cluster.may = lambda spec, resource=resource: (
             not (
@@ -109,12 +108,11 @@ async def test_a_binding_needs_the_right_to_read_its_secret_and_its_quotas(
             )
         )
         other = authenticated_as(server, f"reader-of-no-{resource}")
-        messages.append((await create(server, other, binding))[1]["message"])
 
-    assert [message.partition(": ")[2] for message in messages] == [
-        "CrossSecretBinding cannot reference a secret you are not allowed to read",
-        "CrossSecretBinding cannot reference a quota you are not allowed to read",
-    ]
+        status, body = await create(server, other, binding)
+
+        assert status == 403
+        assert mentions(body["message"], noun, "read")
 
 
 def authenticated_as(server: BehindCluster, name: str) -> Pair:
@@ -172,7 +170,7 @@ async def test_the_leader_reports_objects_of_a_namespace_until_it_exists_again(
 
         cluster.remove_namespace(namespace)
         await until(lambda: counts(2), in_thread=True)
-        assert f"namespace {namespace} does not exist but still has 2 objects" in leader.log()
+        assert leader.logged(namespace, "2 objects")
 
         cluster.add_namespace(namespace)
         await until(lambda: counts(0), in_thread=True)

@@ -13,6 +13,7 @@ from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 from tests.builders import API_VERSION, a_binding, a_profile, a_quota, a_request, a_shoot, an_object
+from tests.facts import mentions
 from tests.frontproxy.cluster import Cluster
 from tests.frontproxy.scene import Authorities, BehindCluster
 from tests.harness.api import path_of
@@ -128,7 +129,7 @@ async def test_a_user_cannot_store_a_large_object(tenant: Tenant, kind: str) -> 
     status, body = await tenant.create("developer", padded(tenant.new(kind), MAX_USER_BYTES[kind]))
 
     assert status == 413
-    assert f"the maximum for non-administrators is {MAX_USER_BYTES[kind]}" in body["message"]
+    assert mentions(body["message"], "non-administrators", MAX_USER_BYTES[kind])
 
 
 @pytest.mark.parametrize("kind", ["QuotaRequest", "PrivateSecretBinding"])
@@ -136,7 +137,7 @@ async def test_nobody_can_store_a_megabyte_in_a_small_kind(tenant: Tenant, kind:
     status, body = await tenant.create("operator", padded(tenant.new(kind), 1_000_000))
 
     assert status == 413
-    assert "the maximum is 262144" in body["message"]
+    assert mentions(body["message"], 262144)
 
 
 @pytest.mark.parametrize("kind", MAX_USER_BYTES)
@@ -217,7 +218,7 @@ async def test_only_who_may_update_finalizers_removes_a_protected_one(
     assert (await tenant.patch("developer", shoot, only_protected))[0] == 200
     status, body = await tenant.patch("developer", shoot, none)
     assert status == 403
-    assert "this requires the update verb on shoots/finalizers" in body["message"]
+    assert mentions(body["message"], "update", "shoots/finalizers")
     asked = cluster.reviewed[-1]["resourceAttributes"]
     assert (asked["verb"], asked["resource"], asked["subresource"]) == (
         "update",
@@ -259,7 +260,7 @@ async def test_a_user_cannot_store_thousands_of_labels(tenant: Tenant) -> None:
     status, body = await tenant.patch("developer", shoot, {"metadata": {"labels": {"more": ""}}})
 
     assert status == 413
-    assert "has 101 labels, but the maximum for non-administrators is 100" in body["message"]
+    assert mentions(body["message"], "101 labels", 100)
     assert (await tenant.patch("operator", shoot, {"metadata": {"labels": {"a": ""}}}))[0] == 200
     assert (await tenant.patch("developer", shoot, annotated("note", "no more labels")))[0] == 200
 
@@ -283,4 +284,4 @@ async def test_no_other_verb_removes_a_protected_finalizer(tenant: Tenant, polic
     stored["metadata"]["finalizers"].remove("gardener")
     for status, body in (await ask(path, method="PUT", body=stored), await apply(body=shoot)):
         assert status == 403
-        assert "cannot remove the protected finalizer" in body["message"]
+        assert mentions(body["message"], '"gardener"', "shoots/finalizers")

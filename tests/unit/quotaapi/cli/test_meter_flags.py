@@ -3,31 +3,35 @@
 import pytest
 
 from quotaapi.cli.meter.flags import parse
+from tests.facts import mentions
+
+EXAMPLE_URL = "https://meter.example.com:8443"
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "facts"),
     [
-        ("", "or --observe to count without a webhook"),
-        ("--url=https://meter.example.com", "--listen IP:PORT"),
-        ("--listen=0.0.0.0:8443", "needs --url or --service"),
-        ("--listen=127.0.0.1", "needs a port"),
-        ("--url=http://meter", "must be a URL such as https://"),
-        ("--url=https://meter/path", "must be a URL such as https://"),
-        ("--url=https://meter:port", "must be a URL such as https://"),
-        ("--service=meter:0", "is not a port"),
-        ("--service=meter --url=https://meter", "not allowed with"),
-        ("--observe --uninstall", "not allowed with"),
-        ("--observe --shoot=dev", "must have the form NAMESPACE/NAME"),
-        ("--observe --shoot=garden-blue/dev", "needs --quota-kubeconfig"),
-        ("--observe --quota-kubeconfig=/nowhere", "--quota-kubeconfig /nowhere: No such file"),
+        ("", ["--listen", "--url", "--observe"]),
+        ("--url=https://meter.example.com", ["--listen IP:PORT"]),
+        ("--listen=0.0.0.0:8443", ["0.0.0.0", "--url", "--service"]),
+        ("--listen=127.0.0.1", ["--listen", "a port"]),
+        ("--url=http://meter", ["--url", "http://meter", EXAMPLE_URL]),
+        ("--url=https://meter/path", ["--url", "https://meter/path", EXAMPLE_URL]),
+        ("--url=https://meter:port", ["--url", "https://meter:port", EXAMPLE_URL]),
+        ("--service=meter:0", ["--service", "0", "port"]),
+        ("--service=meter --url=https://meter", ["--service", "--url", "not allowed"]),
+        ("--observe --uninstall", ["--observe", "--uninstall", "not allowed"]),
+        ("--observe --shoot=dev", ["--shoot", "NAMESPACE/NAME"]),
+        ("--observe --shoot=garden-blue/dev", ["--shoot", "--quota-kubeconfig"]),
+        ("--observe --quota-kubeconfig=/nowhere", ["--quota-kubeconfig", "/nowhere"]),
     ],
 )
-def test_a_mistake_is_explained(arguments: str, told: str, capsys) -> None:
+def test_a_mistake_is_explained(arguments: str, facts: list[str], capsys) -> None:
     with pytest.raises(SystemExit, match="2"):
         parse(arguments.split())
 
-    assert told in capsys.readouterr().err
+    # The usage, which comes before the error, mentions every flag.
+    assert mentions(capsys.readouterr().err.splitlines()[-1], *facts)
 
 
 def test_the_url_defaults_to_the_address_of_the_port() -> None:

@@ -10,6 +10,7 @@ from apis.meta.values import Object
 from quotaapi.cli.meter import command
 from tests.builders import a_core, a_meter
 from tests.documented import example
+from tests.facts import mentions
 
 Try = Callable[..., tuple[int, str]]
 GUIDE = "docs/tasks/writing-meters.md"
@@ -75,24 +76,34 @@ def test_references_are_found_among_the_objects(try_out: Try) -> None:
 
 
 @pytest.mark.parametrize(
-    ("meter", "obj", "told"),
+    ("meter", "obj", "facts"),
     [
-        (example(GUIDE, "first"), ORDERS | {"spec": {}}, "no such key"),
-        (example(GUIDE, "first"), ORDERS | {"apiVersion": "acid.zalan.do/v2"}, "version, v1"),
-        (a_meter(), ORDERS, "none of the objects belongs to the resource pods"),
-        (a_meter(), a_core("Pod", "a", spec={"containers": "x"}), "not a valid Pod"),
-        (a_meter(prices=[{"metric": "pods"}]), ORDERS, "spec.prices[0].perHour"),
-        (a_meter(prices=[{"metric": "pods", "perHour": 1, "per": 0}]), ORDERS, "greater than 0"),
-        (a_meter(prices=[{"metric": "pods", "perMonth": "1"}]), ORDERS, "prices[0].perMonth"),
-        (a_meter(charges=[{"metrics": "{"}]), ORDERS, "compilation failed"),
-        ("kind: Meter", ORDERS, "the Meter is invalid"),
-        (ORDERS, ORDERS, "contains no Meter"),
-        ("- 1", ORDERS, "must be an object"),
+        (example(GUIDE, "first"), ORDERS | {"spec": {}}, ["no such key"]),
+        (example(GUIDE, "first"), ORDERS | {"apiVersion": "acid.zalan.do/v2"}, ["version", "v1"]),
+        (a_meter(), ORDERS, ["objects", "resource", "pods"]),
+        (a_meter(), a_core("Pod", "a", spec={"containers": "x"}), ["valid Pod"]),
+        (a_meter(prices=[{"metric": "pods"}]), ORDERS, ["spec.prices[0].perHour"]),
+        (
+            a_meter(prices=[{"metric": "pods", "perHour": 1, "per": 0}]),
+            ORDERS,
+            ["spec.prices[0].per", "greater than 0"],
+        ),
+        (
+            a_meter(prices=[{"metric": "pods", "perMonth": "1"}]),
+            ORDERS,
+            ["spec.prices[0].perMonth"],
+        ),
+        (a_meter(charges=[{"metrics": "{"}]), ORDERS, ["compilation failed"]),
+        ("kind: Meter", ORDERS, ["spec: Required"]),
+        (ORDERS, ORDERS, ["no Meter"]),
+        ("- 1", ORDERS, ["document", "object", "kind"]),
     ],
     ids=lambda _value: "",
 )
-def test_each_mistake_is_named(try_out: Try, meter: str | Object, obj: Object, told: str) -> None:
+def test_each_mistake_is_named(
+    try_out: Try, meter: str | Object, obj: Object, facts: list[str]
+) -> None:
     code, text = try_out(meter, obj)
 
     assert code == 1
-    assert told in text
+    assert mentions(text, *facts)

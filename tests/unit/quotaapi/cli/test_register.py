@@ -18,6 +18,7 @@ from quotaapi.https.service_certificate import (
     issue_service_certificate,
     unexpired_authorities,
 )
+from tests.facts import mentions
 from tests.frontproxy.pki import Authority
 
 NOW = datetime(2024, 1, 2, tzinfo=UTC)
@@ -38,18 +39,18 @@ def test_a_dry_run_prints_what_is_registered(capsys, tmp_path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("content", "told"),
+    ("content", "facts"),
     [
-        (b"", "contains no certificate"),
-        (b"words", "is not a PEM bundle of certificates"),
+        (b"", ["no certificate"]),
+        (b"words", ["PEM bundle"]),
         (
             issue_service_certificate(["quota.example.org"], NOW).cert,
-            "valid for quota.example.org, but kube-apiserver expects quotaapi.quotaapi.svc",
+            ["quota.example.org", "quotaapi.quotaapi.svc"],
         ),
     ],
 )
 def test_an_unsuitable_ca_file_is_refused_even_in_a_dry_run(
-    capsys, tmp_path, content, told
+    capsys, tmp_path, content, facts
 ) -> None:
     bundle = tmp_path / "ca.crt"
     bundle.write_bytes(content)
@@ -59,7 +60,7 @@ def test_an_unsuitable_ca_file_is_refused_even_in_a_dry_run(
     said = capsys.readouterr()
     assert (code, said.out) == (1, "")
     assert said.err.startswith("quotaapi register: ")
-    assert told in said.err
+    assert mentions(said.err, bundle, *facts)
 
 
 def test_a_missing_ca_file_is_reported_with_its_option(capsys, tmp_path) -> None:
@@ -78,7 +79,7 @@ def test_help_describes_what_the_command_does(capsys, command) -> None:
     about, _options = capsys.readouterr().out.split("options:")
     assert "`quotaapi unregister`." not in about
     assert f"usage: quotaapi {command}" in about
-    assert ("Delete the objects" in about) is (command == "unregister")
+    assert mentions(about, "Delete") is (command == "unregister")
 
 
 def test_the_ca_bundle_is_in_the_api_service() -> None:

@@ -15,6 +15,7 @@ from quotaapi.apiserver.options.config import ConfigError
 from quotaapi.cli.serve.flags import add_serve_flags, config_of, parse
 from quotaapi.quotaserver.config import QuotaConfig
 from storage.etcd.embedded import MAX_TXN_OPERATIONS
+from tests.facts import mentions
 from tests.harness.server import ROOT
 
 
@@ -55,8 +56,10 @@ def test_an_external_etcd_gets_128_operations_unless_configured() -> None:
 
 @pytest.mark.parametrize("address", ["0.0.0.0", "::", "10.0.0.1"])
 def test_a_stand_alone_server_refuses_to_listen_beyond_loopback(address) -> None:
-    with pytest.raises(ConfigError, match="only on loopback addresses"):
+    with pytest.raises(ConfigError) as refused:
         parse(["--bind-address", address])
+
+    assert mentions(str(refused.value), "--bind-address", address, "loopback", "--stand-alone")
 
 
 def test_behind_a_cluster_it_may_listen_everywhere() -> None:
@@ -79,7 +82,7 @@ def test_a_stand_alone_server_can_be_exposed_with_a_certificate_and_a_list_of_us
 
     assert parse([*address, *chain(*named)]).bind_address == "0.0.0.0"
     for two in combinations(named, 2):
-        with pytest.raises(ConfigError, match="only on loopback addresses"):
+        with pytest.raises(ConfigError, match=r"--bind-address 0\.0\.0\.0 .*loopback"):
             parse([*address, *chain(*two)])
 
 
@@ -224,20 +227,22 @@ def test_disabled_admission_plugins_add_up() -> None:
 
 
 @pytest.mark.parametrize(
-    ("options", "fault"),
+    ("options", "facts"),
     [
-        ("--enable-admission-plugins=PodSecurity", "no admission plugin PodSecurity; choose from"),
-        ("--disable-admission-plugins=QuotaAdmission", "cannot be disabled"),
+        ("--enable-admission-plugins=PodSecurity", ["PodSecurity", "LimitRanger"]),
+        ("--disable-admission-plugins=QuotaAdmission", ["QuotaAdmission", "disabled"]),
         (
             "--disable-admission-plugins=CreatedBy --enable-admission-plugins=CreatedBy",
-            "another flag",
+            ["CreatedBy", "another flag"],
         ),
         (
             "--disable-admission-plugins=DeletionConfirmation --require-deletion-confirmation",
-            "another flag",
+            ["DeletionConfirmation", "another flag"],
         ),
     ],
 )
-def test_an_impossible_choice_of_admission_plugins_is_refused(options, fault) -> None:
-    with pytest.raises(ConfigError, match=fault):
+def test_an_impossible_choice_of_admission_plugins_is_refused(options, facts) -> None:
+    with pytest.raises(ConfigError) as refused:
         parse(options.split())
+
+    assert mentions(str(refused.value), *facts)

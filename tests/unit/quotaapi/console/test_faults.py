@@ -12,6 +12,7 @@ from quotaapi.console.calls import call, path_of
 from quotaapi.console.faults import Fault, faults
 from quotaapi.kube.errors import KubeError, KubeUnavailable, error_of
 from quotaapi.kube.kube_api import KubeResponse
+from tests.facts import mentions
 
 
 async def shown(method: str, status: int, message: str) -> list[Fault]:
@@ -35,19 +36,23 @@ async def test_a_server_without_the_api_is_named_as_such() -> None:
 
 
 @pytest.mark.parametrize(
-    ("error", "expected"),
+    ("error", "field", "facts"),
     [
-        (errors.already_exists(QUOTA, "q"), Fault('The name "q" is taken.', "metadata.name")),
+        (errors.already_exists(QUOTA, "q"), "metadata.name", ['"q"', "taken"]),
         (
             errors.namespace_not_found("lab"),
-            Fault('There is no namespace "lab".', "bindToNamespace"),
+            "bindToNamespace",
+            ["namespace", '"lab"'],
         ),
     ],
 )
-def test_the_field_of_a_status_is_found_whatever_its_message(error, expected) -> None:
+def test_the_field_of_a_status_is_found_whatever_its_message(error, field, facts) -> None:
     reworded = error_of(KubeResponse(error.code, error.status() | {"message": "other words"}))
 
-    assert faults(reworded, "", {"metadata.name": "q", "bindToNamespace": "lab"}) == [expected]
+    [fault] = faults(reworded, "", {"metadata.name": "q", "bindToNamespace": "lab"})
+
+    assert fault.field == field
+    assert mentions(fault.text, *facts)
 
 
 @pytest.mark.parametrize(

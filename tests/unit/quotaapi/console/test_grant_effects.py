@@ -4,6 +4,7 @@ import pytest
 
 from quotaapi.console.grant_effects import halved, increases
 from tests.builders import a_request
+from tests.facts import mentions
 from tests.unit.quotaapi.console.applied import applied, decided
 
 REQUEST = a_request(quota="share")
@@ -17,7 +18,7 @@ def test_a_grant_is_usable_only_if_the_total_has_headroom(more, usable) -> None:
     (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": more}}, [SHARE, total])
 
     assert effect.usable is usable
-    assert "the shared total garden-trial/total has 1 of 16 left" in effect.other_limits[0].text
+    assert mentions(effect.other_limits[0].text, "shared total", "garden-trial/total", "1 of 16")
 
 
 def test_the_unused_part_of_the_share_needs_headroom_too() -> None:
@@ -25,9 +26,9 @@ def test_the_unused_part_of_the_share_needs_headroom_too() -> None:
 
     (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": "1"}}, quotas)
 
-    assert effect.other_limits[0].text.startswith(
-        "Not enough quota: the namespace could use 5 more, but"
-    )
+    [limit] = effect.other_limits
+    assert not limit.enough
+    assert mentions(limit.text, "garden-trial/team", "5 more", "4 of 8")
 
 
 def test_the_total_of_another_account_does_not_count() -> None:

@@ -14,6 +14,7 @@ from quotaapi.console.web.visitors import Visitor
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import error_of
 from quotaapi.kube.kube_api import KubeResponse
+from tests.facts import mentions
 
 
 class ManyPods:
@@ -55,7 +56,8 @@ async def test_pods_beyond_the_limit_are_reported_missing_and_found_by_name(may_
     everything = await object_reader.findable(visit, "", [object_reader.PODS])
 
     assert [obj.name for obj in few.objects] == ["pod-0", "pod-1", "pod-7"]
-    assert "too many pods" in few.cut_off
+    assert list(few.cut) == ["pods"]
+    assert mentions(few.cut_off, "pods")
     assert (len(everything.objects), everything.cut_off) == (10, "")
 
 

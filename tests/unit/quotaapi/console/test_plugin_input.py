@@ -14,6 +14,7 @@ from quotaapi.console.extension import Bound
 from quotaapi.console.plugin.expiry import extended
 from quotaapi.console.plugin.requests import Terms, check_names, default_quota
 from quotaapi.console.plugin.words import parse_time
+from tests.facts import mentions
 from tests.unit.quotaapi.console.applied import applied
 
 EXPIRES = datetime(2026, 11, 9, 8, tzinfo=UTC)
@@ -59,16 +60,18 @@ def test_the_requested_last_day_can_be_granted_although_it_ends_at_noon() -> Non
 
 
 @pytest.mark.parametrize(
-    ("quota", "metric", "said"),
+    ("quota", "metric", "facts"),
     [
-        ("share", "gpuu", "does not limit gpuu. Did you mean gpu?"),
-        ("share", "licenses", "Did you mean example.com/licenses?"),
-        ("share", "pods", "Choose from example.com/licenses, gpu."),
-        ("shre", "gpu", "Did you mean garden-trial/share?"),
-        ("total", "gpu", "a request can't raise it"),
+        ("share", "gpuu", ["gpuu", "gpu?"]),
+        ("share", "licenses", ["licenses", "example.com/licenses?"]),
+        ("share", "pods", ["pods", "example.com/licenses", "gpu"]),
+        ("shre", "gpu", ["garden-trial/shre", "garden-trial/share?"]),
+        ("total", "gpu", ["garden-trial/total", "cloud account"]),
     ],
 )
-def test_a_request_that_cannot_work_says_what_would(quota: str, metric: str, said: str) -> None:
+def test_a_request_that_cannot_work_says_what_would(
+    quota: str, metric: str, facts: list[str]
+) -> None:
     share = applied("share")
     share["spec"]["metrics"] = {"gpu": "1", "example.com/licenses": "1"}
     quotas = [share, applied("total", scope="secret")]
@@ -76,7 +79,7 @@ def test_a_request_that_cannot_work_says_what_would(quota: str, metric: str, sai
     with pytest.raises(ConsoleError) as raised:
         check_names(("garden-trial", quota), Terms({metric: "1"}), quotas)
 
-    assert said in str(raised.value)
+    assert mentions(str(raised.value), *facts)
 
 
 def test_a_request_without_a_quota_goes_to_the_one_that_is_in_the_way() -> None:
@@ -112,8 +115,8 @@ def test_a_user_who_asks_for_a_limit_learns_of_the_budget(capsys) -> None:
     check_names(quota, Terms({"cost": "1"}, {"cost": "1"}), [share])
     assert capsys.readouterr().err == ""
     check_names(quota, Terms({"cost": "100"}), [share])
-    assert "use --budget cost=100" in capsys.readouterr().err
-    with pytest.raises(ConsoleError, match=r"only a budget for gpu\. .* --budget gpu=2"):
+    assert "--budget cost=100" in capsys.readouterr().err
+    with pytest.raises(ConsoleError, match="--budget gpu=2"):
         check_names(quota, Terms({"gpu": "2"}), [share])
 
 
@@ -138,7 +141,7 @@ def test_extending_never_shortens_what_an_administrator_has_extended(wish: datet
 
 
 def test_a_spent_budget_is_named_as_the_reason_why_a_cluster_cannot_be_extended() -> None:
-    with pytest.raises(ConsoleError, match=r"the budget of lab/trial is spent.* --budget "):
+    with pytest.raises(ConsoleError, match=r"spent.* --quota lab/trial --budget "):
         extended("blue/a", EXPIRES, Bound(("lab", "trial"), EXPIRES), None)
 
 

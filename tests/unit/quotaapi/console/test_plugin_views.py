@@ -219,7 +219,7 @@ def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_th
     [("memroy", "memory"), ("gpuu", "gpu"), ("storage.standrd", "storage.standard")],
 )
 def test_a_misspelt_metric_to_sort_by_gets_the_nearest_name(word: str, meant: str) -> None:
-    with pytest.raises(ConsoleError, match=f"Did you mean {meant}\\?"):
+    with pytest.raises(ConsoleError, match=f" {meant}\\?"):
         ranking.sort_metric(word, ["memory", "storage.standard"])
 
 

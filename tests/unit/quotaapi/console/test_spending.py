@@ -37,9 +37,9 @@ def test_a_period_is_a_month_a_quarter_or_any_days(given: dict[str, str], days: 
 @pytest.mark.parametrize(
     ("given", "message"),
     [
-        ({"quarter": "2026-Q5"}, "a quarter such as 2026-Q4"),
-        ({"to": "2026-11-01"}, "a first day"),
-        ({"from": "2026-11-02", "to": "2026-11-01"}, "not before 2026-11-02"),
+        ({"quarter": "2026-Q5"}, "quarter .*2026-Q4"),
+        ({"to": "2026-11-01"}, "first day"),
+        ({"from": "2026-11-02", "to": "2026-11-01"}, "last day .*2026-11-02"),
         ({"month": "2026-11", "from": "2026-11-02"}, "either"),
     ],
 )

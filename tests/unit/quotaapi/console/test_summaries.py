@@ -18,6 +18,7 @@ from quotaapi.console.web.models.form_fields import metric_hints, quota_form, qu
 from quotaapi.console.web.models.paging import excerpt
 from quotaapi.console.web.views.binding_forms import OwnedAccounts
 from tests.builders import a_binding, a_quota
+from tests.facts import mentions
 
 SHARE = cast("RawQuota", a_quota(scope="project", metrics={"cpu": "20"}, days=14))
 AMOUNTS = st.from_regex(r"[0-9]{1,7}(\.[0-9])?(k|G|Mi|Gi)?", fullmatch=True).map(canonical_quantity)
@@ -71,19 +72,19 @@ def test_quotas_are_ordered_by_their_fullest_namespace() -> None:
 
 
 @pytest.mark.parametrize(
-    ("change", "expected"),
+    ("change", "facts"),
     [
-        ({"clusterLifetimeDays": 7}, "deleted once they are 7 days old"),
-        ({"machineTypes": ["small"]}, "these types: small"),
+        ({"clusterLifetimeDays": 7}, ["deleted", "7 days", "exact", "over", "granted"]),
+        ({"machineTypes": ["small"]}, ["types", "small"]),
     ],
 )
-def test_a_preview_names_whom_a_change_hits(change, expected) -> None:
+def test_a_preview_names_whom_a_change_hits(change, facts) -> None:
     usages = [usage("exact", 10), usage("over", 11), usage("granted", 15, hard=25)]
     spec = SHARE["spec"] | change
 
     (effect,) = consequences(SHARE, {"spec": spec}, usages)
 
-    assert expected in effect
+    assert mentions(effect, *facts)
     assert list(consequences(SHARE, {"spec": spec}, [])) == []
     assert len(list(consequences(SHARE, {"spec": spec}, None))) == 1
 
@@ -103,8 +104,10 @@ def test_relative_times(time, words) -> None:
 
 @pytest.mark.parametrize("name", ["..", "a/../b", "a?watch=1", "%2e%2e"])
 def test_a_name_cannot_lead_to_another_path(name) -> None:
-    with pytest.raises(ConsoleError, match="is not a valid name"):
+    with pytest.raises(ConsoleError) as refused:
         path_of("quotas", name)
+
+    assert mentions(str(refused.value), f'"{name}"', "name")
 
 
 @pytest.mark.parametrize(

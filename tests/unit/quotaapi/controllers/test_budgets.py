@@ -18,6 +18,7 @@ from quotaapi.controllers.expiration import shoot_expiration
 from quotaapi.controllers.lifetime_shortening import lifetime_shortening
 from quotaapi.controllers.resync import recount_and_repair
 from tests.builders import a_binding, a_claim, a_quota, a_shoot
+from tests.facts import mentions
 from tests.fakes.controllers import reconcile_all
 from tests.fakes.leader_replica import LeaderReplica, leader_replica
 
@@ -140,9 +141,7 @@ async def test_a_limit_that_is_used_up_does_not_hide_the_thresholds_of_the_budge
 
     [condition] = (await scene.status())["conditions"]
     assert (condition["lastTransitionTime"], condition["lastUpdateTime"]) == (at(0), at(45))
-    assert condition["message"] == (
-        f"cpus budget 90 of 100 hours (90%, runs out at {at(SPENT)}), cpu 2 of 2 (100%)"
-    )
+    assert mentions(condition["message"], "cpus budget", "90 of 100", at(SPENT), "cpu 2 of 2")
 
 
 async def test_a_new_threshold_reaches_the_usages_that_it_does_not_rewrite(scene: Scene) -> None:

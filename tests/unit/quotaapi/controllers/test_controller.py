@@ -31,4 +31,4 @@ async def test_a_refusal_is_no_lost_race_even_if_it_has_the_same_reason(
     await start(lambda _: Controller("trial", reconcile), context_of({"shoots": Rig(SHOOT).store}))
     await until(lambda: calls)
 
-    assert ("cannot reconcile" in caplog.text) == is_failure
+    assert (error.message in caplog.text) == is_failure

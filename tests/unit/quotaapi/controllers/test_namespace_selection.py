@@ -23,6 +23,7 @@ from apis.meta.storage.transaction import Committed, Transaction
 from apis.meta.values import Object
 from quotaapi.controllers.namespace_selection import namespace_selection
 from tests.builders import a_binding, a_quota, a_request, a_shoot
+from tests.facts import mentions
 from tests.fakes.controllers import reconcile_again
 from tests.fakes.leader_replica import LeaderReplica, leader_replica
 from tests.unit.admission.quota.replica import replica
@@ -273,11 +274,17 @@ async def test_a_binding_neither_uses_nor_keeps_a_quota_with_a_selector(platform
     await platform.one.put(waiting)
     await platform.quota()
 
-    with pytest.raises(errors.StatusError, match="a binding cannot refer to it"):
+    with pytest.raises(errors.StatusError) as binding:
         await platform.one.put(a_binding(name="late", quotas=["team"]))
-    with pytest.raises(errors.StatusError, match="which has a namespace selector"):
+    with pytest.raises(errors.StatusError) as shoot:
         await platform.one.put(a_shoot(binding="waiting"))
     await platform.one.write(None, "Quota", "garden-trial", "team")
+
+    [cause] = binding.value.status()["details"]["causes"]
+    assert (cause["field"], cause["reason"]) == ("quotas[0]", "FieldValueForbidden")
+    assert mentions(cause["message"], "garden-trial/team", "selector")
+    assert shoot.value.code == 403
+    assert mentions(shoot.value.message, "waiting", "garden-trial/team", "selector")
 
 
 async def test_a_grant_raises_one_namespace_and_must_end_before_its_quota(
@@ -289,8 +296,10 @@ async def test_a_grant_raises_one_namespace_and_must_end_before_its_quota(
     await platform.one.put(request)
 
     assert sum(await platform.fill(*"abc")) == 2
-    with pytest.raises(errors.StatusError, match="it is used by 1 "):
+    with pytest.raises(errors.StatusError) as refused:
         await platform.one.write(None, "Quota", "garden-trial", "team")
+    assert refused.value.code == 409
+    assert mentions(refused.value.message, 1, "garden-dev/request")
 
 
 async def test_too_many_quotas_stop_increases_and_the_condition_names_the_namespace(
@@ -304,8 +313,10 @@ async def test_too_many_quotas_stop_increases_and_the_condition_names_the_namesp
 
     assert [platform.ready(name)["status"] for name in names] == ["True"] * MAX_QUOTAS + ["False"]
     assert platform.ready(names[-1])["message"].endswith(": garden-dev")
-    with pytest.raises(errors.StatusError, match="17 quotas select namespace garden-dev"):
+    with pytest.raises(errors.StatusError) as refused:
         await platform.one.put(a_shoot("c"))
+    assert refused.value.code == 403
+    assert mentions(refused.value.message, "garden-dev", MAX_QUOTAS + 1, MAX_QUOTAS)
     await platform.one.write(None, "Shoot", "garden-dev", "a")
 
     await platform.one.write(None, "Quota", "garden-trial", names[0])

@@ -229,7 +229,7 @@ async def test_nothing_is_repaired_if_a_later_release_has_stored_charges(
     await leader.overwrite(Put(key, b"{}", Header(charge={"cpu": "3"}, count=1)))
     before = leader.backend.revision
 
-    with pytest.raises(InconsistentRecord, match="this server does not know"):
+    with pytest.raises(InconsistentRecord, match=key):
         await recount_and_repair(leader.context())
 
     assert leader.backend.revision == before

@@ -49,9 +49,7 @@ async def test_the_context_is_that_of_kubectl(monkeypatch, names, context, expec
     assert client.namespace == expected
 
 
-@pytest.mark.parametrize(
-    ("names", "fault"), [("x:y", "no such file"), ("empty", "the file is empty")]
-)
+@pytest.mark.parametrize(("names", "fault"), [("x:y", "no such file"), ("empty", "empty")])
 async def test_without_any_content_the_error_names_the_files(names, fault) -> None:
-    with pytest.raises(ClusterAccessError, match=f"^{names}: {fault}$"):
+    with pytest.raises(ClusterAccessError, match=f"^{names}: .*{fault}"):
         await KubeClient.connect(names, time.monotonic)

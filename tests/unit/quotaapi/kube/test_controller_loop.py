@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from quotaapi.kube.controller_loop import Again, ControllerLoop
+from tests.facts import mentions
 from tests.fakes.clock import Clock
 from tests.waiting import idle
 
@@ -121,7 +122,8 @@ async def test_an_outage_is_retried_with_growing_pauses_and_logged_once(
         calls.append(scene.calls.count("a"))
 
     assert calls == [2, 2, 3, 3, 3, 3, 4, 4]
-    assert caplog.messages == ["trial: cannot reconcile a, retrying: away"]
+    [message] = caplog.messages
+    assert mentions(message, "trial", "a", "away")
     assert not caplog.records[0].exc_info
     assert counted(FAILURES, controller="trial", cause="expected") == 6
 

@@ -4,6 +4,7 @@ import pytest
 
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.proxy import proxy_for
+from tests.facts import mentions
 
 
 @pytest.mark.parametrize(
@@ -40,5 +41,7 @@ def test_the_kubeconfig_takes_precedence_over_the_environment() -> None:
 
 
 def test_a_socks_proxy_is_refused_with_a_way_out() -> None:
-    with pytest.raises(ClusterAccessError, match=r"HTTPS_PROXY names a socks5 .* `kubectl proxy`"):
+    with pytest.raises(ClusterAccessError) as refused:
         proxy_for("https://api", "", {"HTTPS_PROXY": "socks5://proxy"})
+
+    assert mentions(str(refused.value), "HTTPS_PROXY", "socks5", "kubectl proxy")

@@ -4,25 +4,28 @@ import pytest
 
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.runner import absence
+from tests.facts import mentions
 
 SERVED = {"v1": [{"name": "rayclusters", "kind": "RayCluster", "shortNames": ["ray"]}]}
 
 
 @pytest.mark.parametrize(
-    ("version", "plural", "ready", "advice"),
+    ("version", "plural", "ready", "reason", "facts"),
     [
-        ("v2", "rayclusters", False, "as v1, but not as v2: change spec.version"),
-        ("v1", "raycluster", False, "name it rayclusters.ray.io"),
-        ("v2", "ray", False, "name it rayclusters.ray.io"),
-        ("v1", "rayjobs", True, "the cluster does not have this resource"),
+        ("v2", "rayclusters", False, "VersionNotServed", ["v1", "v2", "spec.version"]),
+        ("v1", "raycluster", False, "WrongName", ["rayclusters.ray.io"]),
+        ("v2", "ray", False, "WrongName", ["rayclusters.ray.io"]),
+        ("v1", "rayjobs", True, "Skipped", ["kubectl api-resources"]),
     ],
 )
-def test_only_a_resource_that_is_really_absent_is_skipped(version, plural, ready, advice) -> None:
+def test_only_a_resource_that_is_really_absent_is_skipped(
+    version, plural, ready, reason, facts
+) -> None:
     found = absence(ApiResource("ray.io", version, plural), SERVED)
 
     assert found is not None
-    assert found.ready == ready
-    assert advice in found.message
+    assert (found.ready, found.reason) == (ready, reason)
+    assert mentions(found.message, *facts)
 
 
 def test_a_resource_that_is_served_is_not_skipped() -> None:

@@ -17,6 +17,7 @@ from quotaapi.apiserver.admission_sources.manifest_folder import (
 )
 from quotaapi.apiserver.admission_sources.manifests import CONFIG_MAP
 from tests.admission_configurations import a_config_map, a_policy, an_object
+from tests.facts import mentions
 
 
 def write(folder: Path, **files) -> None:
@@ -91,14 +92,16 @@ async def test_the_last_good_state_stays_and_one_error_is_logged(tmp_path, caplo
     await followed.settle()
 
     assert followed.seen == [["old"], ["new"]]
-    assert caplog.text.count("the previous admission manifests still apply") == 1
+    [error] = [record.message for record in caplog.records if record.levelname == "ERROR"]
+    assert mentions(error, tmp_path)
 
 
 def test_a_file_with_another_suffix_is_reported(tmp_path, caplog) -> None:
     (tmp_path / "policy.yalm").touch()
 
     assert Followed(tmp_path).seen == [[]]
-    assert "policy.yalm is ignored" in caplog.text
+    [warning] = [record.message for record in caplog.records if record.levelname == "WARNING"]
+    assert mentions(warning, "policy.yalm")
 
 
 @pytest.mark.skipif(not shutil.which("sha256sum"), reason="needs sha256sum")

@@ -1,6 +1,5 @@
 """Files become objects with kube-apiserver's defaults, and no mistake passes in silence."""
 
-import re
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
@@ -30,6 +29,7 @@ from tests.admission_configurations import (
     an_object,
 )
 from tests.builders import a_profile
+from tests.facts import mentions
 
 LIMIT = {"apiVersion": "example.com/v1", "kind": "Limit"}
 NO_VALUES = {"matchExpressions": [{"key": "a", "operator": "In"}]}
@@ -107,34 +107,48 @@ def test_a_wrong_value_causes_no_other_exception(wrong) -> None:
 
 
 @pytest.mark.parametrize(
-    ("obj", "message"),
+    ("obj", "facts"),
     [
-        (a_policy(), 'a.yaml: ValidatingAdmissionPolicy "policy": is defined twice'),
-        (a_policy() | {"kind": "ValidatingPolicy"}, "not the paramKind of any policy"),
-        (a_policy() | {"apiVersion": "v1"}, "not the paramKind of any policy"),
-        (a_policy("b", validations=[]), "spec.validations: Required"),
-        (a_policy("b", matchConstraints={}), "resourceRules: Required"),
-        (a_policy("b", failurePolicy="fail"), "spec.failurePolicy: Unsupported value"),
-        (a_policy_binding("polcy"), 'there is no policy "polcy"'),
-        (a_policy_binding(validationActions=["Deny", "Warn"]), "both Deny and Warn"),
-        (a_policy_binding(paramRef=DENY), "one of name and selector"),
-        (a_policy_binding(paramRef={"selector": NO_VALUES, **DENY}), "In must have values"),
-        (a_webhook_configuration(objectSelector=NO_VALUES), "In must have values"),
-        (a_webhook_configuration(admissionReviewVersions=["1"]), "must include v1"),
-        (a_webhook_configuration(clientConfig={}), "one of url and service"),
-        (a_webhook_configuration(clientConfig={"url": "http://a"}), "https://host"),
-        (a_webhook_configuration(clientConfig={"url": "https://a:b"}), "https://host"),
-        (a_webhook_configuration(clientConfig={"caBundle": "-----BEGIN"}), "base64"),
-        (a_config_map("a", ""), "metadata.namespace must be set"),
-        (a_config_map("a", "dev", most=3), "must be of type string"),
-        (an_object("v1", "Namespace", "a", "dev"), "metadata.namespace must not be set"),
-        (a_profile(), "read from the server"),
-        ("text", "a.yaml: document 2: must be an object"),
+        (a_policy(), ['ValidatingAdmissionPolicy "policy"', "twice"]),
+        (a_policy() | {"kind": "ValidatingPolicy"}, ["ValidatingPolicy", "paramKind"]),
+        (a_policy() | {"apiVersion": "v1"}, ["v1", "paramKind"]),
+        (a_policy("b", validations=[]), ["spec.validations: Required"]),
+        (a_policy("b", matchConstraints={}), ["spec.matchConstraints.resourceRules: Required"]),
+        (a_policy("b", failurePolicy="fail"), ["spec.failurePolicy: Unsupported"]),
+        (a_policy_binding("polcy"), ["spec.policyName", "polcy"]),
+        (a_policy_binding(validationActions=["Deny", "Warn"]), ["spec.validationActions: Invalid"]),
+        (a_policy_binding(paramRef=DENY), ["spec.paramRef: Required", "name", "selector"]),
+        (
+            a_policy_binding(paramRef={"selector": NO_VALUES, **DENY}),
+            ["spec.paramRef.selector: Invalid", "values"],
+        ),
+        (
+            a_webhook_configuration(objectSelector=NO_VALUES),
+            ["webhooks[0].objectSelector: Invalid", "values"],
+        ),
+        (
+            a_webhook_configuration(admissionReviewVersions=["1"]),
+            ["webhooks[0].admissionReviewVersions: Invalid", "v1"],
+        ),
+        (
+            a_webhook_configuration(clientConfig={}),
+            ["webhooks[0].clientConfig: Required", "url", "service"],
+        ),
+        (a_webhook_configuration(clientConfig={"url": "http://a"}), ["https://host"]),
+        (a_webhook_configuration(clientConfig={"url": "https://a:b"}), ["https://host"]),
+        (a_webhook_configuration(clientConfig={"caBundle": "-----BEGIN"}), ["base64"]),
+        (a_config_map("a", ""), ["ConfigMap", "metadata.namespace"]),
+        (a_config_map("a", "dev", most=3), ["data[most]: Invalid", "string"]),
+        (an_object("v1", "Namespace", "a", "dev"), ["Namespace", "metadata.namespace"]),
+        (a_profile(), ["CloudProfile", "params", "server"]),
+        ("text", ["document 2", "apiVersion", "kind"]),
     ],
 )
-def test_an_invalid_object_is_refused(obj, message) -> None:
-    with pytest.raises(ManifestError, match=re.escape(message)):
+def test_an_invalid_object_is_refused(obj, facts) -> None:
+    with pytest.raises(ManifestError) as refused:
         parse(a_policy(), obj)
+
+    assert mentions(str(refused.value), "a.yaml", *facts)
 
 
 def test_a_forgotten_document_separator_is_refused() -> None:
@@ -145,16 +159,22 @@ def test_a_forgotten_document_separator_is_refused() -> None:
 
 
 @pytest.mark.parametrize(
-    ("objects", "message"),
+    ("objects", "facts"),
     [
-        ([a_policy()], "no binding refers to it"),
-        ([a_policy(paramKind=LIMIT), a_policy_binding()], "no object of this kind"),
-        ([a_webhook_configuration(rules=[])], "has no rules"),
-        ([a_webhook_configuration(rules=[a_rule(resources=["quotas", "shot"])])], '"shot"'),
-        ([a_webhook_configuration(rules=[a_rule(apiVersions=["v1"])])], "never matches"),
+        ([a_policy()], ["policy", "no binding"]),
+        ([a_policy(paramKind=LIMIT), a_policy_binding()], ["spec.paramKind"]),
+        ([a_webhook_configuration(rules=[])], ["webhooks[0]", "no rules"]),
+        (
+            [a_webhook_configuration(rules=[a_rule(resources=["quotas", "shot"])])],
+            ["webhooks[0].rules[0]", "shot"],
+        ),
+        (
+            [a_webhook_configuration(rules=[a_rule(apiVersions=["v1"])])],
+            ["webhooks[0].rules[0]", "apiVersions"],
+        ),
     ],
 )
-def test_what_has_no_effect_is_a_warning(objects, message) -> None:
+def test_what_has_no_effect_is_a_warning(objects, facts) -> None:
     (warning,) = parse(*objects).warnings
 
-    assert message in warning
+    assert mentions(warning, *facts)

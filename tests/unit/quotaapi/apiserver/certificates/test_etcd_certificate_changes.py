@@ -8,6 +8,7 @@ import pytest
 
 from quotaapi.apiserver.certificates.dynamic_certificates import DynamicEtcdCertificate
 from quotaapi.apiserver.options.config import Config
+from tests.facts import mentions
 from tests.frontproxy.pki import Authority, Pair
 
 
@@ -81,7 +82,8 @@ async def test_the_earlier_certificate_stays_in_use_until_the_key_matches(
         etcd.certificate.reload()
 
     assert await etcd.sees() == "first"
-    assert caplog.text.count("still using the previous client certificate for etcd") == 1
+    [warning] = [record.message for record in caplog.records if record.levelname == "WARNING"]
+    assert mentions(warning, "previous", "certificate", "etcd")
 
     etcd.replace("third")
     etcd.certificate.reload()

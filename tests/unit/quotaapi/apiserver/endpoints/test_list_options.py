@@ -6,6 +6,7 @@ from apis.garden.v1beta1.register import CLOUD_PROFILE, QUOTA
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import MAX_ERRORS
 from quotaapi.apiserver.endpoints.request.list_options import list_query, watch_query
+from tests.facts import mentions
 
 
 def refusal_of(call, text: str) -> StatusError:
@@ -141,4 +142,4 @@ def test_a_selector_has_at_most_8_kib(parse, name: str, start: str) -> None:
     refusal = refusal_of(parse, f"{name}={longest} ")
 
     assert refusal.code == 400
-    assert f"{name} has 8193 bytes, but at most 8192 are allowed" in refusal.status()["message"]
+    assert mentions(refusal.message, name, 8193, 8192)

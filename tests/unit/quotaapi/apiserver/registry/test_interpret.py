@@ -11,7 +11,7 @@ from apis.meta.storage.transaction import (
     TransactionError,
     Unavailable,
 )
-from quotaapi.apiserver.registry.interpret import LowerError, read_error, write_error
+from quotaapi.apiserver.registry.interpret import UNREADABLE, LowerError, read_error, write_error
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 from storage.interface import (
     BadContinueToken,
@@ -20,6 +20,7 @@ from storage.interface import (
     UnreadableRecord,
 )
 from tests.builders import a_quota
+from tests.facts import mentions
 from tests.fakes.registry_rig import NAMESPACE, USER, Rig, a_query, merging
 
 
@@ -60,8 +61,7 @@ def test_a_failed_read(error: LowerError, code: int, reason: str, retry: int | N
 def test_an_unknown_outcome_says_how_to_find_out() -> None:
     message = write_error(OutcomeUnknown(), QUOTA, "create", "a").message
 
-    assert 'quotas.garden.sapcloud.io "a" is unknown' in message
-    assert "get the object and compare its uid" in message
+    assert mentions(message, 'quotas.garden.sapcloud.io "a"', "unknown", "uid", "resourceVersion")
 
 
 def test_a_future_version_has_the_cause_that_clients_look_for() -> None:
@@ -127,5 +127,5 @@ def test_an_unreadable_record_is_reported_without_its_name() -> None:
 
     for status in (read_error(error), write_error(error, QUOTA, "create", "a")):
         assert (status.code, status.retry_after_seconds) == (503, 1)
-        assert "in a format that this version of the server cannot read" in status.message
+        assert status.message == UNREADABLE
         assert "secret" not in status.message

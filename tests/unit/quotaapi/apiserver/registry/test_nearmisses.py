@@ -9,6 +9,7 @@ from apis.meta.encoding.codec import deep_copy
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from tests.builders import a_profile, a_shoot, a_worker
+from tests.facts import mentions
 from tests.fakes.registry_rig import NAMESPACE, Rig, merging
 
 PATH = "spec.aws.constraints.machineTypes[0].gpus"
@@ -57,8 +58,11 @@ async def test_a_put_warns_about_its_near_misses_even_if_they_are_stored() -> No
     await rig.create(misspelt(), field_validation="Ignore")
     version = str(rig.backend.records[rig.key("a")].resource_version)
 
-    with pytest.raises(StatusError, match="did you mean"):
+    with pytest.raises(StatusError) as caught:
         await rig.update(misspelt(resourceVersion=version), field_validation="Strict")
+
+    assert caught.value.code == 400
+    assert mentions(caught.value.message, PATH, '"gpu"')
 
 
 async def test_a_patch_warns_only_about_near_misses_that_it_adds() -> None:
@@ -80,12 +84,12 @@ async def test_a_patch_warns_only_about_near_misses_that_it_adds() -> None:
         return obj
 
     assert (await rig.patch("a", label, field_validation="Strict")).warnings == ()
-    for transform in (more, other):
-        with pytest.raises(StatusError, match="did you mean") as caught:
+    for transform, meant in ((more, '"gpu"'), (other, '"usable"')):
+        with pytest.raises(StatusError, match=meant) as caught:
             await rig.patch("a", transform, field_validation="Strict")
         assert caught.value.code == 422
     assert (await rig.patch("a", rename, field_validation="Strict")).warnings == ()
-    assert "did you mean" in (await rig.patch("a", other)).warnings[0]
+    assert mentions((await rig.patch("a", other)).warnings[0], '"usable"')
 
 
 @pytest.mark.parametrize("exists", [False, True])
@@ -113,9 +117,10 @@ async def test_a_misspelled_required_field_is_reported_under_both_names() -> Non
     with pytest.raises(StatusError) as caught:
         await Rig(CLOUD_PROFILE).create(profile)
 
-    assert caught.value.message.endswith(
-        "machineTypes[0].cpu: Required value: cpus is an unknown field, use cpu instead"
-    )
+    [cause] = caught.value.status()["details"]["causes"]
+    assert cause["field"] == "spec.aws.constraints.machineTypes[0].cpu"
+    assert cause["reason"] == "FieldValueRequired"
+    assert mentions(cause["message"], "cpus", "cpu")
 
 
 WORKER = "spec.cloud.aws.workers[0]"
@@ -135,7 +140,8 @@ async def test_workers_of_shoots(change: dict[str, Any], path: str, meant: str) 
 
     written = await Rig(SHOOT).create(shoot)
 
-    assert written.warnings == (f'unknown field "{path}" (it is ignored; did you mean "{meant}"?)',)
+    [warning] = written.warnings
+    assert mentions(warning, path, meant)
 
 
 async def test_other_fields_of_a_shoot_are_not_near_misses() -> None:
@@ -152,7 +158,7 @@ async def test_the_addon_that_takes_a_load_balancer(addon: str) -> None:
 
     [warning] = (await Rig(SHOOT).create(shoot)).warnings
 
-    assert 'did you mean "nginx-ingress"' in warning
+    assert mentions(warning, f"spec.addons.{addon}", "nginx-ingress")
 
 
 @pytest.mark.parametrize("validation", ["Ignore", "Warn", "Strict"])
@@ -172,7 +178,7 @@ async def test_a_case_variant_of_a_declared_field_is_always_refused(
     shoot["spec"]["cloud"] |= cloud
 
     # Strict decoding comes first, and refuses the variant of a charged field as a near miss.
-    refusal = 'Forbidden: field names are case-sensitive|did you mean "maxSurge"'
+    refusal = 'Forbidden: .*case-sensitive|"maxSurge"'
     with pytest.raises(StatusError, match=refusal):
         await Rig(SHOOT).create(shoot, field_validation=validation)
 
@@ -195,5 +201,5 @@ async def test_data_volumes_get_one_warning_that_they_count_for_nothing() -> Non
     labelled = await rig.patch("a", merging({"metadata": {"labels": {"a": "b"}}}))
 
     [warning] = created.warnings
-    assert warning.startswith(f"{WORKER}.dataVolumes: is ignored")
+    assert mentions(warning, f"{WORKER}.dataVolumes", "ignored")
     assert labelled.warnings == ()

@@ -11,6 +11,7 @@ from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Put
 from apis.meta.values import Object
 from tests.builders import a_shoot
+from tests.facts import numbers_in
 from tests.fakes.registry_rig import NAMESPACE, Rig
 
 PADDED = MAX_CONTENT_BYTES + 1_000
@@ -37,8 +38,10 @@ async def test_a_shoot_of_more_than_its_bound_is_refused_with_both_numbers() -> 
         await Rig(SHOOT).create(padded(PADDED))
 
     assert refused.value.code == 422
-    assert "spec: Too long: spec and status have " in refused.value.message
-    assert f"at most {MAX_CONTENT_BYTES}" in refused.value.message
+    [cause] = refused.value.status()["details"]["causes"]
+    assert (cause["field"], cause["reason"]) == ("spec", "FieldValueTooLong")
+    maximum, size = sorted(map(int, numbers_in(cause["message"])))
+    assert maximum == MAX_CONTENT_BYTES < size
 
 
 async def test_annotations_do_not_count_towards_the_size_limit() -> None:

@@ -73,8 +73,10 @@ async def admit(hooks) -> AsyncIterator[Admitting]:
 
 
 async def test_requests_are_refused_until_the_webhooks_are_known(admit) -> None:
-    with pytest.raises(StatusError, match="not yet ready"):
+    with pytest.raises(StatusError) as refused:
         await admit()
+
+    assert (refused.value.code, refused.value.reason) == (503, "ServiceUnavailable")
 
 
 async def test_a_service_needs_a_certificate_for_its_name(admit, hooks, monkeypatch) -> None:
@@ -100,7 +102,7 @@ async def test_a_service_needs_a_certificate_for_its_name(admit, hooks, monkeypa
 
 
 @pytest.mark.parametrize(
-    ("bundle", "fault"), [("", "certificate verify failed"), ("AAAA", "unable to load root")]
+    ("bundle", "fault"), [("", "certificate verify failed"), ("AAAA", "caBundle")]
 )
 async def test_an_open_connection_is_not_used_with_another_bundle(
     admit, hooks, bundle, fault
@@ -114,7 +116,7 @@ async def test_an_open_connection_is_not_used_with_another_bundle(
 
 
 async def test_a_response_has_a_size_limit(admit, hooks) -> None:
-    with pytest.raises(StatusError, match="the response exceeds"):
+    with pytest.raises(StatusError, match=f"{MAX_RESPONSE_BYTES} bytes"):
         await admit(
             hooks.webhook(
                 NAME, lambda _: RawResponse(b" " * (MAX_RESPONSE_BYTES + 1)), timeoutSeconds=30
@@ -129,10 +131,11 @@ async def test_a_flood_does_not_get_past_a_webhook_that_fails_open(admit, hooks)
         )
         await asyncio.to_thread(hooks.wait_for_calls, 1)
 
-        with pytest.raises(StatusError, match="Too many requests are waiting"):
+        with pytest.raises(StatusError, match=NAME) as refused:
             await admit()
         first.cancel()
 
+    assert (refused.value.code, refused.value.reason) == (429, "TooManyRequests")
     await admit(hooks.webhook(NAME, allow()))
 
 

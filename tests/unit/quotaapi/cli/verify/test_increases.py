@@ -14,6 +14,7 @@ from apis.meta.values import Object
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
 from tests.builders import a_binding, a_quota, a_shoot, a_worker, an_object
+from tests.facts import mentions, numbers_in
 
 BINDING = ("crosssecretbindings", "garden-dev", "binding")
 
@@ -121,7 +122,8 @@ def test_an_increase_beside_a_higher_price_must_fit_without_the_repricing() -> N
 
     assert verdict(before, at(2, limit=4, used=3, machines=2, more=2)) == []
     [found] = verdict(before, at(2, limit=4, used=3, machines=2, more=3))
-    assert (found.what, found.found) == ("increase of cpu", "2 to 5")
+    assert mentions(found.what, "increase", "cpu")
+    assert numbers_in(found.found) == ["2", "5"]
 
 
 def test_an_increase_beside_a_lower_price_must_fit_after_the_repricing() -> None:
@@ -129,7 +131,8 @@ def test_an_increase_beside_a_lower_price_must_fit_after_the_repricing() -> None
 
     assert verdict(before, at(2, limit=4, used=2, machines=4, more=2)) == []
     [found] = verdict(before, at(2, limit=4, used=2, machines=4, more=3))
-    assert (found.what, found.found) == ("increase of cpu", "2 to 5")
+    assert mentions(found.what, "increase", "cpu")
+    assert numbers_in(found.found) == ["2", "5"]
 
 
 def test_a_condition_that_does_not_fit_the_usage_is_reported() -> None:

@@ -62,5 +62,5 @@ async def test_a_history_that_never_arrives_fails_the_verification() -> None:
     backend = await busy(60)
 
     async with asyncio.timeout(20):
-        with pytest.raises(Unreadable, match="no history after revision 1"):
+        with pytest.raises(Unreadable, match=r"history .*revision 1\b"):
             await verify(backend, RevisionRange(1), Verifier(), lambda _violation: None)

@@ -7,6 +7,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from tests.builders import a_meter
+from tests.facts import mentions
 from tests.prices import cost_of, lookup_in, nanos
 
 GOLD = "gold.storageclass.storage.k8s.io/"
@@ -224,15 +225,18 @@ def test_dynamic_names_are_charged_only_if_a_quota_limits_them() -> None:
     charged = found.charged({f"requests.{DONGLE}"})
 
     assert charged == running(cpu=1, dongle=2) | nanos({"count/pods": 1})
-    with pytest.raises(Unpriceable, match="45 metrics, but the maximum is 32"):
+    with pytest.raises(Unpriceable) as refused:
         found.charged(found.dynamic)
+    assert mentions(str(refused.value), "45 metrics", 32)
 
 
 def test_a_pod_cannot_fill_the_meters_memory_with_dynamic_names() -> None:
     dynamic = {f"example.com/n{n}": 1 for n in range(1000)}
 
-    with pytest.raises(Unpriceable, match="it names 1002 metrics, but the maximum is 64"):
+    with pytest.raises(Unpriceable) as refused:
         price("pods", pod(container("a", **dynamic)))
+
+    assert mentions(str(refused.value), "1002 metrics", 64)
 
 
 def test_invented_names_do_not_crowd_out_those_that_quotas_limit() -> None:

@@ -10,6 +10,7 @@ from admission.meter_pricing.program import Program
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
 from tests.builders import a_meter
+from tests.facts import mentions
 from tests.prices import cost_of, lookup_in, nanos
 
 SPEC = {"replicas": 3, "size": "10Gi", "cpu": 0.5, "class": "fast", "pools": {"a": 1, "b": 2}}
@@ -90,32 +91,50 @@ def test_only_names_that_are_built_from_the_object_are_dynamic() -> None:
 
 
 @pytest.mark.parametrize(
-    ("charge", "field", "problem"),
+    ("charge", "field", "facts"),
     [
-        (charging("object.spec.disk.size"), "metrics", "no such key: object.spec.disk: set the"),
-        (charging("object.spec.size * 2"), "metrics", "use quantity()"),
-        (charging("-1"), "metrics", "a.io/x must not be negative, but is -1"),
-        (charging("-1", times="-1"), "times", "times must not be negative"),
-        (charging("1", times="object.spec.?missing"), "times", "add `.orValue(1)`"),
-        (charging("item", forEach="[1, -2]"), "metrics", "item 1 of forEach: a.io/x must not be"),
-        (charging("'10 GB'"), "metrics", "'10 GB' is not a quantity"),
-        (charging("true"), "metrics", "must be a number or a quantity, not bool"),
-        (charging("-1.0 / 0.0"), "metrics", "-inf is not an amount"),
-        (charging("quantity(1) / 0"), "metrics", "division by zero"),
-        (charging("fail('ask ' + object.spec.class)"), "metrics", "ask fast"),
-        (charging("1", forEach="object.spec.size"), "forEach", "a list or a map, not string"),
-        ({"metrics": "object.spec.size"}, "metrics", "must be a map"),
-        ({"metrics": "{object.spec.class: 1}"}, "metrics", "'fast' is not a metric"),
-        ({"metrics": "podResources(object)"}, "metrics", "such as object.spec.template.spec"),
-        (charging("{'slow': 1}[object.spec.class]"), "metrics", "fast: the map has no such entry"),
-        ({"metrics": "podResources({'containers': [1]})"}, "metrics", "needs the spec of a pod"),
+        (
+            charging("object.spec.disk.size"),
+            "metrics",
+            ["no such key", "object.spec.disk", "a.?b.orValue"],
+        ),
+        (charging("object.spec.size * 2"), "metrics", ["quantity()"]),
+        (charging("-1"), "metrics", ["a.io/x", "negative", "-1"]),
+        (charging("-1", times="-1"), "times", ["times", "negative"]),
+        (charging("1", times="object.spec.?missing"), "times", [".orValue(1)"]),
+        (
+            charging("item", forEach="[1, -2]"),
+            "metrics",
+            ["item 1", "forEach", "a.io/x", "negative", "-2"],
+        ),
+        (charging("'10 GB'"), "metrics", ["10 GB", "quantity"]),
+        (charging("true"), "metrics", ["number", "quantity", "bool"]),
+        (charging("-1.0 / 0.0"), "metrics", ["-inf"]),
+        (charging("quantity(1) / 0"), "metrics", ["division by zero"]),
+        (charging("fail('ask ' + object.spec.class)"), "metrics", ["ask fast"]),
+        (charging("1", forEach="object.spec.size"), "forEach", ["list", "map", "string"]),
+        ({"metrics": "object.spec.size"}, "metrics", ["map", "amounts", "string"]),
+        ({"metrics": "{object.spec.class: 1}"}, "metrics", ["'fast'", "metric"]),
+        ({"metrics": "podResources(object)"}, "metrics", ["object.spec.template.spec"]),
+        (
+            charging("{'slow': 1}[object.spec.class]"),
+            "metrics",
+            ["no such key", "fast", "a[?key].orValue"],
+        ),
+        (
+            {"metrics": "podResources({'containers': [1]})"},
+            "metrics",
+            ["podResources()", "containers"],
+        ),
     ],
 )
-def test_an_error_names_the_field_the_expression_and_the_cause(charge, field, problem) -> None:
-    with pytest.raises(Unpriceable, match=re.escape(problem)) as caught:
+def test_an_error_names_the_field_the_expression_and_the_cause(charge, field, facts) -> None:
+    with pytest.raises(Unpriceable) as caught:
         cost_of(meter(charge), WIDGET)
 
-    assert f"spec.charges[0].{field}: {charge[field]}" in str(caught.value)
+    cause, source, _ = str(caught.value).partition(f"spec.charges[0].{field}: {charge[field]}")
+    assert source
+    assert mentions(cause, *facts)
 
 
 def test_an_error_in_a_variable_names_the_variable_and_counts_only_if_it_is_read() -> None:
@@ -181,7 +200,7 @@ def test_references_are_found_by_name(its_meter, amount) -> None:
 
 
 def test_an_unlisted_kind_is_refused_with_those_that_are_listed() -> None:
-    with pytest.raises(Unpriceable, match='"Other" has no price: use one of Plan'):
+    with pytest.raises(Unpriceable, match=r'"Other" .* Plan'):
         cost_of(reading("references.plan.spec.size", objectKind="'Other'"), WIDGET)
 
 
@@ -207,23 +226,23 @@ def test_a_name_that_no_object_can_have_is_not_kept_with_the_price() -> None:
 
 
 @pytest.mark.parametrize(
-    ("metrics", "problem"),
+    ("metrics", "facts"),
     [
-        ("{'cpu': ", "Syntax error"),
-        ("{'cpu': item.cpu}", "undeclared reference to 'item.cpu'; this expression may use object"),
-        ("{'cpu': item}", "item is available only in times and metrics"),
-        ("{'memory': 10Gi}", "write a quantity as a string"),
-        ("true ? {} : {?'instances': optional.of(1)}", "'instances' is not a metric"),
-        ("{'shoots': 1}", "only the server counts shoots"),
-        ("3", "must be a map"),
+        ("{'cpu': ", ["Syntax error"]),
+        ("{'cpu': item.cpu}", ["undeclared", "'item.cpu'", "object"]),
+        ("{'cpu': item}", ["'item'", "times", "forEach"]),
+        ("{'memory': 10Gi}", ["string", "'10Gi'"]),
+        ("true ? {} : {?'instances': optional.of(1)}", ["metric", "example.com/instances"]),
+        ("{'shoots': 1}", ["count/<resource>.<group>"]),
+        ("3", ["map", "amounts"]),
     ],
 )
-def test_mistakes_that_need_no_object_are_found_at_once(metrics, problem) -> None:
+def test_mistakes_that_need_no_object_are_found_at_once(metrics, facts) -> None:
     invalid = meter({"metrics": metrics})
 
     (error,) = Program(invalid["spec"]).errors
 
     assert str(error).startswith("spec.charges[0].metrics: ")
-    assert problem in str(error)
-    with pytest.raises(Unpriceable, match="the Meter is invalid"):
+    assert mentions(str(error), *facts)
+    with pytest.raises(Unpriceable, match=re.escape(str(error))):
         cost_of(invalid, WIDGET)

@@ -4,6 +4,7 @@ import pytest
 
 from admission.meter_pricing.expression import Unpriceable
 from apis.meta.values import Object
+from tests.facts import mentions
 from tests.prices import cost_of, nanos, shipped_meters
 
 METER = shipped_meters()["shoots.core.gardener.cloud"]
@@ -74,20 +75,24 @@ def test_storage_has_the_class_of_the_machine_type_or_else_of_the_volume(worker,
 
 
 @pytest.mark.parametrize(
-    ("obj", "problem"),
+    ("obj", "facts"),
     [
-        (shoot(group("z")), "the cloud profile has no machine type z"),
-        (shoot(group("a", "tape")), 'a volume.type that the cloud profile lists, not "tape"'),
-        (shoot(group("a", None)), "worker group w needs a volume.type"),
-        (shoot(group("b", None)), "worker group w needs a volume.size"),
-        (shoot(group(dataVolumes=[{"name": "x", "type": "tape"}])), "data volume x needs a type"),
-        (shoot(group(), cloudProfileName="other"), '^cloudprofiles.* "other" not found'),
-        (shoot(group(), cloudProfile=OWN), '"own" not found'),
+        (shoot(group("z")), ["machine type", "z"]),
+        (shoot(group("a", "tape")), ["volume.type", "tape"]),
+        (shoot(group("a", None)), ["w", "volume.type"]),
+        (shoot(group("b", None)), ["w", "volume.size"]),
+        (shoot(group(dataVolumes=[{"name": "x", "type": "tape"}])), ["data volume", "x", "type"]),
+        (shoot(group(), cloudProfileName="other"), ["cloudprofiles.core.gardener.cloud", "other"]),
+        (shoot(group(), cloudProfile=OWN), ["namespacedcloudprofiles.core.gardener.cloud", "own"]),
     ],
 )
-def test_what_the_profile_does_not_list_has_no_price(obj, problem) -> None:
-    with pytest.raises(Unpriceable, match=problem):
+def test_what_the_profile_does_not_list_has_no_price(obj, facts) -> None:
+    with pytest.raises(Unpriceable) as refused:
         cost_of(METER, obj, PROFILE)
+
+    # The message ends with the expression, which contains the text of its other errors too.
+    cause, _, _ = str(refused.value).partition("spec.")
+    assert mentions(cause, *facts)
 
 
 @pytest.mark.parametrize("is_merged", [False, True])

@@ -121,7 +121,7 @@ def mixed(instance_type: str) -> Object:
     ],
 )
 def test_a_providers_pool_cannot_have_a_type_without_a_size(provider, spec) -> None:
-    with pytest.raises(Unpriceable, match="the machine type must be one of"):
+    with pytest.raises(Unpriceable, match=r"machine type .*(t3\.medium|Standard_D2s_v3)"):
         cost_of(pool_meter(provider), {"spec": spec})
 
 
@@ -146,7 +146,7 @@ def test_a_pool_of_mixed_types_costs_as_the_largest() -> None:
 
 
 def test_a_machine_of_unknown_size_has_no_price() -> None:
-    with pytest.raises(Unpriceable, match='the size of the machine type "new" is unknown'):
+    with pytest.raises(Unpriceable, match=r'"new" .*status\.capacity'):
         two_machines("AWS", {"instanceType": "new"}, {})
 
 

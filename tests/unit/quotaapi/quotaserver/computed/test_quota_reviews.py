@@ -16,6 +16,7 @@ from quotaapi.apiserver.registry.request_options import WriteOptions, Written
 from quotaapi.apiserver.registry.rest import Rest
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
 from tests.documented import example
+from tests.facts import mentions
 from tests.fakes.memory_backend import MemoryBackend
 from tests.fakes.registry_rig import USER
 from tests.fakes.stored_registry import a_registry
@@ -134,7 +135,8 @@ async def test_warnings_of_the_write_are_in_the_answer_and_its_headers(reviews: 
     written = await reviews.create(shoot("new", machines=7))
 
     warnings = decode_json(written.json()).value["status"]["warnings"]
-    assert warnings == ["quota garden-trial/quota: used cpu 18 of 20 (90%)"]
+    [warning] = warnings
+    assert mentions(warning, "garden-trial/quota", "cpu", "18 of 20")
     assert list(written.warnings) == warnings
 
 

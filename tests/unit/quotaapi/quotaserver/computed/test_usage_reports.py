@@ -202,7 +202,7 @@ async def test_a_namespace_cannot_tell_the_quotas_of_others_from_missing_ones(wo
         ("include=bill&continue=bill/x", 'invalid continue "x"'),
         ("project=a/b", 'invalid project "a/b"'),
         ("include=bill&metrics=gpu,gups", 'invalid metrics "gups"'),
-        ("include=secrets", "must be one of groups, projects, "),
+        ("include=secrets", 'invalid include "secrets".* groups, projects, '),
         ("expiresBefore=soon", 'invalid expiresBefore "soon"'),
         ("fieldSelector=createdBy=x", 'invalid fieldSelector "createdBy=x"'),
         ("groupBy=label:", 'invalid groupBy "label:"'),

@@ -54,8 +54,8 @@ rules:
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("[]", "must be a Policy of apiVersion audit.k8s.io/v1"),
-        ("apiVersion: audit.k8s.io/v1beta1\nkind: Policy", "must be a Policy of apiVersion"),
+        ("[]", r"Policy .*audit.k8s.io/v1\b"),
+        ("apiVersion: audit.k8s.io/v1beta1\nkind: Policy", r"Policy .*audit.k8s.io/v1\b"),
         (HEAD, "rules: Required value"),
         (f"{HEAD}rules: []", "at least 1 items"),
         (f"{HEAD}rules: [{{}}]", r"rules\[0\].level: Required value"),
@@ -66,8 +66,14 @@ rules:
         ),
         (f"{HEAD}rules: [{{level: None, level: Metadata}}]", r'duplicate field "rules\[0\].level"'),
         (f"{HEAD}omitStages: [Begin]\nrules: [{{level: None}}]", r"omitStages\[0\]: Unsupported"),
-        (f"{HEAD}rules: [{{level: None, nonResourceURLs: [metrics]}}]", "begin with a slash"),
-        (f"{HEAD}rules: [{{level: None, nonResourceURLs: [/a*b]}}]", "only at its end"),
+        (
+            f"{HEAD}rules: [{{level: None, nonResourceURLs: [metrics]}}]",
+            r"nonResourceURLs\[0\]: Invalid.*slash",
+        ),
+        (
+            f"{HEAD}rules: [{{level: None, nonResourceURLs: [/a*b]}}]",
+            r"nonResourceURLs\[0\]: Invalid.* \* ",
+        ),
         (f"{HEAD}rules: [{{level: None, nonResourceURLs: [/], namespaces: [x]}}]", "Forbidden"),
         (f"{HEAD}rules: [{{level: None, resources: [{{group: a/v1}}]}}]", r"resources\[0\].group"),
         (f"{HEAD}rules: [{{level: None, resources: [{{resourceNames: [x]}}]}}]", "Required value"),
