@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from apis.meta.values import Object
+from tests.builders import a_quota
 from tests.clients.kubectl import Kubectl, minor_version
 from tests.harness.etcd import running_etcd
 from tests.harness.server import ServerProcess
@@ -49,3 +51,9 @@ def kubectl(
     server: ServerProcess, kubectl_home: Path, kubectl_minor: int, namespace: str
 ) -> Kubectl:
     return Kubectl(server, kubectl_home, namespace, kubectl_minor)
+
+
+@pytest.fixture
+def team(namespace: str) -> Object:
+    """The manifest of a quota that is not stored yet."""
+    return a_quota(name="team", namespace=namespace, metrics={"cpu": "4", "memory": "8Gi"})

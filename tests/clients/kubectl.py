@@ -19,6 +19,9 @@ from tests.harness.server import ServerProcess
 SECONDS = 60.0
 """Timeout of a command, and for the next line of a running one."""
 
+OPENAPI_V3_MINOR = 29
+"""The first minor version of kubectl that computes patches from OpenAPI version 3."""
+
 Done = subprocess.CompletedProcess[str]
 
 

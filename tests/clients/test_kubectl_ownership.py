@@ -5,18 +5,13 @@ import copy
 import pytest
 
 from apis.meta.values import Object
-from tests.builders import a_profile, a_quota
+from tests.builders import a_profile
 from tests.clients.kubectl import Kubectl
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl]
 
 TEAM = "quota.garden.sapcloud.io/team"
 APPLY = ("apply", "--server-side", "-f", "-")
-
-
-@pytest.fixture
-def team(namespace) -> Object:
-    return a_quota(name="team", namespace=namespace, metrics={"cpu": "4", "memory": "8Gi"})
 
 
 def with_metrics(quota: Object, **metrics: str) -> Object:

@@ -6,8 +6,7 @@ from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GROUP
 from apis.meta.encoding.codec import encode, encode_yaml
 from tests.builders import a_core, a_shoot
-from tests.clients.kubectl import minor_version
-from tests.clients.test_kubectl_writing import OPENAPI_V3_MINOR
+from tests.clients.kubectl import OPENAPI_V3_MINOR, minor_version
 from tests.e2e.people import refusal
 from tests.unit.apis.garden.names_in_other_apis import BUILT_IN
 

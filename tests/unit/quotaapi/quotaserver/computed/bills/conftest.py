@@ -1,0 +1,44 @@
+"""Two departments that spend money, and a way to let days pass."""
+
+from collections.abc import AsyncIterator, Awaitable, Callable
+
+import pytest
+import pytest_asyncio
+
+from tests.builders import a_quota
+from tests.unit.quotaapi.quotaserver.computed.bills.departments import a_team
+from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
+
+
+@pytest_asyncio.fixture
+async def world() -> AsyncIterator[World]:
+    """Research pays 1 and 2 an hour in two namespaces, sales pays 10, and a namespace without a quota pays 100."""
+    async with a_world() as made:
+        for name, metric in (("research", "cpu"), ("sales", "example.com/secret")):
+            await made.have(
+                a_quota(
+                    name=name,
+                    namespace="platform",
+                    scope="shared",
+                    metrics={metric: "20"},
+                    selects={"department": name},
+                )
+            )
+        await made.have(a_team("vision", "vision"))
+        await made.create_namespace("vision", "1", department="research", team="vision")
+        await made.create_namespace("speech", "2", department="research")
+        await made.create_namespace("shop", "10", department="sales", team="vision")
+        await made.create_namespace("loose", "100")
+        yield made
+
+
+@pytest.fixture(params=["in ledgers", "in the history"])
+def later(request: pytest.FixtureRequest, world: World) -> Callable[[int], Awaitable[None]]:
+    """Lets days pass, with or without a leader that records them. No bill may depend on that."""
+
+    async def wait(days: int) -> None:
+        world.wait(days=days)
+        if request.param == "in the history":
+            await world.record_days()
+
+    return wait

@@ -1,0 +1,73 @@
+"""A bill's query parameters and warnings."""
+
+import pytest
+
+from apis.meta.errors import StatusError
+from tests.builders import a_claim, a_meter
+from tests.unit.quotaapi.quotaserver.computed.world import World, costs
+
+
+async def test_a_label_that_is_not_recorded_gets_a_warning(world: World) -> None:
+    world.wait(hours=1)
+
+    bill = await world.bill("groupBy=label:owner")
+
+    assert (costs(bill), len(bill["warnings"])) == ([("", "113")], 1)
+
+
+async def test_a_meter_that_is_out_of_order_gets_a_warning_from_its_first_day(world: World) -> None:
+    await world.have(a_meter())
+    world.wait(hours=1)
+
+    assert len((await world.bill())["warnings"]) == 1
+    assert (await world.bill("to=2026-01-28"))["warnings"] == []
+
+
+@pytest.mark.parametrize("selector", ["labelSelector=team", "fieldSelector=metadata.name%3Dx"])
+async def test_selectors_apply_to_the_bill_as_to_any_object(world: World, selector: str) -> None:
+    assert await world.bill_pages("", selector, 1000) == []
+
+
+async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_bills_namespaces(
+    world: World,
+) -> None:
+    for namespace, cpus in (("vision", "1"), ("loose", "3"), ("speech", "2")):
+        reference = {"resource": "pods", "name": "train", "workload": "Job/train"}
+        await world.have(
+            a_claim("train", {"cpu": cpus}, namespace=namespace, binding=None, objectRef=reference)
+        )
+
+    async def largest(within: str, limit: int) -> list[str]:
+        bill = await world.bill(f"objectsBy=workload&sortBy=cpu&maxGroups={limit}", within=within)
+        return [group["name"] for group in bill["inUse"]["groups"]]
+
+    assert await largest("", 2) == ["loose/Job/train", "speech/Job/train"]
+    assert await largest("vision", 9) == ["vision/Job/train", ""]
+
+
+@pytest.mark.parametrize(
+    ("given", "message"),
+    [
+        ("month=2026-01", 'unknown parameter "month".* from, to, '),
+        ("from=2026-02-30", 'invalid from "2026-02-30"'),
+        ("to=20260101", 'invalid to "20260101"'),
+        ("from=2026-02-01&to=2026-01-01", 'invalid from "2026-02-01".* 2026-01-01'),
+        ("quota=research", 'invalid quota "research"'),
+        ("quota=a/b/c", 'invalid quota "a/b/c"'),
+        ("namespace=a/b", 'invalid namespace "a/b"'),
+        ("namespace=shop", 'invalid namespace "shop".* URL'),
+        ("groupBy=owner", 'invalid groupBy "owner"'),
+        ("groupBy=label:", 'invalid groupBy "label:"'),
+        ("interval=week", 'invalid interval "week"'),
+        ("metrics=gpu,gups", 'invalid metrics "gups"'),
+        ("objectsBy=team", 'invalid objectsBy "team"'),
+        ("objectsBy=workload&quota=platform/research", 'invalid objectsBy "workload".* quota'),
+        ("objectsBy=workload&maxGroups=-1", 'invalid maxGroups "-1"'),
+        ("continue=x", 'invalid continue "x"'),
+    ],
+)
+async def test_a_wrong_parameter_is_named(world: World, given: str, message: str) -> None:
+    with pytest.raises(StatusError, match=message) as raised:
+        await world.bill_pages("vision", given, 1000)
+
+    assert raised.value.code == 400

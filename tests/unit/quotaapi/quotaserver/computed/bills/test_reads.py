@@ -1,0 +1,74 @@
+"""A bill reads only the records that it needs."""
+
+import re
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from typing import Any
+from unittest.mock import patch
+
+import pytest
+
+from admission.quota.books import Books
+from admission.quota.history import KEPT_DAYS, books_of
+from apis.garden.storage_keys import DAYS
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Snapshot
+from quotaapi.quotaserver.computed import days_reader
+from storage.interface import RawPage
+from tests.unit.quotaapi.quotaserver.computed.bills.departments import RESEARCH
+from tests.unit.quotaapi.quotaserver.computed.world import World
+
+
+@contextmanager
+def accounts_read(world: World) -> Iterator[set[str]]:
+    """Collects the keys of all ledgers that are decoded, and of all records that are read from etcd."""
+    keys: set[str] = set()
+    backend = world.registry.backend
+    read = backend.read
+    read_range = backend.range
+
+    def decode(ledger: Record) -> Books | None:
+        keys.add(ledger.key)
+        return books_of(ledger)
+
+    async def spy_read(wanted: Collection[str]) -> tuple[int, dict[str, Snapshot]]:
+        keys.update(wanted)
+        return await read(wanted)
+
+    async def spy_range(prefix: str, **options: Any) -> RawPage:
+        page = await read_range(prefix, **options)
+        keys.update((prefix, *(record.key for record in page.records)))
+        return page
+
+    with (
+        patch.object(backend, "read", spy_read),
+        patch.object(backend, "range", spy_range),
+        patch.object(days_reader, "books_of", decode),
+    ):
+        yield keys
+
+
+@pytest.mark.parametrize("asked", [f"quota={RESEARCH}", "namespace=vision&groupBy=quota"])
+async def test_a_teams_bill_reads_nothing_of_other_teams(world: World, asked: str) -> None:
+    world.wait(days=4)
+    await world.record_days()
+
+    with accounts_read(world) as keys:
+        await world.bill(asked)
+
+    assert {".ledger/namespaces/vision/all", "~days/2026-01-30/vision"} <= keys
+    assert not re.search("shop|loose", str(keys))
+
+
+async def test_dates_that_can_have_no_spending_are_not_read(world: World) -> None:
+    world.wait(hours=1)
+
+    with accounts_read(world) as keys:
+        ever = await world.bill("from=0001-01-01&to=9999-12-31&interval=day")
+    with accounts_read(world) as none:
+        await world.bill("from=2030-01-01&to=9999-12-31")
+        await world.bill("from=0001-01-01&to=2020-01-01")
+
+    assert (ever["total"]["spent"], len(ever["warnings"])) == ({"cost": "113"}, 1)
+    assert sum(key.startswith(DAYS) for key in keys) == KEPT_DAYS + 1
+    assert not any(key.startswith(DAYS) for key in none)

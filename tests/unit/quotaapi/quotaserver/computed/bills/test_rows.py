@@ -1,0 +1,222 @@
+"""The rows of a bill: groupings, days, corrections and pages."""
+
+from dataclasses import replace
+from typing import Any
+from unittest.mock import patch
+
+import pytest
+
+from apis.garden.storage_keys import DAYS
+from apis.garden.v1beta1.register import BILL
+from apis.meta.table import cells
+from storage.interface import RawPage
+from tests.builders import a_binding, a_claim, a_quota
+from tests.fakes.registry_rig import USER
+from tests.unit.quotaapi.quotaserver.computed.bills.departments import NAMESPACES, RESEARCH, a_team
+from tests.unit.quotaapi.quotaserver.computed.world import World, costs
+
+
+async def test_every_grouping_has_all_spending(world: World, later) -> None:
+    await later(4)
+
+    by_namespace = await world.bill()
+    by_label = await world.bill("groupBy=label:department")
+    by_quota = await world.bill("groupBy=quota")
+
+    assert costs(by_namespace) == [
+        *(("loose", "9600"), ("shop", "960"), ("speech", "192"), ("vision", "96"))
+    ]
+    assert costs(by_label) == [("", "9600"), ("research", "288"), ("sales", "960")]
+    assert costs(by_quota) == [("leads/vision", "96"), (RESEARCH, "288"), ("platform/sales", "960")]
+    assert by_namespace["total"] == by_label["total"]
+    assert by_label["total"] == {"spent": {"cost": "10848"}, "roundedCost": "10848.00"}
+    assert by_namespace["rows"][3]["labels"] == {"department": "research", "team": "vision"}
+    assert by_quota.keys().isdisjoint({"total", "days"})
+    assert "total" not in by_quota["inUse"]
+
+
+@pytest.mark.parametrize(
+    ("label", "namespaces"),
+    [("team=vision", ["shop", "vision"]), ("team=", ["loose", "speech"]), ("team=other", [])],
+)
+async def test_a_label_selects_the_namespaces_of_one_row(
+    world: World, later, label: str, namespaces: list[str]
+) -> None:
+    await later(4)
+
+    bill = await world.bill(f"label={label}")
+
+    assert [row["name"] for row in bill["rows"]] == namespaces
+    assert [row["name"] for row in bill["inUse"]["rows"]] == namespaces
+
+
+async def test_a_bill_is_valid_and_covers_this_month_by_default(world: World, later) -> None:
+    await later(4)
+    await world.correct("credit", "shop", "2026-02-01", "-0.125")
+
+    (bill,) = await world.bill_pages("", "limit=500", 1000)
+
+    assert (BILL.schema.prune(bill), BILL.schema.validate(bill)) == ([], [])
+    assert cells(BILL, bill, None, now=world.now) == [
+        *("2026-02-01.2026-02-02", "2026-02-01", "2026-02-02", "4067.88", 1)
+    ]
+    assert [day["spent"]["cost"] for day in bill["days"]] == ["2711.875", "1356"]
+    assert list(bill["units"].items())[:2] == [("cost", "Money"), ("quotaclaims", "Plain")]
+    assert (bill["restricted"], bill["warnings"]) == (["cpu", "example.com/secret"], [])
+    assert bill["inUse"]["total"]["running"] == {"cost": "113", "quotaclaims": "4"}
+    assert bill["inUse"]["rows"][3]["quotas"] == [RESEARCH, "leads/vision"]
+    assert "inUse" not in await world.bill("to=2026-02-01")
+
+
+async def test_a_child_quota_cannot_change_the_units_of_other_teams(world: World) -> None:
+    gpu = "requests.nvidia.com/gpu"
+    disk = "example.com/disk"
+    seats = "example.com/seats"
+    root = a_quota(
+        name="all", namespace="platform", scope="shared", metrics={disk: "1Ti"}, selects={}
+    )
+    child = a_team("odd", "vision")
+    child["spec"]["metrics"] = {gpu: "1Ki", disk: "1000", seats: "1Ki"}
+    await world.have(root, child)
+    await world.follow(*NAMESPACES)
+    amounts = dict.fromkeys((gpu, disk, seats), "8")
+    await world.have(a_claim(name="more", metrics=amounts, namespace="vision", binding=None))
+    world.wait(hours=1)
+
+    async def sizes(parameters: str) -> set[str]:
+        bill = await world.bill(f"{parameters}&metrics={gpu},{disk},{seats}")
+        return {metric for metric, unit in bill["units"].items() if unit == "Bytes"}
+
+    assert await sizes("") == {disk}
+    assert await sizes(f"quota={RESEARCH}") == set()
+    assert await sizes("quota=leads/odd") == {seats}
+    assert await sizes("namespace=vision") == {disk, seats}
+
+
+async def test_past_days_stay_with_their_quota_and_labels(world: World, later) -> None:
+    await later(2)
+    questions = [f"to=2026-01-30&groupBy={by}" for by in ("namespace", "label:team", "quota")]
+    questions += ["to=2026-01-30&quota=leads/vision", f"to=2026-01-30&quota={RESEARCH}"]
+    before = [(await world.bill(question))["rows"] for question in questions]
+
+    await world.delete("quotas", "leads", "vision")
+    await world.relabel("speech", department="sales", team="speech")
+    await world.follow(*NAMESPACES)
+    await later(2)
+
+    assert [(await world.bill(question))["rows"] for question in questions] == before
+    assert costs(await world.bill("quota=leads/vision")) == [("vision", "36")]
+    assert costs(await world.bill("quota=platform/sales")) == [("shop", "960"), ("speech", "120")]
+
+
+async def test_a_correction_is_a_row_of_its_day_in_every_grouping(world: World, later) -> None:
+    await later(2)
+    await world.relabel("vision", department="sales")
+    await world.correct("credit", "vision", "2026-01-30", "-20")
+
+    own, credit = (await world.bill("namespace=vision"))["rows"]
+    by_label = await world.bill("namespace=vision&groupBy=label:department")
+    by_quota = await world.quota_bill(RESEARCH, groupBy="quota", project="vision")
+
+    assert (own["spent"], own["net"]) == ({"cost": "48"}, {"cost": "28"})
+    assert credit["correction"] == {
+        "name": "credit",
+        "namespace": "vision",
+        "date": "2026-01-30",
+        "reason": "why credit",
+        "createdBy": USER.name,
+    }
+    assert costs(by_label) == [("research", "36"), ("research", "-20"), ("sales", "12")]
+    assert costs(by_quota) == [
+        *(("leads/vision", "36"), ("leads/vision", "-20"), (RESEARCH, "36"), (RESEARCH, "-20"))
+    ]
+    assert costs(await world.bill("namespace=vision&to=2026-01-29")) == [("vision", "12")]
+
+
+async def test_a_quota_with_bindings_has_its_own_share_and_enters_no_total(
+    world: World, later
+) -> None:
+    await world.have(
+        a_quota(name="trial", scope="project"),
+        a_binding(namespace="shop", quotas=["trial"]),
+        a_claim("bound", {"cost": "5"}, namespace="shop"),
+    )
+    await later(2)
+    await world.delete("quotaclaims", "shop", "bound")
+    await world.correct("credit", "shop", "2026-01-30", "-1")
+    await later(2)
+    named = "quota=garden-trial/trial"
+
+    assert costs(await world.bill("namespace=shop")) == [("shop", "1200"), ("shop", "-1")]
+    assert costs(await world.bill(named)) == [("shop", "240")]
+    assert costs(await world.bill(named, within="shop")) == [("shop", "240")]
+    assert costs(await world.bill(f"{named}&groupBy=label:department")) == [("sales", "240")]
+    assert costs(await world.quota_bill("garden-trial/trial")) == [("shop", "240")]
+    for within in ("", "shop"):
+        by_quota = await world.bill("groupBy=quota", within=within)
+        assert costs(by_quota)[0] == ("garden-trial/trial", "240")
+
+
+async def test_a_day_counts_once_if_a_selector_takes_over_the_name_of_a_bound_quota(
+    world: World, later
+) -> None:
+    await world.have(
+        a_quota(name="trial", scope="project"),
+        a_binding(namespace="shop", quotas=["trial"]),
+        a_claim("bound", {"cost": "5"}, namespace="shop"),
+    )
+    await later(1)
+    await world.delete("quotaclaims", "shop", "bound")
+    await world.delete("crosssecretbindings", "shop", "binding")
+    await world.delete("quotas", "garden-trial", "trial")
+    await world.have(a_quota(name="trial", scope="project", selects={"department": "sales"}))
+    await world.follow("shop")
+    await later(1)
+
+    bill = await world.bill("quota=garden-trial/trial&to=2026-01-30&interval=day")
+
+    assert costs(bill) == [("shop", "60"), ("shop", "300")]
+
+
+async def test_pages_by_day_are_bills_of_adjacent_ranges(world: World, later) -> None:
+    await later(4)
+    asked = "interval=day&from=2026-01-01&to=2026-12-31"
+
+    (whole,) = await world.bill_pages("", asked, 1000)
+    pages = await world.bill_pages("", asked, 7)
+
+    assert [page["metadata"]["name"] for page in pages] == [
+        *("2026-01-01.2026-01-30", "2026-01-31.2026-02-01", "2026-02-02.2026-12-31")
+    ]
+    assert [row for page in pages for row in page["rows"]] == whole["rows"]
+    assert ["inUse" in page for page in pages] == [False, False, True]
+
+
+async def test_the_bill_of_a_usage_report_follows_its_lists_and_has_pages(world: World) -> None:
+    world.wait(days=2)
+    world.registry = replace(world.registry, biller=replace(world.registry.biller, page_rows=4))
+    asked = {"include": "projects,bill", "interval": "day", "limit": "1"}
+
+    pages = [await world.page(RESEARCH, asked)]
+    while "continue" in pages[-1]:
+        pages.append(await world.page(RESEARCH, asked | {"continue": pages[-1]["continue"]}))
+
+    assert [len(page["projects"]) for page in pages] == [1, 1, 0]
+    assert [len(page.get("bill", {"rows": []})["rows"]) for page in pages] == [0, 4, 2]
+
+
+async def test_a_day_that_is_recorded_while_the_bill_is_read_counts_once(world: World) -> None:
+    world.wait(days=2)
+    expected = await world.bill(f"quota={RESEARCH}")
+    backend = world.registry.backend
+    read_range = backend.range
+
+    async def record_first(prefix: str, **options: Any) -> RawPage:
+        await world.record_days()
+        return await read_range(prefix, **options)
+
+    with patch.object(backend, "range", record_first):
+        during = await world.bill(f"quota={RESEARCH}")
+
+    assert during["rows"] == expected["rows"]
+    assert (await read_range(DAYS)).records
