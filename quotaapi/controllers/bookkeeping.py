@@ -22,6 +22,7 @@ from functools import partial
 from typing import Final
 
 from admission.quota.charge_targets import usage_name
+from admission.quota.selection import MAX_QUOTAS
 from admission.quota.spending import millis_of
 from admission.quota.write_rules.day_recording import DayRecording, has_ended_days
 from admission.quota.write_rules.idle_spending import (
@@ -37,6 +38,7 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
+from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.context import ControllerContext
 from quotaapi.controllers.controller import Controller, for_each
@@ -44,7 +46,7 @@ from quotaapi.kube.controller_loop import Again
 
 _INTERVAL: Final = timedelta(minutes=1)
 _WORKERS: Final = 2
-"""The number of records that are written concurrently.
+"""The number of transactions that are written concurrently.
 
 It is lower than the number of quota admission workers, so that client requests don't wait behind thousands of
 ledgers.
@@ -90,6 +92,9 @@ async def dispose_of_idle_records(context: ControllerContext) -> None:
     A QuotaUsage contains the amount that one namespace has spent against a quota. When it is removed, that
     amount is saved in an *idle spending record*. `disposal_of` decides whether such a record is kept, deleted,
     or moved to an etcd key outside the watch cache, where it uses no memory.
+
+    A namespace's records share transactions. A department admin who deletes child quotas leaves many records
+    behind in each transaction, so removing one at a time would never catch up.
     """
     # Read the records before the quotas, so that if a record's quota is missing here, it has really been
     # deleted.
@@ -100,13 +105,20 @@ async def dispose_of_idle_records(context: ControllerContext) -> None:
     }
     ledgers = {record.key: record for record in context.cached(NAMESPACE_LEDGERS)}
     views = context.evaluator.views
-    changes = []
+    by_namespace: dict[str, list[tuple[Record, str]]] = {}
     for idle in idle_records:
         quota = quotas.get(idle.key.rpartition("/")[2])
-        ledger = ledgers.get(ledger_key_of(idle.key))
+        ledger_key = ledger_key_of(idle.key)
+        ledger = ledgers.get(ledger_key)
         view = None if quota is None else views.quota(quota)
         selection = None if ledger is None else views.selection(ledger)
         if disposal_of(idle, view, selection) is not Disposal.KEEP:
-            changes.append(IdleDisposal(idle, "" if quota is None else quota.key))
+            quota_key = "" if quota is None else quota.key
+            by_namespace.setdefault(ledger_key, []).append((idle, quota_key))
         await asyncio.sleep(0)
+    changes = [
+        IdleDisposal(records[start : start + MAX_QUOTAS])
+        for records in by_namespace.values()
+        for start in range(0, len(records), MAX_QUOTAS)
+    ]
     await for_each(changes, context.write_ledgers, _WORKERS)

@@ -4,7 +4,7 @@ An *idle spending record* keeps a namespace's spending against a quota while the
 *retire* it means to move it to a key outside the watch cache. See `spending_ledgers.py`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 
 from admission.quota.balances import Balances
@@ -59,35 +59,47 @@ def ledger_key_of(idle_key: str) -> str:
 
 
 class IdleDisposal:
-    """A change that cleans up `idle`, a record that keeps the spending of a removed QuotaUsage.
+    """A change that cleans up some of one namespace's idle records, which keep the spending of removed
+    QuotaUsages.
 
-    It moves the record out of the watch cache or deletes it, as decided by `disposal_of`. It does nothing if
-    the record has changed since it was read. `quota_key` is empty if the record's quota no longer exists.
+    `records` pairs each record with the key of its quota, which is empty if the quota no longer exists. The
+    change moves each record out of the watch cache or deletes it, as decided by `disposal_of`. It skips a
+    record that has changed since it was read.
+
+    Pass at most `MAX_QUOTAS` records. That many fit into a transaction, because changing a namespace's
+    selection writes as many.
     """
 
     goes_alone = True
     size_bytes = 0
 
-    def __init__(self, idle: Record, quota_key: str) -> None:
-        self.key = idle.key
-        self._seen = idle
-        self._quota_key = quota_key
-        self._usage = usage_of_idle_spending(idle.key)
-        self._retired = retired_spending_key(self._usage)
+    def __init__(self, records: Sequence[tuple[Record, str]]) -> None:
+        self.key = records[0][0].key
+        self._records = records
+        self._ledger_key = ledger_key_of(self.key)
 
     def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
-        shared = filter(None, (ledger_key_of(self.key), self._quota_key))
-        return RequiredKeys(frozenset((self.key, self._usage, self._retired)), frozenset(shared))
+        exclusive: set[str] = set()
+        shared = {self._ledger_key}
+        for idle, quota_key in self._records:
+            usage = usage_of_idle_spending(idle.key)
+            exclusive.update((idle.key, usage, retired_spending_key(usage)))
+            if quota_key:
+                shared.add(quota_key)
+        return RequiredKeys(frozenset(exclusive), frozenset(shared))
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
-        idle = self._seen
-        if not enter or balances.read(self.key) != idle:
-            return
-        quota = balances.quota(self._quota_key) if self._quota_key else None
-        ledger = balances.read(ledger_key_of(self.key))
+        for idle, quota_key in self._records:
+            if enter and balances.read(idle.key) == idle:
+                self._dispose_of(balances, idle, quota_key)
+
+    def _dispose_of(self, balances: Balances, idle: Record, quota_key: str) -> None:
+        quota = balances.quota(quota_key) if quota_key else None
+        ledger = balances.read(self._ledger_key)
         selection = None if ledger is None else balances.views.selection(ledger)
         disposal = disposal_of(idle, quota, selection)
         if disposal is Disposal.RETIRE:
-            balances.put(self._retired, idle.body, idle.header)
+            retired_key = retired_spending_key(usage_of_idle_spending(idle.key))
+            balances.put(retired_key, idle.body, idle.header)
         if disposal is not Disposal.KEEP:
-            balances.remove(self.key)
+            balances.remove(idle.key)

@@ -181,6 +181,30 @@ async def test_the_idle_record_of_a_quota_with_bindings_stays_as_long_as_the_quo
     assert past.keys(IDLE_SPENDING) == []
 
 
+async def test_the_idle_records_of_a_namespace_are_removed_together(past: Past) -> None:
+    """One transaction can create all of these records, so removing them one by one would fall behind."""
+    leader = past.leader
+    names = [f"team-{number}" for number in range(15)]
+    leader.namespaces.put("ci", {"team": "ci"})
+    for name in names:
+        quota = a_quota(name=name, scope="project", selects={"team": "ci"})
+        quota["metadata"]["uid"] = name
+        await leader.one.put(quota)
+    await leader.one.put(a_claim(metrics={"cpu": "1"}, namespace="ci", binding=None))
+    for name in names:
+        await leader.one.write(None, "Quota", "garden-trial", name)
+    await past.follow_namespaces()
+    await leader.one.stack.reader.current_version()
+    assert len(past.keys(f"{IDLE_SPENDING}ci/")) == len(names)
+    revision = leader.backend.revision
+
+    await past.keep_books()
+
+    assert past.keys(f"{IDLE_SPENDING}ci/") == []
+    assert leader.backend.revision == revision + 1
+    assert await leader.violations(first=revision) == []
+
+
 async def spend_and_delete_namespace(past: Past) -> None:
     """Lets the namespace `ci` spend a budget that never renews, deletes the namespace, and waits for a day."""
     leader = past.leader

@@ -85,7 +85,7 @@ def story(simulator: QuotaSimulator) -> Iterator[str]:
     simulator.follow(NAMESPACE)
     yield "move"
     simulator.commit(
-        IdleDisposal(simulator.records[IDLE], object_key("quotas", "garden-trial", "each"))
+        IdleDisposal([(simulator.records[IDLE], object_key("quotas", "garden-trial", "each"))])
     )
     yield "retire"
     simulator.record_days()
