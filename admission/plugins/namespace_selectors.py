@@ -1,8 +1,12 @@
-"""Checks who may set the namespace selector of a quota.
+"""Checks who may set the namespace selector of a quota, and who may create a quota without one.
 
 A selector applies a quota to namespaces that never asked for it. If permissions in the quota's own namespace
 were enough, any quota owner could block any namespace and see its usage. A child quota only applies to its
 parent's namespaces, so for a child, a permission on the parent is enough.
+
+A quota without a selector applies through bindings, and keeps its own spending history, which outlives the
+quota by 400 days. A department admin who can also write bindings could fill etcd with that history, by moving
+a binding from one new quota to the next. So only administrators may create such a quota.
 """
 
 from admission.attributes import Attributes
@@ -18,6 +22,9 @@ class NamespaceSelectors:
     For a child quota, the user needs the RBAC verb `divide` on its parent. For any other quota, they need
     permission to `update` quotas in all namespaces. The parent is not looked up, so a refusal does not reveal
     whether it exists.
+
+    To create a quota without a selector, the user needs permission to `update` the status of quotas in its
+    namespace. `StorageLimits` recognizes administrators by the same permission.
     """
 
     def __init__(self, rights: Rights) -> None:
@@ -27,8 +34,26 @@ class NamespaceSelectors:
         return resource is QUOTA
 
     async def validate(self, attributes: Attributes) -> None:
-        if attributes.obj is None or selector_of(attributes.obj) == selector_of(attributes.old):
+        if attributes.obj is None:
             return
+        if selector_of(attributes.obj) != selector_of(attributes.old):
+            await self._check_selector(attributes)
+        elif attributes.old is None:
+            await self._check_missing_selector(attributes)
+
+    async def _check_missing_selector(self, attributes: Attributes) -> None:
+        user = attributes.user
+        status = f"{QUOTA.plural}/status"
+        if not await self._rights.may(
+            user, "update", QUOTA.group, status, attributes.namespace, ""
+        ):
+            raise attributes.forbidden(
+                f"User {go_quote(user.name)} cannot create a quota without spec.namespaceSelector: "
+                f"this requires the update verb on {status}; for a child quota, specify "
+                "spec.parentRef and spec.namespaceSelector"
+            )
+
+    async def _check_selector(self, attributes: Attributes) -> None:
         verb = "update"
         target = ("", "")
         what = "quotas in all namespaces"

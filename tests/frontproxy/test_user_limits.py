@@ -105,9 +105,11 @@ def may(spec: Object) -> bool:
     asked = spec["resourceAttributes"]
     if spec["user"] not in ("developer", "owner"):
         return True
+    if asked.get("subresource"):
+        return False
     if (asked["verb"], asked["resource"]) == ("update", "quotas"):
         return bool(spec["user"] == "owner")
-    return not asked.get("subresource")
+    return True
 
 
 @pytest.fixture
@@ -161,8 +163,9 @@ async def test_a_department_admin_cannot_fill_the_store_with_quotas(tenant: Tena
             name=name, namespace=namespace, scope="shared", selects={}, parent="platform/research"
         )
 
-    large = padded(a_quota(name="large", namespace=namespace), 64 * 1024)
-    assert (await tenant.create("developer", large))[0] == 413
+    quota = a_quota(name="large", namespace=namespace, scope="shared", selects={"team": "none"})
+    large = padded(quota, 64 * 1024)
+    assert (await tenant.create("owner", large))[0] == 413
     answers = await asyncio.gather(
         *(tenant.create("developer", child(f"n{number}")) for number in range(8))
     )
@@ -170,6 +173,18 @@ async def test_a_department_admin_cannot_fill_the_store_with_quotas(tenant: Tena
     # The namespace has one quota already.
     assert sorted(status for status, _ in answers) == [201] * 2 + [403] * 6
     assert (await tenant.create("operator", large))[0] == 201
+
+
+async def test_a_department_admin_cannot_create_a_quota_for_bindings(tenant: Tenant) -> None:
+    """Each such quota would leave its own spending history behind. They can still edit an existing one."""
+    quota = a_quota(name="bound", namespace=tenant.namespace, scope="project")
+
+    status, body = await tenant.create("owner", quota)
+
+    assert status == 403
+    assert "quotas/status" in body["message"]
+    assert (await tenant.create("operator", quota))[0] == 201
+    assert (await tenant.patch("owner", quota, {"spec": {"metrics": {"cpu": "1"}}}))[0] == 200
 
 
 async def test_a_review_knows_the_allowed_number(tenant: Tenant) -> None:
