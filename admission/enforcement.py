@@ -41,6 +41,7 @@ from apis.garden.v1beta1.meter_status import (
     EMERGENCY_SWITCH,
     OBSERVING,
     clusters_of,
+    excluded_namespaces,
     is_skipped,
     ready_condition,
     shoot_of_cluster,
@@ -83,6 +84,8 @@ class MeterState:
     `unready_since` is the time at which the Meter became unready, or None if it is ready. A Meter is unready
     if any of its clusters is, or if no cluster has reported yet. Shoot clusters are ignored, because they
     come and go, and their meters don't use the Meter's selector.
+
+    `excluded` contains the namespaces that the meter ignores in at least one cluster.
     """
 
     def __init__(self, meter: Object) -> None:
@@ -90,6 +93,7 @@ class MeterState:
         self.spec: Object = meter["spec"]
         self.metrics: ChargedMetrics = charged_metrics(meter)
         self.selector = LabelSelector.of_object(self.spec["namespaceSelector"])
+        self.excluded = excluded_namespaces(meter) | {_NEVER_METERED}
         clusters = clusters_of(meter)
         own = [
             ready_condition(cluster) for cluster in clusters if shoot_of_cluster(cluster) is None
@@ -165,12 +169,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     for meter in meters:
         found += _of_meter(meter, metering.now)
         found += _of_namespaces(meter, namespaces) if meter.uses_selector else ()
-    if _NEVER_METERED in (namespaces or ()) and any(meter.uses_selector for meter in meters):
-        message = (
-            f"{_NEVER_METERED} is never metered: exclude it from the quota with "
-            f"`{_exclusion(quota)}`"
-        )
-        found.append(Verdict("False", "NamespacesNotMetered", message))
+    found += _of_excluded(quota, meters, namespaces or {})
     found += _of_eviction(quota, meters, namespaces, metering)
     # This comes last, so that the reason names any fault that would remain after switching to Deny.
     found += _of_action(quota)
@@ -359,7 +358,7 @@ def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -
     left_out = sorted(
         name
         for name, namespace in namespaces.items()
-        if name != _NEVER_METERED
+        if name not in meter.excluded
         and not meter.selector.matches(dict_at(namespace, "metadata", "labels"))
     )
     if left_out:
@@ -376,8 +375,21 @@ def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -
         yield Verdict("False", "NamespacesNotMetered", message)
 
 
-def _exclusion(quota: Object) -> str:
-    """Returns a kubectl command that excludes kube-system from a quota's selector.
+def _of_excluded(
+    quota: Object, meters: Sequence[MeterState], namespaces: Mapping[str, Object]
+) -> Iterator[Verdict]:
+    """Yields a problem if a quota selects namespaces that the meter ignores, such as kube-system."""
+    excluded = {name for meter in meters if meter.uses_selector for name in meter.excluded}
+    if selected := sorted(name for name in excluded if name in namespaces):
+        message = (
+            f"the meter excludes {some_names(selected)}, so nothing is limited there: narrow the "
+            f"quota's selector with `{_exclusion(quota, selected[:_MAX_NAMED])}`"
+        )
+        yield Verdict("False", "NamespacesNotMetered", message)
+
+
+def _exclusion(quota: Object, namespaces: Sequence[str]) -> str:
+    """Returns a kubectl command that excludes some namespaces from a quota's selector.
 
     An AppliedQuota doesn't include the selector, so in that case the command is `kubectl edit`.
     """
@@ -385,7 +397,7 @@ def _exclusion(quota: Object) -> str:
     target = f"squota {named['name']} -n {named['namespace']}"
     if (selector := selector_of(quota)) is None:
         return f"kubectl edit {target}"
-    term = {"key": _NAME_LABEL, "operator": "NotIn", "values": [_NEVER_METERED]}
+    term = {"key": _NAME_LABEL, "operator": "NotIn", "values": list(namespaces)}
     has_terms = bool(selector.get("matchExpressions"))
     end = "/-" if has_terms else ""
     value = term if has_terms else [term]

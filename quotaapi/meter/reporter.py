@@ -232,6 +232,9 @@ class Reporter:
         }
         if name == PODS and self._may_evict():
             entry["mayEvict"] = True
+        # In a Shoot, the objects in excluded namespaces are still counted.
+        if self._settings.excluded_namespaces and not self._settings.shoot:
+            entry["excludedNamespaces"] = sorted(self._settings.excluded_namespaces)
         if unpriced:
             entry["unpriced"] = [
                 _unpriced_object(key, why) for key, why in sorted(unpriced.items())[:MAX_UNPRICED]

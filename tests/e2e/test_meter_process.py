@@ -8,12 +8,14 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from apis.garden.v1beta1.common import enforced_condition
 from apis.meta.encoding.codec import encode
 from quotaapi.meter.installation.configuration import NAME
 from tests.builders import a_core, a_meter, a_pod
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import WEBHOOKS
 from tests.e2e.people import refusal
+from tests.facts import mentions
 from tests.harness.meter import run_meter
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -192,3 +194,20 @@ def test_uninstalling_removes_what_belongs_to_that_cluster(cluster, metering) ->
     assert "claims of cluster east released: 0" in run_meter(*uninstall).stdout
     left = cluster.kubectl("get", f"{WEBHOOKS},secrets", "-n", "kube-system", "-o", "name")
     assert NAME.encode() not in left.stdout
+
+
+def test_a_quota_says_that_it_is_not_enforced_in_an_excluded_namespace(
+    cluster: RealCluster, metering
+) -> None:
+    team = metering.team({"pods": "0"}, namespaces=2)
+    limited, excluded = team.namespaces
+    metering.start(f"--exclude-namespace={excluded}")
+    metering.enforce(team.meter())
+
+    def enforced() -> Object:
+        return enforced_condition(team.quota()) or {}
+
+    cluster.wait(lambda: enforced().get("reason") == "NamespacesNotMetered")
+    assert mentions(enforced()["message"], excluded)
+    assert create(cluster, a_pod("new", excluded)).returncode == 0
+    assert "exceeded quota" in refusal(create(cluster, a_pod("new", limited)))

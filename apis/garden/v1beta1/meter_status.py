@@ -44,6 +44,9 @@ MAX_UNPRICED_MESSAGE: Final = 512
 
 MAX_UNCONTROLLED: Final = 20
 
+MAX_EXCLUDED: Final = 256
+"""The maximum number of namespaces that a meter can exclude. Its status entry lists all of them."""
+
 _NAMED_CLUSTERS: Final = 5
 _EPOCH: Final = "1970-01-01T00:00:00Z"
 
@@ -98,6 +101,11 @@ _CLUSTER = Struct(
             doc="True for the Meter `pods` if the meter has the permissions that `whenSpent: "
             "Evict` needs."
         ),
+        "excludedNamespaces": ListOf(
+            doc="The namespaces that the meter ignores in this cluster, even if the Meter selects them.",
+            items=namespace_name("The name of a namespace."),
+            max_items=MAX_EXCLUDED,
+        ),
         "objects": Integer(doc="The number of objects that are metered.", minimum=0),
         "unpricedObjects": Integer(doc="The number of objects that cannot be priced.", minimum=0),
         "unpriced": ListOf(
@@ -139,6 +147,12 @@ STATUS = Struct(
 
 def clusters_of(meter: ReadOnlyObject) -> list[Any]:
     return list_at(meter, "status", "clusters")
+
+
+def excluded_namespaces(meter: ReadOnlyObject) -> frozenset[str]:
+    """Returns the namespaces that the meter ignores in at least one cluster, even if this Meter selects them."""
+    clusters = clusters_of(meter)
+    return frozenset(name for entry in clusters for name in list_at(entry, "excludedNamespaces"))
 
 
 def shoot_of_cluster(cluster: object) -> Owner | None:

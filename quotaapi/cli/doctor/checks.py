@@ -11,6 +11,7 @@ from apis.garden.v1beta1.meter_status import (
     EARLIER_WRITES,
     EMERGENCY_ANNOTATION,
     clusters_of,
+    excluded_namespaces,
     ready_condition,
 )
 from apis.meta.types.selectors import LabelSelector
@@ -136,6 +137,25 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
             yield Finding(Severity.ERROR, "MeterNotReady", problem, remedy)
 
 
+def check_exclusions(state: ClusterState) -> Iterator[Finding]:
+    """Yields a warning if a Meter selects namespaces that were passed to `--exclude-namespace`."""
+    excluded = {
+        name
+        for meter in state.meters
+        for name in _selected_namespaces(state, meter) & excluded_namespaces(meter)
+    }
+    if excluded:
+        problem = (
+            f"A Meter selects these namespaces, but the meter excludes them: {some_names(sorted(excluded))}. "
+            "Their objects are neither limited nor billed."
+        )
+        remedy = (
+            "If that is intended, remove the label that the Meter selects. "
+            "Otherwise, remove --exclude-namespace from the Helm value meter.extraArgs."
+        )
+        yield Finding(Severity.WARNING, "SelectedButExcluded", problem, remedy)
+
+
 def check_clients(state: ClusterState) -> Iterator[Finding]:
     if state.ready_meters and not _restricts_clients(state.network_policy):
         problem = "Any pod can connect to the meter, so a tenant could reserve other teams' quota."
@@ -223,6 +243,7 @@ CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
     "Registration": check_registration,
     "Webhook": check_webhook,
     "Meters": check_meters,
+    "Excluded namespaces": check_exclusions,
     "Access to the meter": check_clients,
     "Dependencies": check_dependencies,
     "Deletion policy": check_deletion_policy,
@@ -230,7 +251,7 @@ CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
 }
 """All checks, keyed by the title under which they are printed."""
 
-NEED_THE_API: Final = (check_meters, check_deletion_policy, check_quotas)
+NEED_THE_API: Final = (check_meters, check_exclusions, check_deletion_policy, check_quotas)
 """These checks can't find anything while the API is unavailable."""
 
 
@@ -249,18 +270,24 @@ def _selects(owner: ReadOnlyObject, labels: Mapping[str, str]) -> bool:
     return LabelSelector.of_object(dict_at(owner, "namespaceSelector")).matches(labels)
 
 
-def _metered_namespaces(state: ClusterState, meters: Iterable[Object]) -> list[str]:
-    """Returns the namespaces that any of the Meters selects.
+def _selected_namespaces(state: ClusterState, meter: Object) -> set[str]:
+    """Returns the namespaces that match a Meter's selector.
 
     kube-system and the server's own namespace are left out, because they are never metered.
     """
-    specs = [meter["spec"] for meter in meters]
-    return [
+    return {
         name
-        for name, labels in sorted(state.namespaces.items())
-        if name not in ("kube-system", state.server_namespace)
-        and any(_selects(spec, labels) for spec in specs)
-    ]
+        for name, labels in state.namespaces.items()
+        if name not in ("kube-system", state.server_namespace) and _selects(meter["spec"], labels)
+    }
+
+
+def _metered_namespaces(state: ClusterState, meters: Iterable[Object]) -> list[str]:
+    """Returns the namespaces that any of the Meters selects, unless the meter excludes them."""
+    metered: set[str] = set()
+    for meter in meters:
+        metered |= _selected_namespaces(state, meter) - excluded_namespaces(meter)
+    return sorted(metered)
 
 
 def _restricts_clients(policy: Object | None) -> bool:

@@ -7,6 +7,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from apis.garden.v1beta1.meter_status import MAX_EXCLUDED
 from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.types import names
 from quotaapi.cli.parser import (
@@ -27,6 +28,9 @@ _ABOUT = (
     "observe` instead. For details, see docs/tasks/meter.md."
 )
 
+_MAX_EXCLUSIONS = MAX_EXCLUDED - 3
+"""kube-system and the namespaces of the meter and the server are excluded in addition to the flags."""
+
 
 def parse(arguments: Sequence[str]) -> argparse.Namespace:
     """Parses and validates the command line, or exits with code 2."""
@@ -40,6 +44,11 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     if options.shoot and not options.quota_kubeconfig:
         parser.error(
             "--shoot needs --quota-kubeconfig, because a Shoot is stored outside its own cluster"
+        )
+    if (count := len(set(options.exclude_namespace))) > _MAX_EXCLUSIONS:
+        parser.error(
+            f"--exclude-namespace names {count} namespaces, but at most {_MAX_EXCLUSIONS} are "
+            "allowed: leave the others out with the namespaceSelector of each Meter"
         )
     if options.try_files and len(options.try_files) < 2:
         parser.error("--try needs a file with Meters, followed by at least one file with objects")

@@ -309,6 +309,13 @@ async def test_an_edit_of_a_meter_does_not_disturb_the_condition_enforced(
     assert (await api.get("Quota", team, "quota")).body == before
 
 
+async def test_a_meter_reports_the_namespaces_that_it_excludes(metered: MeteredCluster) -> None:
+    await metered.start_meter("--exclude-namespace=etcd")
+    await metered.enforce()
+
+    assert {"etcd", "kube-system"} <= set((await metered.entry())["excludedNamespaces"])
+
+
 async def test_a_meter_that_overrides_the_action_says_so(metered: MeteredCluster) -> None:
     await metered.start_meter("--observe")
     await metered.api.have(a_meter(namespaceSelector={"matchLabels": {"selects": "nothing"}}))

@@ -209,6 +209,24 @@ async def test_the_command_in_the_message_takes_out_kube_system_and_nothing_else
     await becomes(api, "True", "Metered")
 
 
+async def test_a_namespace_that_the_meter_excludes_is_not_said_to_be_limited(
+    api: Api, clock: SetClock
+) -> None:
+    await api.have(a_meter(namespaceSelector=METERED), for_pods())
+    await report(api, clock, "True", excludedNamespaces=["blue-b", "red"])
+
+    message = await becomes(api, "False", "NamespacesNotMetered")
+
+    assert (await applied(api, "blue-a"))["status"] == "True"
+    assert not mentions(message, "red")
+    # Labeling the namespace wouldn't help, so the only command is the one that changes the selector.
+    (command,) = message.split("`")[1::2]
+    patch = yaml.safe_load(shlex.split(command)[-1])
+    headers = {"Content-Type": "application/json-patch+json"}
+    assert (await api.request("PATCH", QUOTA, patch, headers=headers)).status == 200
+    await becomes(api, "True", "Metered", "blue-a")
+
+
 async def test_a_child_is_told_no_namespace_outside_its_parent(api: Api, clock: SetClock) -> None:
     await api.have(a_meter(namespaceSelector=METERED))
     await report(api, clock, "True")

@@ -74,6 +74,7 @@ class RawClusterStatus(TypedDict, total=False):
     observedGeneration: int
     conditions: list[RawCondition]
     mayEvict: bool
+    excludedNamespaces: list[str]
     objects: int
     unpricedObjects: int
     unpriced: list[RawUnpricedObject]

@@ -26,6 +26,12 @@ def unready_meter(*reasons: str) -> Object:
     return PRICED | {"status": status("Ready", "False")["status"] | {"clusters": clusters}}
 
 
+def excluding(*namespaces: str) -> Object:
+    """Returns a ready Meter whose only cluster excludes these namespaces."""
+    clusters = [{"name": "east", "excludedNamespaces": ["kube-system", "quotaapi", *namespaces]}]
+    return PRICED | {"status": status("Ready", "True")["status"] | {"clusters": clusters}}
+
+
 def webhook(namespace: str, policy: str = "Fail", group: str = "", **fields: object) -> Object:
     return {
         "name": "webhook",
@@ -88,6 +94,9 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
         ({"meters": [unready_meter(EARLIER_WRITES)]}, ["MeterTakingEffect"]),
         ({"meters": [unready_meter(EARLIER_WRITES, "WebhookNotInForce")]}, ["MeterNotReady"]),
         ({"namespaces": {"quotaapi": LABEL}, "server_deployment": None}, ["NoNamespaces"]),
+        ({"meters": [excluding("vision")]}, ["NoNamespaces", "SelectedButExcluded"]),
+        ({"meters": [excluding()], "namespaces": dict.fromkeys(SOUND.namespaces, LABEL)}, []),
+        ({"meters": [excluding("etcd")], "namespaces": {**SOUND.namespaces, "etcd": {}}}, []),
         ({"network_policy": None}, ["OpenToAll"]),
         ({"network_policy": {"spec": {"ingress": [{"ports": []}]}}}, ["OpenToAll"]),
         (

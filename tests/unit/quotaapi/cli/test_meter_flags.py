@@ -2,6 +2,7 @@
 
 import pytest
 
+from apis.garden.v1beta1.meter_status import MAX_EXCLUDED
 from quotaapi.cli.meter.flags import parse
 from tests.facts import mentions
 
@@ -32,6 +33,16 @@ def test_a_mistake_is_explained(arguments: str, facts: list[str], capsys) -> Non
 
     # The usage, which comes before the error, mentions every flag.
     assert mentions(capsys.readouterr().err.splitlines()[-1], *facts)
+
+
+def test_a_meter_excludes_no_more_namespaces_than_its_status_can_list(capsys) -> None:
+    exclusions = [f"--exclude-namespace=team-{number}" for number in range(MAX_EXCLUDED - 2)]
+
+    parse(["--observe", *exclusions[1:]])
+    with pytest.raises(SystemExit, match="2"):
+        parse(["--observe", *exclusions])
+
+    assert mentions(capsys.readouterr().err, "--exclude-namespace", len(exclusions))
 
 
 def test_the_url_defaults_to_the_address_of_the_port() -> None:
