@@ -147,14 +147,19 @@ def test_the_month_is_compared_with_the_previous_one(site) -> None:
 
 @pytest.fixture(scope="module")
 def _refusals(site: Installation) -> None:
-    """The team `leads/vision` is refused twice by its own quota, and once by its department's."""
+    """The team `leads/vision` is refused twice by its own quota, and once by its department's.
+
+    The namespace `shop` is refused once by `finance/sales`.
+    """
     limit = {"spec": {"metrics": {"requests.cpu": "1"}}}
     site.api("PATCH", "namespaces/finance/quotas/research", limit).raise_for_status()
     for namespace, metric in (("notebooks", GPU), ("notebooks", GPU), ("train", "requests.cpu")):
         claim = a_claim("large", {metric: "5"}, namespace=namespace, binding=None)
         assert site.api("POST", f"namespaces/{namespace}/quotaclaims", claim).status_code == 403
+    claim = a_claim("large", {GPU: "6"}, namespace="shop", binding=None)
+    assert site.api("POST", "namespaces/shop/quotaclaims", claim).status_code == 403
     wait_until(
-        lambda: sum(item["count"] for item in site.api("GET", "refusals").json()["items"]) == 3
+        lambda: sum(item["count"] for item in site.api("GET", "refusals").json()["items"]) == 4
     )
 
 
@@ -176,11 +181,32 @@ def test_the_number_of_refusals_leads_to_exactly_those_refusals(
     counts = {name: row["Refusals"] for name, row in teams(page).items()}
     page.press(number)
 
+    others = {"finance/sales": "1", "Total": "4"} if user == ADMIN else {"Total": number}
     assert {name: count for name, count in counts.items() if count != EMPTY} == {
         "leads/vision": number,
-        "Total": number,
+        **others,
     }
     assert {row["Namespace"]: row["Attempts"] for row in page.rows()} == expected
+
+
+@pytest.mark.usefixtures("_refusals")
+@pytest.mark.parametrize(
+    ("user", "home", "view"),
+    [
+        (ADMIN, "", "/namespaces/shop"),
+        ("operator@finance", "finance", "/namespaces/shop"),
+        (DEPARTMENT_ADMIN, "sales-leads", "/usage"),
+    ],
+)
+def test_the_namespace_of_a_refusal_leads_to_a_view_that_the_user_can_open(
+    site, user: str, home: str, view: str
+) -> None:
+    page = Reader(site.url, site.user(user), f"/?namespace={home}")
+    page.open("/refusals?team=finance/sales&quota=finance/sales")
+
+    page.press("shop")
+
+    assert (page.status, urlsplit(page.url).path) == (200, view)
 
 
 @pytest.mark.usefixtures("_refusals")

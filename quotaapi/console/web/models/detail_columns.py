@@ -1,6 +1,6 @@
 """Defines the columns for the tables of namespaces, refusals and evictions in the quota and namespace detail views."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import date, timedelta
 from decimal import Decimal
 from functools import partial
@@ -76,16 +76,16 @@ def _budget_cell(metric: str, row: Fullness) -> Cell:
     )
 
 
-def refusal_columns(today: date, *, namespace: bool) -> Sequence[TableColumn[Refusal]]:
-    """Returns the columns for a table of refusals.
+def refusal_columns(
+    today: date, cell_of: Callable[[str], Cell], *, namespace: bool
+) -> Sequence[TableColumn[Refusal]]:
+    """Returns the columns for a table of refusals. `cell_of` returns the cell for a namespace's name.
 
     If `namespace` is false, the namespace column is hidden, but it still appears in the CSV export.
     """
     return (
         TableColumn("workload", "Workload", lambda row: Cell(row.workload or OTHER_WORKLOADS)),
-        TableColumn(
-            "namespace", "Namespace", lambda row: namespace_cell(row.namespace), shown=namespace
-        ),
+        TableColumn("namespace", "Namespace", lambda row: cell_of(row.namespace), shown=namespace),
         TableColumn("last", "When", partial(_time_cell, today), "time"),
         TableColumn("exceeded", "Exceeded", _exceeded_cell),
         TableColumn("quota", "Quota", lambda row: Cell(row.quota), shown=False),
