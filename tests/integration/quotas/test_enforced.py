@@ -212,8 +212,10 @@ async def test_the_command_in_the_message_takes_out_kube_system_and_nothing_else
 async def test_a_namespace_that_the_meter_excludes_is_not_said_to_be_limited(
     api: Api, clock: SetClock
 ) -> None:
-    await api.have(a_meter(namespaceSelector=METERED), for_pods())
+    await api.have(a_meter(namespaceSelector=METERED))
     await report(api, clock, "True", excludedNamespaces=["blue-b", "red"])
+    # Before the report, the quota would have had the same reason, because blue-b lacks the Meter's label.
+    await api.have(for_pods())
 
     message = await becomes(api, "False", "NamespacesNotMetered")
 
