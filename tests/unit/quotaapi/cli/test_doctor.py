@@ -95,7 +95,7 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
         ({"meters": [unready_meter(EARLIER_WRITES, "WebhookNotInForce")]}, ["MeterNotReady"]),
         ({"namespaces": {"quotaapi": LABEL}, "server_deployment": None}, ["NoNamespaces"]),
         ({"meters": [excluding("vision")]}, ["NoNamespaces", "SelectedButExcluded"]),
-        ({"meters": [excluding()], "namespaces": dict.fromkeys(SOUND.namespaces, LABEL)}, []),
+        ({"meters": [excluding()], "namespaces": {**SOUND.namespaces, "kube-system": LABEL}}, []),
         ({"meters": [excluding("etcd")], "namespaces": {**SOUND.namespaces, "etcd": {}}}, []),
         ({"network_policy": None}, ["OpenToAll"]),
         ({"network_policy": {"spec": {"ingress": [{"ports": []}]}}}, ["OpenToAll"]),
