@@ -150,8 +150,11 @@ def clusters_of(meter: ReadOnlyObject) -> list[Any]:
 
 
 def excluded_namespaces(meter: ReadOnlyObject) -> frozenset[str]:
-    """Returns the namespaces that the meter ignores in at least one cluster, even if this Meter selects them."""
-    clusters = clusters_of(meter)
+    """Returns the namespaces that the meter ignores in at least one cluster, even if this Meter selects them.
+
+    Shoot clusters don't count, because their namespaces have nothing to do with the selectors of quotas.
+    """
+    clusters = [entry for entry in clusters_of(meter) if shoot_of_cluster(entry) is None]
     return frozenset(name for entry in clusters for name in list_at(entry, "excludedNamespaces"))
 
 

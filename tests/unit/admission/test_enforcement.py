@@ -18,6 +18,15 @@ def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -
     assert judge(quota, {"shop": a_core("Namespace", "shop")}, metering)[:2] == ("True", "Metered")
 
 
+def test_only_clusters_other_than_shoots_can_exclude_a_namespace() -> None:
+    meter = a_reporting_meter(excludedNamespaces=["etcd"])
+    shoot = {"namespace": "garden-dev", "name": "dev", "uid": "1"}
+    entry = {"name": "dev", "shoot": shoot, "excludedNamespaces": ["shop"]}
+    meter["status"]["clusters"].append(entry)
+
+    assert MeterState(meter).excluded == {"etcd", "kube-system"}
+
+
 @pytest.mark.parametrize(
     ("metrics", "status", "reason"),
     [
