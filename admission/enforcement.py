@@ -382,8 +382,9 @@ def _of_excluded(
     excluded = {name for meter in meters if meter.uses_selector for name in meter.excluded}
     if selected := sorted(name for name in excluded if name in namespaces):
         message = (
-            f"the meter excludes {some_names(selected)}, so nothing is limited there: narrow the "
-            f"quota's selector with `{_exclusion(quota, selected[:_MAX_NAMED])}`"
+            f"the meter excludes {some_names(selected)} in at least one cluster, so the quota is "
+            "not enforced there: if no cluster needs the quota in these namespaces, run "
+            f"`{_exclusion(quota, selected[:_MAX_NAMED])}`"
         )
         yield Verdict("False", "NamespacesNotMetered", message)
 

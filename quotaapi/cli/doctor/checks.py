@@ -146,8 +146,8 @@ def check_exclusions(state: ClusterState) -> Iterator[Finding]:
     }
     if excluded:
         problem = (
-            f"A Meter selects these namespaces, but the meter excludes them: {some_names(sorted(excluded))}. "
-            "Their objects are neither limited nor billed."
+            f"A Meter selects these namespaces, but they are excluded from metering in at least one cluster: {some_names(sorted(excluded))}. "
+            "In that cluster, their objects are neither limited nor billed."
         )
         remedy = (
             "If that is intended, remove the label that the Meter selects. "

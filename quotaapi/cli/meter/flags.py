@@ -29,7 +29,10 @@ _ABOUT = (
 )
 
 _MAX_EXCLUSIONS = MAX_EXCLUDED - 3
-"""kube-system and the namespaces of the meter and the server are excluded in addition to the flags."""
+"""The maximum number of `--exclude-namespace` flags.
+
+Three namespaces are always excluded as well: kube-system, the meter's namespace and the server's namespace.
+"""
 
 
 def parse(arguments: Sequence[str]) -> argparse.Namespace:
