@@ -45,6 +45,7 @@ from quotaapi.console.plugin.suggest import read_suggestions
 from quotaapi.console.plugin.view import View, note
 from quotaapi.console.plugin.why.claim_review import quotas_of_claim, review_claim
 from quotaapi.console.plugin.why.explanation import print_review
+from quotaapi.console.plugin.why.lookup import read_named
 from quotaapi.console.plugin.why.object_review import review_object
 from quotaapi.console.plugin.words import counted, time_left
 from quotaapi.console.suggestions import SuggestionQuery
@@ -183,14 +184,16 @@ async def _correct(session: Session, options: Options) -> int:
 
 
 async def _why(session: Session, options: Options) -> int:
-    """Checks whether the objects in a file fit the quotas. Each object is checked on its own."""
-    objects = _read(options.filename)
+    """Checks whether a stored object, or the objects in a file, fit the quotas. Each is checked on its own."""
+    objects = (
+        [await read_named(session, *options.stored)] if options.stored else _read(options.filename)
+    )
     default_namespace = session.namespace
     reviews = []
     for obj in objects:
         namespace = text_at(obj, "metadata", "namespace") if options.namespace is None else ""
         session.namespace = namespace or default_namespace
-        reviews.append(await _review(session, obj))
+        reviews.append(await _review(session, obj, is_stored=bool(options.stored)))
         if options.output:
             continue
         view = View()
@@ -208,7 +211,7 @@ async def _why(session: Session, options: Options) -> int:
     return 0 if all(review["status"]["allowed"] for review in reviews) else DOES_NOT_FIT
 
 
-async def _review(session: Session, obj: Object) -> Object:
+async def _review(session: Session, obj: Object, *, is_stored: bool) -> Object:
     """Checks whether one object fits the quotas, and returns an object with the answer in its `status`.
 
     For a Shoot, the result is a complete QuotaReview. For any other kind, it contains only the `status`, in
@@ -217,7 +220,9 @@ async def _review(session: Session, obj: Object) -> Object:
     kind = obj["kind"] if text_at(obj, "apiVersion").partition("/")[0] in ("", GROUP) else ""
     if kind == "Shoot":
         return await session.create("quotareviews", new_object("QuotaReview", spec={"shoot": obj}))
-    return {"status": await (review_claim if kind == "QuotaClaim" else review_object)(session, obj)}
+    if kind == "QuotaClaim":
+        return {"status": await review_claim(session, obj)}
+    return {"status": await review_object(session, obj, is_stored=is_stored)}
 
 
 async def _suggest(session: Session, options: Options) -> int:

@@ -110,13 +110,15 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     _add_expiry_flags(commands["expiring"], commands["extend"])
     _add_request_flags(commands["request"], commands["approve"], commands["deny"])
     add_suggestion_flags(commands["suggest"])
-    commands["why"].add_argument(
-        "-f",
-        "--filename",
-        required=True,
-        metavar="FILE",
-        help="a YAML or JSON manifest, or - for standard input",
+    add = commands["why"].add_mutually_exclusive_group(required=True).add_argument
+    add(
+        "stored",
+        nargs="?",
+        type=_typed_name,
+        metavar="TYPE/NAME",
+        help="a workload in the cluster, such as job/train",
     )
+    add("-f", "--filename", metavar="FILE", help="a YAML or JSON manifest, or - for standard input")
     for name, command in commands.items():
         add_common(command, name)
     commands["options"].epilog = None
@@ -330,6 +332,15 @@ def _name(text: str) -> tuple[str, str]:
     if not name:
         raise argparse.ArgumentTypeError(f"{text!r} is neither NAME nor NAMESPACE/NAME")
     return namespace, name
+
+
+def _typed_name(text: str) -> tuple[str, str]:
+    type_name, _, name = text.partition("/")
+    if not (type_name and name):
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not TYPE/NAME, such as job/train; to check a file, use -f"
+        )
+    return type_name, name
 
 
 def _quota(text: str) -> tuple[str, str]:

@@ -5,7 +5,7 @@ from typing import Final
 COMMANDS: Final = {
     "show": "show the remaining quota, or the details of one quota",
     "top": "rank namespaces, workloads or objects by their usage",
-    "why": "check whether a manifest fits the quota, and explain why not",
+    "why": "check whether a workload fits the quota, and explain why not",
     "refusals": "list the workloads that exceeded a limit or a budget",
     "report": "show the bill, by namespace, label or quota",
     "correct": "add to or subtract from a namespace's spending on one day",
@@ -31,7 +31,10 @@ _EXAMPLES: Final = {
         "top -A --sort-by gpu": "Rank all namespaces by their GPUs",
         "top -A --by workload --limit 10": "Show the ten most expensive workloads",
     },
-    "why": {"why -f deployment.yaml": "Check whether all replicas fit, without creating anything"},
+    "why": {
+        "why -f deployment.yaml": "Check whether all replicas fit, without creating anything",
+        "why job/train": "Find out why a Job has no pods",
+    },
     "refusals": {
         "refusals -n shop": "List a namespace's refusals in the last seven days",
         "refusals --quota platform/research --days 30": "List the refusals by a quota and its children in the last 30 days",

@@ -33,9 +33,9 @@ def why(cluster: RealCluster, team: Team, tmp_path: Path, capsys) -> Why:
     who = user_with_role(cluster, namespace, "edit", team.name)
     file = tmp_path / "objects.yaml"
 
-    def run(*objects: Object) -> tuple[int, str]:
+    def run(*objects: Object, stored: str = "") -> tuple[int, str]:
         file.write_bytes(b"---\n".join(map(encode_yaml, objects)))
-        code = main([f"--kubeconfig={who}", "-n", namespace, "why", "-f", str(file)])
+        code = main([f"--kubeconfig={who}", "-n", namespace, "why", stored or f"--filename={file}"])
         return code, "".join(capsys.readouterr())
 
     return run
@@ -49,7 +49,7 @@ def a_workload(kind: str, replicas: int, cpu: str | None = "1", **more: object) 
     return a_core(kind, "web", spec=spec) | {"apiVersion": "apps/v1"}
 
 
-def test_a_workload_is_judged_by_all_of_its_replicas(team, why: Why) -> None:
+def test_a_workload_is_judged_by_all_of_its_replicas(cluster, team, why: Why) -> None:
     (namespace,) = team.namespaces
     code, printed = why(a_workload("Deployment", 5))
 
@@ -71,6 +71,12 @@ def test_a_workload_is_judged_by_all_of_its_replicas(team, why: Why) -> None:
     assert printed.startswith("ConfigMap settings:\nIt fits.\n")
     assert "requests.storage: it needs 12Gi," in printed
 
+    # The first pod never becomes ready here, so the controller creates only its volume claim.
+    stateful["metadata"]["namespace"] = namespace
+    stateful["spec"]["replicas"] = 5
+    cluster.apply(stateful)
+    cluster.wait(lambda: "requests.storage: it needs 16Gi," in why(stored="sts/web")[1])
+
 
 def test_defaults_count_and_stored_replicas_do_not(cluster, team, why: Why) -> None:
     (namespace,) = team.namespaces
@@ -78,6 +84,7 @@ def test_defaults_count_and_stored_replicas_do_not(cluster, team, why: Why) -> N
     stored = a_workload("Deployment", 7, cpu=None)
     stored["metadata"]["namespace"] = namespace
     cluster.apply(a_core("LimitRange", "defaults", namespace, spec=defaults), stored)
+    cluster.wait(lambda: "7 have been admitted" in why(stored="deploy/web")[1])
 
     fits, exceeds = (why(a_workload("Deployment", replicas, cpu=None)) for replicas in (9, 10))
 
@@ -115,6 +122,43 @@ def test_the_meter_judges_a_pod_and_reserves_nothing(metering: Metering, team, w
     assert mentions(refused[1], "needs 5", f"{namespace}/{team.name}", "4 of 4")
     assert mentions(unknown[1], 'kind "Pot"', '"v1"')
     assert team.claims() == []
+
+
+def test_an_applied_workload_without_its_pods_does_not_fit(
+    cluster, metering: Metering, team, why: Why
+) -> None:
+    (namespace,) = team.namespaces
+    metering.start()
+    metering.enforce(team.meter("pods"))
+    template = {
+        "spec": a_pod("train", namespace, {"cpu": "8"})["spec"] | {"restartPolicy": "Never"}
+    }
+    job = a_core("Job", "train", namespace, spec={"template": template}) | {
+        "apiVersion": "batch/v1"
+    }
+    cluster.apply(job)
+
+    code, printed = why(stored="job/train")
+
+    documented = example("docs/tasks/kubectl-quota.md", "why-job").splitlines()[1:]
+    shown = printed.replace(namespace, "shop").replace(team.name, "team")
+    assert (code, shown.splitlines()[: len(documented)]) == (3, documented)
+    assert why(job)[0] == why(stored="Jobs.batch/train")[0] == 3
+    assert why(stored="job/other")[0] == why(stored="jib/train")[0] == 1
+
+    web = a_workload("Deployment", 7, strategy={"rollingUpdate": {"maxUnavailable": 0}})
+    web["metadata"]["namespace"] = namespace
+    cluster.apply(web)
+    cluster.wait(lambda: mentions(why(stored="deploy/web")[1], "needs 3", "0 of 4", "4 have been"))
+
+    web["spec"]["replicas"] = 4
+    cluster.apply(web)
+    cluster.wait(lambda: why(stored="deployment/web")[0] == 0)
+
+    # The new pods are no larger, but the first one has to start before an old one stops.
+    web["spec"]["template"]["spec"]["containers"][0]["image"] = "newer"
+    cluster.apply(web)
+    cluster.wait(lambda: mentions(why(stored="deploy/web")[1], "does not fit", "needs 1"))
 
 
 def test_the_version_is_that_of_this_server_and_not_of_kube_apiserver(

@@ -9,7 +9,8 @@ workload, the check therefore has these steps:
    and sidecar injection.
 3. For each dry run, the meter reports the charge, which is the amount of each metric that would
    count against quotas.
-4. The plugin adds up the charges of all replicas, and asks the server in a QuotaReview whether the sum fits.
+4. The plugin adds up the charges of all replicas, and subtracts those of the pods and volume claims that the
+   workload already has. It asks the server in a QuotaReview whether the rest fits.
 
 If the meter doesn't report a charge, the plugin computes the built-in metrics itself. It can't compute the
 metrics that come from a Meter's prices and expressions, such as `cost`. If a quota has a limit or a budget
@@ -23,19 +24,28 @@ from urllib.parse import quote
 
 from admission.meter_pricing.quote import FIELD_MANAGER, parse_quote
 from admission.quota.usage import Usage, encode
-from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.refusal_causes import ExceededLimit, shortages_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.quantity import NANOS
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import ConsoleError, if_readable, new_object, path_of
+from quotaapi.console.calls import ConsoleError, if_allowed, if_readable, new_object, path_of
 from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.why.existing import Existing, read_existing
 from quotaapi.console.plugin.why.explanation import EXCEEDED_QUOTA
+from quotaapi.console.plugin.why.lookup import collection_of
 from quotaapi.console.plugin.why.standalone_review import review_manifest
 from quotaapi.console.plugin.why.verdict import ObjectVerdict, priced_by_meters
-from quotaapi.console.plugin.why.workloads import Template, is_gated, templates_of
+from quotaapi.console.plugin.why.workloads import (
+    Template,
+    has_condition,
+    has_pod_template,
+    is_finished,
+    is_gated,
+    templates_of,
+)
+from quotaapi.console.plugin.words import counted
 from quotaapi.kube.errors import Refused
 
 _DRY_RUN: Final = {"dryRun": "All", "fieldManager": FIELD_MANAGER}
@@ -45,15 +55,17 @@ _APPLY: Final = {
 }
 
 
-async def review_object(session: Session, obj: Object) -> Object:
+async def review_object(session: Session, obj: Object, *, is_stored: bool = False) -> Object:
     """Checks whether an object would fit its quotas, and returns the result of `ObjectVerdict.status`.
 
-    If the object already exists, this checks the effect of applying the new version. Raises KubeError if a
-    dry run is refused for a reason other than a quota.
+    If the object already exists, this checks the effect of applying the new version. Set `is_stored` if `obj` was
+    read from the cluster, to check it as it is. Raises KubeError if a dry run is refused for a reason other than
+    a quota.
     """
     verdict = ObjectVerdict()
+    review = _Review(session, verdict)
     try:
-        await _Review(session, verdict).run(obj)
+        await (review.check_workload(obj, obj) if is_stored else review.check_manifest(obj))
     except Refused as error:
         if not _is_about_quota(error):
             raise
@@ -73,21 +85,25 @@ class _Price(NamedTuple):
     """The quota usage of one object, from two sources.
 
     `built_in` is computed by the plugin, and contains only the built-in metrics. `quoted` is the usage that
-    the meter reported for a dry run, or None if it reported nothing.
+    the meter reported for a dry run, or None if it reported nothing. `was_admitted` says whether the dry run has
+    shown that one such object fits.
     """
 
     built_in: Usage
     quoted: Usage | None
-    is_gated: bool = False
+    was_admitted: bool = False
 
 
 class _Review:
     def __init__(self, session: Session, verdict: ObjectVerdict) -> None:
         self._session = session
         self._verdict = verdict
+        self._is_deployed = False
+        self._awaits_pod = False
+        """Whether the controller is failing to create a pod, such as the extra pod of a rolling update."""
 
-    async def run(self, obj: Object) -> None:
-        collection = await self._collection_of(obj)
+    async def check_manifest(self, obj: Object) -> None:
+        collection = await collection_of(self._session, obj)
         if collection is None:
             await review_manifest(self._session, obj, self._verdict)
             return
@@ -98,37 +114,41 @@ class _Review:
             admitted, charge = await self._dry_run("POST", collection, obj, query=_DRY_RUN)
         else:
             admitted, charge = await self._dry_run("PATCH", path, obj, **_APPLY)
-        templates = templates_of(admitted)
-        if not (templates and obj["kind"] == "Pod"):
+        if not (obj["kind"] == "Pod" and is_gated(admitted)):
             self._show_charge(obj, 1, charge)
+        await self.check_workload(admitted, stored)
+
+    async def check_workload(self, workload: Object, stored: Object | None) -> None:
+        """Checks the objects that a controller would still have to create if `workload` replaced `stored`."""
         applied = await self._verdict.read_quotas(self._session)
-        if templates:
+        templates = templates_of(workload)
+        if is_finished(workload):
+            self._verdict.notes.append("The Job has finished, so it needs no more pods.")
+        elif templates:
+            existing = None
             # Each run of a CronJob creates all of its pods again, and a gated pod is not charged yet.
-            is_new = stored is None or obj["kind"] in ("CronJob", "Pod")
-            before = {} if is_new else templates_of(stored or {})
-            await self._check_replicas(admitted, templates, before, applied)
+            if stored and workload["kind"] not in ("CronJob", "Pod"):
+                existing = await self._existing(stored, templates[""].count)
+                self._is_deployed = True
+                is_unchanged = workload["spec"] == stored.get("spec")
+                self._awaits_pod = is_unchanged and has_condition(stored, "ReplicaFailure")
+            self._verdict.notes += _what_is_checked(workload, templates[""], existing)
+            await self._check_replicas(templates, existing or {}, applied)
+        elif has_pod_template(workload.get("spec")):
+            self._verdict.unchecked.append(f"the pods of the {workload['kind']}")
+            self._verdict.notes.append(
+                "To see whether any were refused, run `kubectl quota refusals`."
+            )
 
-    async def _collection_of(self, obj: Object) -> str | None:
-        """Returns the URL path for creating objects of this kind, such as `/api/v1/namespaces/blue/pods`.
-
-        Returns None if the server doesn't know the kind because it is a stand-alone quotaapi server, without
-        a Kubernetes cluster.
-        """
-        version = text_at(obj, "apiVersion")
-        kind = text_at(obj, "kind")
-        group = version.rpartition("/")[0]
-        base = f"/{'apis' if group else 'api'}/{quote(version)}"
-        for resource in (await self._session.read_if_possible(base) or {}).get("resources", ()):
-            if resource["kind"] == kind and "/" not in resource["name"]:
-                place = f"{base}/{self._namespace}" if resource["namespaced"] else base
-                return f"{place}/{resource['name']}"
-        if not await self._session.read_if_possible("/apis/apps/v1"):
-            return None
-        raise ConsoleError(f'{self._session.server} has no kind "{kind}" in version "{version}"')
-
-    @property
-    def _namespace(self) -> str:
-        return f"namespaces/{quote(self._session.namespace, safe='')}"
+    async def _existing(self, stored: Object, replicas: int) -> Existing:
+        existing = await if_allowed(read_existing(self._session, stored, replicas))
+        if existing is not None:
+            return existing
+        self._verdict.unchecked.append("its existing pods and volumes")
+        self._verdict.notes.append(
+            "You aren't allowed to list them, so they are all assumed to exist."
+        )
+        return {key: [template] for key, template in templates_of(stored).items()}
 
     async def _dry_run(
         self, method: str, path: str, obj: Object, **options: object
@@ -145,71 +165,84 @@ class _Review:
             self._verdict.charged.append(entry)
 
     async def _check_replicas(
-        self,
-        workload: Object,
-        templates: dict[str, Template],
-        before: dict[str, Template],
-        applied: Sequence[RawAppliedQuota],
+        self, templates: dict[str, Template], existing: Existing, applied: Sequence[RawAppliedQuota]
     ) -> None:
-        self._verdict.notes += _what_is_checked(workload, templates[""], before.get(""))
         new_usage = Counter[str]()
+        all_complete = True
         for key, template in templates.items():
             try:
-                more, is_complete = await self._new_usage(template, before.get(key))
+                more, is_complete = await self._new_usage(template, existing.get(key, ()))
             except ValueError as error:  # The schema of a custom resource may allow any text.
                 raise ConsoleError(f"its template for {template.plural}: {error}") from error
             new_usage.update(more)
-            if not is_complete:
-                self._verdict.unchecked = priced_by_meters(applied)
+            all_complete &= is_complete
+        if not all_complete and not self._verdict.reason:
+            self._verdict.unchecked += priced_by_meters(applied)
         if increase := +new_usage:
             await self._review_sum(increase)
 
-    async def _new_usage(self, new: Template, old: Template | None) -> tuple[Counter[str], bool]:
-        """Computes how much a workload's usage would grow if the template `new` replaced the template `old`.
+    async def _new_usage(
+        self, new: Template, existing: Sequence[Template]
+    ) -> tuple[Counter[str], bool]:
+        """Computes how much a workload's usage would grow if the objects of `new` replaced the `existing` ones.
 
         Returns the increase and a flag. The flag is false if the increase only has the built-in metrics, and
         others such as `cost` couldn't be checked for all replicas.
         """
-        old_count = old.count if old else 0
-        is_changed = old is not None and old.obj != new.obj
-        if not new.count or (new.count <= old_count and not is_changed):
+        added = max(new.count - sum(old.count for old in existing), 0)
+        is_changed = any(old.obj != new.obj for old in existing)
+        if not new.count or not (added or is_changed):
             await self._check_admission(new)
             return Counter(), True
-        added = max(new.count - old_count, 0)
-        after = await self._new_price(new, only_replaces=not added)
+        after = await self._new_price(new, added)
         self._show_charge(new.obj, new.count, after.quoted)
-        before = await self._old_price(old) if old and is_changed else after
-        is_quoted = after.quoted is not None and before.quoted is not None
+        terms = [(after, new.count)]
+        terms += [
+            (await self._old_price(old) if is_changed else after, -old.count) for old in existing
+        ]
+        is_quoted = all(price.quoted is not None for price, _ in terms)
         new_usage = Counter({CLAIM_COUNT: added * NANOS})
-        for price, count in ((after, new.count), (before, -old_count)):
+        for price, count in terms:
             amounts = price.quoted if is_quoted and price.quoted else price.built_in
             new_usage.update({metric: nanos * count for metric, nanos in amounts.items()})
-        is_single = added == 1 and not is_changed and not after.is_gated
+        is_single = added == 1 and not is_changed and after.was_admitted
         return new_usage, is_quoted or is_single
 
-    async def _new_price(self, template: Template, *, only_replaces: bool) -> _Price:
+    async def _new_price(self, template: Template, added: int) -> _Price:
         """Returns the quota usage of one pod or volume claim from a new template, using a dry run.
 
-        Raises ConsoleError if the dry run is refused.
-
-        Set `only_replaces` if the workload gets no additional replicas. In a real update, each new pod then
-        replaces an old one. The dry run adds its pod to the old ones instead, so it might exceed a limit that
-        the real update wouldn't. In this case, the error is only raised if a budget refuses the dry run.
+        `added` is the number of additional replicas. Raises ConsoleError if a refusal of the dry run leaves nothing
+        more to check. Any other refusal is recorded in the verdict, and the usage is computed from the template.
         """
         try:
             return await self._price(template)
         except Refused as error:
-            has_budget = any(
-                not isinstance(cause, ExceededLimit) for cause in shortages_of(error.causes)
-            )
-            if only_replaces and not has_budget:
+            if not self._is_decisive(error, added):
                 self._note_refusal(template, error)
                 return _Price(template.usage(), None)
             self._verdict.notes.append(
                 f"Not even one of its new {template.plural} would be admitted."
             )
             why = f"the first of its new {template.plural}: {error.message}"
-            raise ConsoleError(why, error.status, error.causes) from error
+            if added <= 1 or not shortages_of(error.causes):
+                raise ConsoleError(why, error.status, error.causes) from error
+            # Go on, to find out how much all replicas need.
+            self._verdict.reason = why
+            self._verdict.causes += error.causes
+            return _Price(template.usage(), None)
+
+    def _is_decisive(self, error: Refused, added: int) -> bool:
+        """Reports whether a refused dry run means that the workload fails the check.
+
+        In an update that adds no replicas, each new pod replaces an old one. The dry run adds its pod to the old
+        ones instead, so it might exceed a limit that the real update wouldn't.
+        """
+        if not _is_about_quota(error):
+            return not self._is_deployed
+        has_budget = any(
+            not isinstance(cause, ExceededLimit) for cause in shortages_of(error.causes)
+        )
+        return has_budget or added > 0 or self._awaits_pod
 
     async def _check_admission(self, template: Template) -> None:
         """Checks with a dry run whether a template's objects would be admitted, and records a refusal in the
@@ -228,7 +261,7 @@ class _Review:
             self._verdict.refused.append(f"{template.plural}: {error.message}")
 
     def _path_of(self, template: Template) -> str:
-        return f"/api/v1/{self._namespace}/{template.plural}"
+        return f"/api/v1/namespaces/{quote(self._session.namespace, safe='')}/{template.plural}"
 
     async def _old_price(self, template: Template) -> _Price:
         """Returns the quota usage of one object from the old template.
@@ -245,8 +278,8 @@ class _Review:
         path = self._path_of(template)
         admitted, charge = await self._dry_run("POST", path, template.obj, query=_DRY_RUN)
         if is_gated(admitted):  # A webhook has added a gate, as Kueue's does.
-            return _Price(template.usage(admitted), None, is_gated=True)
-        return _Price(template.usage(admitted), charge)
+            return _Price(template.usage(admitted), None)
+        return _Price(template.usage(admitted), charge, was_admitted=True)
 
     async def _review_sum(self, increase: Usage) -> None:
         """Asks the server whether the total increase for all replicas fits the quotas."""
@@ -262,15 +295,19 @@ class _Review:
             self._verdict.add_review(response.body["status"], "its replicas together: ")
 
 
-def _what_is_checked(workload: Object, pods: Template, before: Template | None) -> Iterator[str]:
+def _what_is_checked(workload: Object, pods: Template, existing: Existing | None) -> Iterator[str]:
     kind = workload["kind"]
-    counted = f"{pods.count} {'pod' if pods.count == 1 else PODS}"
     if kind == "Pod":
         yield "Checked the pod as it will be once its scheduling gates are removed."
         return
-    instead = "" if before is None else f", in place of the current {before.count}"
-    yield f"Checked the {kind} and {counted}{instead}."
-    if kind == "DaemonSet" and before is None:
+    so_far = ""
+    if existing:
+        current = sum(template.count for template in existing[""])
+        so_far = f" So far, {current or 'none'} {'have' if current > 1 else 'has'} been admitted."
+    yield f"Checked the {kind} and {counted(pods.count, 'pod')}.{so_far}"
+    if at(workload, "spec", "suspend") is True:
+        yield "It is suspended, so it was checked as if it had been resumed."
+    if kind == "DaemonSet" and existing is None:
         yield "It will need one pod for each node."
     elif kind == "Deployment" and text_at(workload, "spec", "strategy", "type") != "Recreate":
         yield "A rolling update also needs quota for its extra pods (maxSurge)."

@@ -23,8 +23,7 @@ class ObjectVerdict:
     """The result of checking whether a Kubernetes object fits its quotas.
 
     * `notes` are sentences that say what was checked.
-    * `unchecked` contains the metrics that a quota limits, but whose total for all replicas
-      couldn't be checked.
+    * `unchecked` names whatever couldn't be checked, such as a metric whose total for all replicas is unknown.
     * `refused` contains the messages from dry runs that were refused by something other than a quota, such as
       a LimitRange.
     * `charged` has an entry for each dry run for which the meter reported the usage. An entry contains the
@@ -74,7 +73,14 @@ class ObjectVerdict:
         """
         if not status["allowed"]:
             self.reason = prefix + status["reason"]
-            self.causes = status.get("causes", [])
+            # The review covers all replicas, so its amounts replace those from the dry run of a single pod.
+            causes = status.get("causes", [])
+            reviewed = {(cause.get("reason"), cause.get("field")) for cause in causes}
+            self.causes = causes + [
+                cause
+                for cause in self.causes
+                if (cause.get("reason"), cause.get("field")) not in reviewed
+            ]
         # A quota with the action Warn allows the review, and reports the excess as a warning.
         warnings = status.get("warnings", ())
         self.warnings += (prefix + warning for warning in warnings if EXCEEDED_QUOTA in warning)

@@ -45,7 +45,7 @@ def templates_of(workload: Object) -> dict[str, Template]:
     has a gate.
     """
     if workload.get("kind") == "Pod" and is_gated(workload):
-        return {"": Template(PODS, _instance("Pod", workload["metadata"]["name"], workload), 1)}
+        return {"": template_like(workload)}
     spec = dict_at(workload, "spec", "jobTemplate", "spec") or dict_at(workload, "spec")
     if not list_at(spec, "template", "spec", "containers"):
         return {}
@@ -65,6 +65,34 @@ def templates_of(workload: Object) -> dict[str, Template]:
     }
 
 
+def template_like(pod: Object) -> Template:
+    """Returns a template for one pod with the same spec as an existing one, but without its scheduling gates."""
+    return Template(PODS, _instance("Pod", pod["metadata"]["name"], pod), 1)
+
+
+def has_pod_template(value: object) -> bool:
+    """Reports whether a spec contains a pod template at any depth, like that of a JobSet or a RayCluster."""
+    if list_at(value, "spec", "containers"):
+        return True
+    if isinstance(value, dict):
+        return any(map(has_pod_template, value.values()))
+    return isinstance(value, list) and any(map(has_pod_template, value))
+
+
+def has_condition(workload: Object, *types: str) -> bool:
+    """Reports whether any of these conditions is true."""
+    return any(
+        at(condition, "type") in types and at(condition, "status") == "True"
+        for condition in list_at(workload, "status", "conditions")
+    )
+
+
+def is_finished(workload: Object) -> bool:
+    """Reports whether a workload is a Job that will create no more pods."""
+    ends = ("Complete", "Failed", "SuccessCriteriaMet", "FailureTarget")
+    return workload.get("kind") == "Job" and has_condition(workload, *ends)
+
+
 def is_gated(pod: Object) -> bool:
     return bool(list_at(pod, "spec", "schedulingGates"))
 
@@ -80,7 +108,14 @@ def _pod_count(workload: Object, spec: Mapping[str, object]) -> int:
         return at(workload, "status", "desiredNumberScheduled") or 1
     numbers: dict[str, int] = {field: count for field, count in spec.items() if type(count) is int}
     at_once = numbers.get("replicas", numbers.get("parallelism", 1))
-    return min(at_once, numbers.get("completions", at_once))
+    status = dict_at(workload, "status") if workload.get("kind") == "Job" else {}
+    progress: dict[str, int] = {
+        field: count for field, count in status.items() if type(count) is int
+    }
+    if "completions" in numbers:
+        return max(0, min(at_once, numbers["completions"] - progress.get("succeeded", 0)))
+    # A Job without a number of completions starts no more pods once one has succeeded.
+    return progress.get("active", 0) if progress.get("succeeded") else at_once
 
 
 def _instance(kind: str, prefix: str, template: Object) -> Object:

@@ -41,6 +41,22 @@ TEMPLATE = {"template": {"spec": {"containers": [{"name": "main"}]}}}
             {"kind": "CronJob", "spec": {"jobTemplate": {"spec": {"completions": 9, **TEMPLATE}}}},
             [1],
         ),
+        (
+            {
+                "kind": "Job",
+                "spec": {"parallelism": 5, "completions": 9, **TEMPLATE},
+                "status": {"succeeded": 7},
+            },
+            [2],
+        ),
+        (
+            {
+                "kind": "Job",
+                "spec": {"parallelism": 5, **TEMPLATE},
+                "status": {"succeeded": 1, "active": 4},
+            },
+            [4],
+        ),
         ({"kind": "DaemonSet", "spec": TEMPLATE, "status": {"desiredNumberScheduled": 4}}, [4]),
         ({"kind": "MachineDeployment", "spec": {"replicas": 3, "template": {"spec": {}}}}, []),
     ],
@@ -61,6 +77,7 @@ class Cluster:
         self._served = served
         self.clock = clock
         self.stored: Object | None = None
+        self.pods: list[Object] | None = []
         self.cpu_price = 0
         self.adds_gate = False
         self.has_limit_range = False
@@ -69,6 +86,13 @@ class Cluster:
         written = await self._served[plural].create(USER, "shop", Decoded(obj), WriteOptions())
         return dict(decode_json(written.json()).value)
 
+    def deploy(self, workload: Object, pods: int = 3, **pod_fields: object) -> None:
+        """Stores a workload with some pods. They have no claims, so the quota's limits are what remains."""
+        self.stored = workload
+        owner = {"kind": "ReplicaSet", "name": "web-5d8f", "controller": True}
+        metadata = {"name": "web-5d8f-x", "ownerReferences": [owner]}
+        self.pods = [{"metadata": metadata, **workload["spec"]["template"], **pod_fields}] * pods
+
     async def limit(self, **spec: object) -> None:
         quota = a_quota(namespace="shop", scope="shared", selects={})
         quota["spec"] |= {"metrics": {}, **spec}
@@ -76,22 +100,27 @@ class Cluster:
         self._applied = applied("team", (), scope="shared", days=None)
         self._applied["spec"] |= quota["spec"]
 
-    async def request(self, method: str, path: str, body: Any, **_options) -> KubeResponse:
+    async def request(self, method: str, path: str, body: Any = None, **_options) -> KubeResponse:
         if path.endswith("/quotareviews"):
             return KubeResponse(201, await self.create("quotareviews", body))
         if path.endswith("/pods"):
-            return await self._create_pod(body)
+            return self._list_pods() if method == "GET" else await self._create_pod(body)
         if method != "GET":
             return KubeResponse(200, body)
         if path.endswith("/appliedquotas"):
             return KubeResponse(200, {"items": [self._applied]})
         if path.endswith("/v1"):
-            kinds = {"Deployment": "deployments", "Pod": "pods"}.items()
+            kinds = [(kind, f"{kind.lower()}s") for kind in ("Deployment", "Pod", "Job", "JobSet")]
             resources = [{"kind": kind, "name": name, "namespaced": True} for kind, name in kinds]
             return KubeResponse(200, {"resources": resources})
         if self.stored is None:
             raise error_of(KubeResponse(404, {}))
         return KubeResponse(200, self.stored)
+
+    def _list_pods(self) -> KubeResponse:
+        if self.pods is None:
+            raise error_of(KubeResponse(403, {}))
+        return KubeResponse(200, {"items": self.pods})
 
     async def _create_pod(self, pod: Object) -> KubeResponse:
         if self.has_limit_range:
@@ -169,7 +198,7 @@ async def test_pods_that_grow_do_not_fit_under_a_spent_budget(
 ) -> None:
     await cluster.limit(budget={"period": "Once", "metrics": {metric: "10"}})
     cluster.cpu_price = cpu_price
-    cluster.stored = deployment(3)
+    cluster.deploy(deployment(3))
     claim = a_claim(namespace="shop", metrics={metric: "3"})
     claim["spec"].pop("secretBindingRef", None)
     await cluster.create("quotaclaims", claim)
@@ -184,7 +213,7 @@ async def test_pods_that_grow_do_not_fit_under_a_spent_budget(
 async def test_pods_that_shrink_fit_although_the_quota_is_full(cluster: Cluster) -> None:
     await cluster.limit(metrics={"requests.cpu": "0"})
     cluster.cpu_price = 1
-    cluster.stored = deployment(3, cpus=2)
+    cluster.deploy(deployment(3, cpus=2))
 
     assert await cluster.verdict(deployment(3, cpus=1)) == "fits"
 
@@ -200,7 +229,7 @@ async def test_pods_that_give_up_the_metric_of_a_spent_budget_fit(cluster: Clust
     requests = {"cpu": "1", "nvidia.com/gpu": "1"}
     with_gpus = deployment(3, containers=[{"name": "main", "resources": {"requests": requests}}])
     assert await cluster.verdict(with_gpus) == "refused"
-    cluster.stored = with_gpus
+    cluster.deploy(with_gpus)
 
     assert await cluster.verdict(deployment(3)) == "fits"
 
@@ -210,7 +239,57 @@ async def test_pods_that_a_limit_range_refuses_are_not_said_to_fit(
     cluster: Cluster, replicas: int, cpus: int
 ) -> None:
     await cluster.limit(metrics={"requests.cpu": "100"})
-    cluster.stored = deployment(3, cpus=4)
+    cluster.deploy(deployment(3, cpus=4))
     cluster.has_limit_range = True
 
     assert await cluster.verdict(deployment(replicas, cpus)) == "not admitted"
+
+
+@pytest.mark.parametrize(
+    ("pods", "pod_fields", "verdict"),
+    [
+        (0, {}, "refused"),
+        (3, {}, "refused"),
+        (4, {}, "fits"),
+        (8, {"status": {"phase": "Failed"}}, "refused"),
+        (8, {"spec": pod_spec(1) | GATED}, "refused"),
+        (8, {"metadata": {"name": "unrelated"}}, "refused"),
+    ],
+)
+async def test_an_applied_workload_needs_quota_for_its_missing_pods(
+    cluster: Cluster, pods: int, pod_fields: Object, verdict: str
+) -> None:
+    await cluster.limit(metrics={"requests.cpu": "4"})
+    cluster.deploy(deployment(8), pods, **pod_fields)
+
+    assert await cluster.verdict(deployment(8)) == verdict
+
+
+async def test_an_unfinished_update_is_compared_with_the_pods_that_exist(cluster: Cluster) -> None:
+    await cluster.limit(metrics={"requests.cpu": "4"})
+    cluster.deploy(deployment(3, cpus=8) | {"status": {"replicas": 3}}, spec=pod_spec(1))
+
+    verdicts = [await cluster.verdict(deployment(3, cpus)) for cpus in (8, 3, 2)]
+
+    assert verdicts == ["refused", "refused", "fits"]
+
+
+async def test_a_finished_job_needs_nothing(cluster: Cluster) -> None:
+    await cluster.limit(metrics={"requests.cpu": "0"})
+    job = deployment(1) | {
+        "kind": "Job",
+        "status": {"conditions": [{"type": "Failed", "status": "True"}]},
+    }
+    cluster.deploy(job, pods=0)
+
+    assert await cluster.verdict(job) == "fits"
+
+
+async def test_pods_that_cannot_be_counted_are_not_said_to_fit(cluster: Cluster) -> None:
+    await cluster.limit(metrics={"requests.cpu": "4"})
+    job_set = a_core("JobSet", "web", spec={"replicatedJobs": [{"template": {"spec": TEMPLATE}}]})
+    assert await cluster.verdict(job_set) == "unknown"
+
+    cluster.deploy(deployment(8))
+    cluster.pods = None
+    assert await cluster.verdict(deployment(8)) == "unknown"
