@@ -3,7 +3,7 @@
 Stored objects and API responses contain canonical quantities, such as 1500m. People see one of these forms
 instead:
 
-    a single amount           `readable`, `shown_amount`    3000, 12.1Gi, 1.50
+    a single amount           `readable`, `shown_amount`    3000, 46.14, 12.1Gi, 1.50
     amounts on one line       `in_one_unit`                 80Gi of 1024Gi
     money                     `money_text`                  1,234.50 EUR
     columns, charts, bills    `PlainUnit`                   1,200.5 under the heading "GiB hours"
@@ -39,6 +39,7 @@ _DECIMAL = ("k", "M", "G", "T", "P", "E")
 _UNSCALED = tuple("0123456789mun")
 _DECIMALS = 3
 _CENT = NANOS // 100
+_MILLI = NANOS // 1000
 _FINEST_PRICE = NANOS // 10**6
 
 _NOUNS = {
@@ -132,7 +133,8 @@ def readable(metric: str, text: str) -> str:
     """Formats an amount for display. For example, 3k becomes `3000`, 12992276070400m bytes become `12.1Gi`,
     and a cost of 1500m becomes `1.50`.
 
-    A rounded result starts with a tilde. Text that is not a quantity is returned unchanged.
+    A rounded size or cost starts with a tilde. Fractions of other metrics are formatted as in `shown_amount`. Text
+    that is not a quantity is returned unchanged.
     """
     if metric == COST:
         return text if (nanos := parsed_nanos(text)) is None else _money(nanos)
@@ -143,18 +145,24 @@ def readable(metric: str, text: str) -> str:
     if (nanos := parsed_nanos(text)) is None:
         return text
     whole, rest = divmod(nanos, NANOS)
-    return text if rest or abs(whole) >= PLAIN_BELOW else str(whole)
+    if rest:
+        return shown_amount(metric, nanos)
+    return text if abs(whole) >= PLAIN_BELOW else str(whole)
 
 
 def shown_amount(metric: str, nanos: int, form: Format | None = None) -> str:
-    """Formats an amount for a refusal message.
+    """Formats an amount for a refusal, a warning or an Event.
 
-    Sizes and money are formatted as in `readable`. Counts are shown in canonical form. If `form` is given, it
-    overrides the metric's own quantity format.
+    Sizes and money are formatted as in `readable`. Whole numbers and millicores are shown in canonical form, and
+    other fractions as decimals, such as `46.14` GPUs. If `form` is given, it overrides the metric's own quantity
+    format.
     """
     if metric == COST:
         return _money(nanos)
     form = form or format_of(metric)
+    is_millicores = metric.rpartition(".")[2] == "cpu" and nanos % _MILLI == 0
+    if nanos % NANOS and form != "BinarySI" and not is_millicores:
+        return _count(nanos)
     text = text_of(nanos, form)
     return _readable_size(text) if form == "BinarySI" and text.endswith(_UNSCALED) else text
 
@@ -189,7 +197,7 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
     most one step below the unit of the largest value. So 2Ti and 512Mi are also shown in Gi,
     rather than in Mi.
 
-    A rounded amount starts with a tilde. Money has no unit, and has at least two decimals.
+    A rounded amount with a suffix starts with a tilde. Money has no unit, and has at least two decimals.
     """
     if metric == COST:
         return [shown_amount(COST, nanos) for nanos in (limit.nanos, *amounts)]
@@ -324,6 +332,16 @@ def _money(nanos: int) -> str:
     return f"{tilde}{sign}{decimal_text(nanos, is_money=True)}"
 
 
+def _count(nanos: int) -> str:
+    """Formats a number without a suffix.
+
+    Up to three decimals are shown exactly. A number with more, such as a seventh of a GPU, is rounded to two
+    decimals, unless it is below 0.01.
+    """
+    is_rounded = nanos % _MILLI and abs(nanos) > _CENT
+    return decimal_text(round(nanos, -7) if is_rounded else nanos)
+
+
 def _readable_size(text: str) -> str:
     if (nanos := parsed_nanos(text)) is None:
         return text
@@ -341,7 +359,9 @@ def _readable_size(text: str) -> str:
 
 
 def _in_unit(nanos: int, unit: int, suffix: str) -> str:
-    places = 2 if suffix else 4
+    if not suffix:
+        return _count(nanos)
+    places = 2
     scaled = round(Fraction(abs(nanos) * 10**places, unit))
     whole, decimals = divmod(scaled, 10**places)
     digits = f"{whole}.{decimals:0{places}d}".rstrip("0").rstrip(".")

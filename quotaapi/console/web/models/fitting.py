@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final, cast
 
-from apis.garden.v1beta1.amounts import exact_text, in_one_unit
+from apis.garden.v1beta1.amounts import exact_text, in_one_unit, parsed_nanos
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
@@ -46,7 +46,8 @@ class Need:
     def to_ask(self) -> str:
         """Returns the missing amount as an exact quantity, for use in a quota request."""
         text = self.texts()["missing"]
-        return exact_text(Quantity(self.missing, self.of.limit.format)) if "~" in text else text
+        is_exact = parsed_nanos(text) == self.missing
+        return text if is_exact else exact_text(Quantity(self.missing, self.of.limit.format))
 
 
 def lacking(quota: RawAppliedQuota, now: datetime) -> Object:

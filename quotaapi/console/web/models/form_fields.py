@@ -12,7 +12,7 @@ from collections.abc import Container, Iterable, Mapping
 from datetime import date
 from typing import Final
 
-from apis.garden.v1beta1.amounts import parsed_nanos, readable
+from apis.garden.v1beta1.amounts import decimal_text, parsed_nanos, readable
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.metric_names import COST, METRICS, canonical_name
@@ -264,5 +264,9 @@ def _metric_fields(metrics: Mapping[str, str], prefix: str) -> dict[str, str]:
     fields = {}
     for name, amount in metrics.items():
         text = readable(name, amount)
-        fields[f"{prefix}metrics[{name}]"] = amount if text.startswith("~") else text
+        nanos = parsed_nanos(amount)
+        # Saving a form must not round the amounts that the user has left alone.
+        if nanos is not None and parsed_nanos(text) != nanos:
+            text = decimal_text(nanos)
+        fields[f"{prefix}metrics[{name}]"] = text
     return fields

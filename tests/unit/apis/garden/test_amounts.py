@@ -53,6 +53,24 @@ def test_an_amount_is_displayed_with_a_readable_suffix(
     assert readable(metric, text) == expected
 
 
+@pytest.mark.parametrize(
+    ("quantity", "shown"),
+    [
+        ("46142857142n", "46.14"),
+        ("999999994n", "1"),
+        ("46500m", "46.5"),
+        ("125m", "0.125"),
+        ("500u", "0.0005"),
+    ],
+)
+def test_gpu_slices_look_the_same_everywhere(quantity: str, shown: str) -> None:
+    gpu = "requests.nvidia.com/gpu"
+
+    assert readable(gpu, quantity) == shown
+    assert shown_amount(gpu, nanos_of(quantity)) == shown
+    assert in_one_unit(gpu, Quantity.parse("43"), nanos_of(quantity)) == ["43", shown]
+
+
 def test_amounts_without_a_tilde_are_exact() -> None:
     for sixteenths in range(16, 4000):
         text = shown_amount("memory", sixteenths * 2**30 * 10**9 // 16)
