@@ -13,7 +13,7 @@ from apis.garden.v1beta1.usagereport import is_grouping
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.cli.connection_flags import add_connection_flags
 from quotaapi.cli.kubectl_quota_help import COMMANDS, OVERVIEW, description
-from quotaapi.cli.parser import CommandParser, non_negative, positive
+from quotaapi.cli.parser import CommandParser, StoreOnce, non_negative, positive
 from quotaapi.cli.suggestion_flags import add_suggestion_flags
 from quotaapi.console.names import metric_named
 from quotaapi.console.plugin.words import parse_time
@@ -172,16 +172,23 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
 def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
     for name in _LISTS[1:]:
         commands[name].add_argument(
-            "--quota", type=_quota, metavar=QUOTA, help="include only this quota"
+            "--quota", action=StoreOnce, type=_quota, metavar=QUOTA, help="include only this quota"
         )
     add = commands["top"].add_argument
     add(
         "--sort-by",
+        action=StoreOnce,
         default="",
         metavar="METRIC",
         help="a metric such as gpu, or name; defaults to cost if there are prices",
     )
-    add("--by", type=_grouping, metavar="GROUP", help=f"what each row stands for: {_GROUPINGS}")
+    add(
+        "--by",
+        action=StoreOnce,
+        type=_grouping,
+        metavar="GROUP",
+        help=f"what each row stands for: {_GROUPINGS}",
+    )
     add(
         "--limit", type=positive, default=50, metavar="N",
         help="the number of rows to show; defaults to %(default)s",
@@ -191,7 +198,7 @@ def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
 def _add_bill_flags(report: argparse.ArgumentParser, correct: argparse.ArgumentParser) -> None:
     add = report.add_argument
     add(
-        "--by", type=_bill_grouping, default=BY_NAMESPACE, metavar=BILL_GROUP,
+        "--by", action=StoreOnce, type=_bill_grouping, default=BY_NAMESPACE, metavar=BILL_GROUP,
         help=f"what each row stands for: {_BILL_GROUPINGS}; defaults to %(default)s",
     )  # fmt: skip
     add("--month", metavar="YYYY-MM", help="a month in UTC, or last; defaults to this month")

@@ -52,7 +52,7 @@ _EXAMPLES: Final = {
     },
     "suggest": {
         "suggest --by label:team -n quotas": "Suggest a quota for each team, to be kept in the namespace quotas",
-        "suggest --headroom 50 --metric requests.storage": "Suggest storage limits that are 50% above each namespace's usage",
+        "suggest --headroom 100 --metric requests.storage": "Suggest storage limits of twice the usage",
     },
     "request": {
         "request more --metric requests.cpu=8 --reason 'Load test'": "Request 8 more CPUs",

@@ -39,6 +39,23 @@ class CommandParser(argparse.ArgumentParser):
         self.exit(2, f"{self.prog}: {message}; see `{self.prog} --help` for usage\n")
 
 
+class StoreOnce(argparse.Action):
+    """Stores an option's value, and refuses a second one, where a user might expect the two to be combined."""
+
+    def __call__(
+        self,
+        _parser: argparse.ArgumentParser,
+        options: argparse.Namespace,
+        value: object,
+        _flag: str | None = None,
+    ) -> None:
+        given = vars(options).setdefault("given_once", set())
+        if self.dest in given:
+            raise argparse.ArgumentError(self, "can only be given once")
+        given.add(self.dest)
+        setattr(options, self.dest, value)
+
+
 def non_negative(text: str) -> int:
     """Parses an option that is an integer of at least 0."""
     if not text.isdecimal():

@@ -5,7 +5,7 @@ from typing import Final
 
 from apis.garden.v1beta1.bill import BY_NAMESPACE, LABEL_PREFIX, is_bill_grouping
 from apis.garden.v1beta1.metric_names import canonical_metric
-from quotaapi.cli.parser import non_negative
+from quotaapi.cli.parser import StoreOnce, non_negative
 from quotaapi.console.names import metric_named
 
 _GROUPINGS: Final = "namespace or label:KEY"
@@ -15,6 +15,7 @@ def add_suggestion_flags(parser: argparse.ArgumentParser) -> None:
     """Adds `--by`, `--headroom` and `--metric`."""
     parser.add_argument(
         "--by",
+        action=StoreOnce,
         type=_grouping,
         default=BY_NAMESPACE,
         metavar="TEAMS",
@@ -23,7 +24,7 @@ def add_suggestion_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--headroom",
         type=_percent,
-        default=25,
+        default=50,
         metavar="PERCENT",
         help="how much the suggested limits exceed the current usage; default: %(default)s",
     )

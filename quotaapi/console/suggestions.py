@@ -7,6 +7,9 @@ change in usage rarely affects them.
 The usage includes pending pods, because they count against limits too. If they were left out, a team could
 exceed its quota from the start.
 
+A team that uses nothing yet gets limits of 0. Without a quota it would stay unlimited, and any other number would be a
+guess. Its first pods then show up among the refusals, which tell the administrator what it needs.
+
 Suggested quotas have `spec.action: Warn`, so they refuse nothing. A team that already has a quota gets no
 suggestion, because applying it could overwrite that quota and switch it from Deny back to Warn.
 """
@@ -33,6 +36,7 @@ from quotaapi.console.calls import new_object
 from quotaapi.console.names import namespace_and_name
 
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
+_METERED_LABEL: Final = "quota.garden.sapcloud.io/metered"
 _NEVER_METERED: Final = "kube-system"
 _GIBIBYTE: Final = 2**30
 
@@ -92,6 +96,7 @@ def suggest(
     unlabelled = groups.pop("", _Group())
     quotas = {}
     idle = []
+    skipped = []
     covered = []
     for value, group in groups.items():
         quota = _quota(query, value, group, metrics)
@@ -99,12 +104,16 @@ def suggest(
             covered.append(value)
         elif any(group.used[metric] for metric in metrics):
             quotas[value] = quota
-        else:
+        elif _expects_pods(query, group, labels):
+            quotas[value] = quota
             idle.append(value)
+        else:
+            skipped.append(value)
     findings = {
         f"Left out, because they have no label {query.label}": unlabelled.namespaces,
         "Left out, because they already have a quota": covered,
-        "Left out, because they request nothing or are not metered": idle,
+        "Left out, because they request nothing or are not metered": skipped,
+        "Raise the limits of 0 for these teams, which request nothing or are not metered yet": idle,
         "The limits include pending pods of": [name for name in quotas if groups[name].has_pending],
     }
     notes = [f"{text}: {some_names(names)}." for text, names in findings.items() if names]
@@ -116,12 +125,24 @@ def suggest(
     return Suggestions(sorted(quotas.values(), key=namespace_and_name), notes)
 
 
+def _expects_pods(
+    query: SuggestionQuery, group: _Group, labels: Mapping[str, Mapping[str, str]]
+) -> bool:
+    """Reports whether a group without usage belongs to a team, unlike a namespace such as `kube-public`."""
+    return any(
+        query.group_by != BY_NAMESPACE or labels.get(name, {}).get(_METERED_LABEL) == "true"
+        for name in group.namespaces - {_NEVER_METERED}
+    )
+
+
 def limit_for(metric: str, used_nanos: int, headroom_percent: int) -> str:
     """Returns a suggested limit: the usage plus the headroom.
 
     The limit is rounded up to a whole number with at most two significant digits. For example, 123 becomes
     130. Sizes are in Gi.
     """
+    if not used_nanos:
+        return "0"
     unit = NANOS * (_GIBIBYTE if is_size(metric) else 1)
     whole = _divide_up(used_nanos * (100 + headroom_percent), 100 * unit)
     step = 10 ** max(len(str(whole)) - 2, 0)
@@ -168,7 +189,7 @@ def _groups(
     return groups
 
 
-def _quota(query: SuggestionQuery, value: str, group: _Group, metrics: Iterable[str]) -> Object:
+def _quota(query: SuggestionQuery, value: str, group: _Group, metrics: Sequence[str]) -> Object:
     selector: Object = {"matchLabels": {query.label: value}}
     if _NEVER_METERED in group.namespaces:
         # A quota that selects this namespace would never report that it is enforced.
@@ -185,15 +206,16 @@ def _quota(query: SuggestionQuery, value: str, group: _Group, metrics: Iterable[
 
 
 def _limits(
-    used: Counter[str], metrics: Iterable[str], headroom_percent: int
+    used: Counter[str], metrics: Sequence[str], headroom_percent: int
 ) -> Iterator[tuple[str, str]]:
-    """Yields a metric name and a limit for each metric that is in use.
+    """Yields a metric name and a limit for each metric that is in use, or for all of them if none is.
 
     GPU metrics get a limit even if the team uses none. That limit is 0, because omitting it would allow
     unlimited GPUs.
     """
+    is_idle = not any(used[metric] for metric in metrics)
     for metric in metrics:
-        if used[metric] or counts_as(metric, "gpu"):
+        if is_idle or used[metric] or counts_as(metric, "gpu"):
             yield metric, limit_for(metric, used[metric], headroom_percent)
 
 

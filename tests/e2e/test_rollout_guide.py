@@ -161,7 +161,7 @@ def test_thirty_teams_get_quotas_that_are_enforced_one_at_a_time(
     terminal.follow("apply")
     terminal.follow("exceed")
     warned = ("quotas/vision", "Deployment/train", "Warn")
-    cluster.wait(lambda: pods_of_vision(cluster) == 6)
+    cluster.wait(lambda: pods_of_vision(cluster) == 7)
     cluster.wait(lambda: refusals(cluster) == {warned})
     terminal.follow("refusals")
 
@@ -173,7 +173,7 @@ def test_thirty_teams_get_quotas_that_are_enforced_one_at_a_time(
 
     later = {("quotas/vision", "Pod/large", "Deny"), ("quotas/speech", "Pod/large", "Warn")}
     cluster.wait(lambda: refusals(cluster) == {warned, *later})
-    assert pods_of_vision(cluster) == 6
+    assert pods_of_vision(cluster) == 7
     quotas = cluster.get(QUOTAS, "-n", "quotas")["items"]
     assert [quota["metadata"]["name"] for quota in quotas if is_enforced(quota)] == ["vision"]
     cluster.apply(*(a_pod("large", team, {"cpu": "16"}) for team in TEAMS[2:]))

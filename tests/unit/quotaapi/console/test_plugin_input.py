@@ -169,3 +169,11 @@ def test_completion_offers_what_may_follow_and_never_complains(words, expected, 
     printed = capsys.readouterr()
     assert [line.partition("\t")[0] for line in printed.out.splitlines()] == expected.split()
     assert not printed.err
+
+
+@pytest.mark.parametrize("command", ["top", "report", "suggest"])
+def test_a_second_grouping_is_refused(command: str, capsys) -> None:
+    with pytest.raises(SystemExit):
+        parse([command, "--by", "namespace", "--by", "label:team"])
+
+    assert mentions(capsys.readouterr().err, "--by", "once")

@@ -9,11 +9,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.quota.usage import decode
+from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.encoding.codec import decode_yaml_stream
 from apis.meta.types.names import dns1123_label
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.values import Object
+from quotaapi.cli.kubectl_quota_flags import parse
 from quotaapi.console.bill_values import InUse
 from quotaapi.console.suggestions import SuggestionQuery, Suggestions, limit_for, suggest
 
@@ -97,9 +99,22 @@ def test_whatever_is_left_out_is_named() -> None:
         {"metadata": {"namespace": "other", "name": "x"}, "spec": {"namespaceSelector": selector}},
     ]
     found = for_teams(teams, *usage, existing=existing)
-    assert list(limits(found)) == ["new"]
+    assert limits(found) == {"idle": {CPU: "0", "requests.memory": "0"}, "new": {CPU: "2"}}
     named = [note.rpartition(": ")[2] for note in found.notes]
     assert named == ["stray.", "named, selected.", "idle."]
+
+
+def test_an_idle_namespace_only_gets_a_quota_if_it_is_metered() -> None:
+    labels = {"kube-public": {}, "new": {"quota.garden.sapcloud.io/metered": "true"}}
+
+    assert list(limits(suggest(replace(BY_TEAM, group_by="namespace"), (), labels, ()))) == ["new"]
+
+
+@given(st.integers(1, 1000))
+def test_by_default_a_team_starts_below_the_warning_threshold(cpus: int) -> None:
+    limit = int(limit_for(CPU, cpus * NANOS, parse(["suggest"]).headroom))
+
+    assert 100 * cpus < (DEFAULT_WARN_AT_PERCENT - 10) * limit
 
 
 def test_kube_system_is_neither_counted_nor_selected() -> None:
