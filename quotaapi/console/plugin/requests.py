@@ -1,15 +1,15 @@
 """Creates, lists and decides QuotaRequests, for `kubectl quota request`, `requests`, `approve` and `deny`."""
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import cast
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric, canonical_name
+from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric, canonical_name, counts_as
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawAppliedQuotaSpec, RawQuota
@@ -51,6 +51,19 @@ class Terms:
         }
         return {name: value for name, value in fields.items() if value}
 
+    def spelled_out(self, specs: Sequence[ReadOnlyObject]) -> "Terms":
+        """Expands short metric names, such as `gpu` or `nvidia.com/gpu`, to the names in these specs.
+
+        The specs can be those of quotas or of a quota request. A name is left alone if it is unknown or ambiguous.
+        """
+        limits = {canonical_name(name) for spec in specs for name in dict_at(spec, "metrics")}
+        budgets = {canonical_name(name) for spec in specs for name in budget_metrics(spec)}
+        return replace(
+            self,
+            metrics={_full_name(name, limits): amount for name, amount in self.metrics.items()},
+            budget={_full_name(name, budgets): amount for name, amount in self.budget.items()},
+        )
+
     def can_raise(self, spec: RawAppliedQuotaSpec) -> bool:
         """Reports whether a quota's spec has every limit and budget that these terms name."""
         return (
@@ -78,6 +91,11 @@ class Terms:
             latest = parse_rfc3339(spec["until"]) if "until" in spec else None
             fields["until"] = format_rfc3339(at_most(self.until, latest))
         return fields
+
+
+def _full_name(word: str, metrics: Iterable[str]) -> str:
+    matches = [metric for metric in metrics if counts_as(metric, word)]
+    return matches[0] if len(matches) == 1 else word
 
 
 def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> None:
@@ -182,6 +200,9 @@ async def ask(
     if terms.until and terms.until <= session.clock():
         raise ConsoleError("--until is in the past, so the request would expire immediately.")
     applied = cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas")))
+    terms = terms.spelled_out(
+        [found["spec"] for found in applied or () if quota in (None, quota_of(found))]
+    )
     quota = quota or default_quota(terms, applied)
     check_names(quota, terms, applied)
     spec = {"quotaRef": {"namespace": quota[0], "name": quota[1]}, "reason": reason}
@@ -238,6 +259,7 @@ async def approve(
     found = request["metadata"]["uid"]
     if uid and uid != found:
         raise ConsoleError(f"The request {name} has been replaced: its uid is now {found}.")
+    terms = terms.spelled_out([request["spec"]])
     decision = _decision(GRANT, found, message) | terms.granted(request["spec"])
     warnings = await session.try_decision(name, decision)
     await confirm(session, request, decision, warnings, ask=not yes)

@@ -177,3 +177,21 @@ def test_a_second_grouping_is_refused(command: str, capsys) -> None:
         parse([command, "--by", "namespace", "--by", "label:team"])
 
     assert mentions(capsys.readouterr().err, "--by", "once")
+
+
+@pytest.mark.parametrize(
+    ("word", "limited", "meant"),
+    [
+        ("nvidia.com/gpu", ["requests.nvidia.com/gpu"], "requests.nvidia.com/gpu"),
+        ("gpu", ["requests.nvidia.com/gpu"], "requests.nvidia.com/gpu"),
+        ("gpu", ["requests.nvidia.com/gpu", "requests.amd.com/gpu"], "gpu"),
+        ("cpu", ["requests.cpu", "limits.cpu"], "requests.cpu"),
+        ("cpu", ["requests.cpu", "cpu"], "cpu"),
+    ],
+)
+def test_a_request_accepts_the_short_names_that_tables_print(word, limited, meant) -> None:
+    metrics = {"metrics": dict.fromkeys(limited, "1")}
+
+    terms = Terms({word: "2"}, {word: "3"}).spelled_out([metrics, {"budget": metrics}])
+
+    assert terms == Terms({meant: "2"}, {meant: "3"})
