@@ -29,6 +29,7 @@ from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metr
 from apis.garden.v1beta1.budget import WhenSpent, declared_when_spent, limited_metrics
 from apis.garden.v1beta1.common import (
     CANNOT_EVICT,
+    METER_ONLY_WARNS,
     NO_LIMITS,
     QUOTA_ONLY_WARNS,
     Action,
@@ -171,8 +172,9 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
         found += _of_namespaces(meter, namespaces) if meter.uses_selector else ()
     found += _of_excluded(quota, meters, namespaces or {})
     found += _of_eviction(quota, meters, namespaces, metering)
-    # This comes last, so that the reason names any fault that would remain after switching to Deny.
     found += _of_action(quota)
+    # A deliberate Warn comes last, so that the reason names any fault that would remain after switching to Deny.
+    found.sort(key=lambda verdict: verdict.reason in (METER_ONLY_WARNS, QUOTA_ONLY_WARNS))
     for status in ("False", "Unknown"):
         if worst := [verdict for verdict in found if verdict.status == status][:_MAX_NAMED]:
             return worst[0]._replace(message="; ".join(verdict.message for verdict in worst))
@@ -330,7 +332,7 @@ def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
         patch = f"""kubectl patch meter {meter.name} --type=merge -p '{{"spec":{{"action":"{DENY}"}}}}'"""
         yield Verdict(
             "False",
-            f"Only{does.title()}",
+            "OnlyObserves" if meter.spec["action"] == OBSERVE else METER_ONLY_WARNS,
             f"{subject} only {does}: to enforce the quota, run `{patch}`",
         )
     elif meter.has_observer:

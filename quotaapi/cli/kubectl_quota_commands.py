@@ -149,6 +149,8 @@ async def _refusals(session: Session, options: Options) -> int:
         days = min(options.days or DEFAULT_DAYS, KEPT_DAYS)
         span = "today" if days == 1 else f"in the last {days} days"
         _found_nothing(f"No refusals were recorded {span}", session, options)
+        if session.namespace and not options.quota:
+            note("To see what a quota has refused in any namespace, use --quota NAMESPACE/NAME.")
     return 0
 
 

@@ -6,7 +6,13 @@ from datetime import UTC, date, datetime, time
 from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_title, readable
-from apis.garden.v1beta1.common import NO_LIMITS, enforced_condition, quota_of
+from apis.garden.v1beta1.common import (
+    METER_ONLY_WARNS,
+    NO_LIMITS,
+    QUOTA_ONLY_WARNS,
+    enforced_condition,
+    quota_of,
+)
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import quotas_of
@@ -37,6 +43,11 @@ def why_not_enforced(quota: RawAnyQuota) -> str:
         return ""
     verb = "is not" if condition["status"] == "False" else "may not be"
     return f"{verb} enforced: {condition['message']}"
+
+
+def only_warns(quota: RawAnyQuota) -> bool:
+    """Reports whether a quota would be enforced, if an administrator hadn't set it or its Meter to `Warn`."""
+    return (enforced_condition(quota) or {}).get("reason") in (METER_ONLY_WARNS, QUOTA_ONLY_WARNS)
 
 
 def unenforced(quotas: Iterable[RawAnyQuota]) -> list[tuple[str, str]]:

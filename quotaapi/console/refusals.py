@@ -113,14 +113,6 @@ async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) ->
     return _newest_first(answers)[: limit or None]
 
 
-async def read_refusals_of_own_quotas(asker: Asker, query: RefusalQuery) -> list[Refusal]:
-    """Returns the refusals that the user's own quotas have caused, newest first.
-
-    A quota is skipped if the user may not read its refusals.
-    """
-    return _newest_first(await _answers_of_own_quotas(asker, query, {}))
-
-
 async def count_by_team(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
     """Returns the number of refusals of each team that has any, as summed by the server.
 

@@ -20,6 +20,7 @@ from tests.builders import a_claim, a_meter, a_pod, a_quota
 from tests.facts import mentions
 from tests.harness.api import have
 from tests.harness.server import ServerProcess
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 
@@ -209,3 +210,16 @@ def answers_to_mistakes(server: ServerProcess) -> Iterator[str]:
             yield answer.headers["Warning"] if answer.ok else answer.json()["message"]
     finally:
         server.request("DELETE", "meters/pods")
+
+
+def test_a_deliberate_warn_is_marked_without_a_warning(server: ServerProcess, quota: Run) -> None:
+    trial = shared("trial", {"example.com/licenses": "1"}, tier="trial")
+    trial["spec"]["action"] = "Warn"
+    have(server.request, trial)
+    try:
+        assert quota("-A -l tier=trial").endswith("platform/trial 0% 0 of 1 licenses (Warn)\n")
+        assert "platform/trial" not in quota("top -A")
+        assert "platform/trial only warns" in quota("-n shop")
+    finally:
+        server.request("DELETE", "namespaces/platform/quotas/trial")
+        wait_until(lambda: "platform/trial" not in quota("-A"))

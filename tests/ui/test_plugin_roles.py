@@ -75,7 +75,9 @@ def test_refusals_are_read_with_any_right_that_covers_them(
     wait_until(lambda: row in quota(f"view@{team}", f"refusals -n {team}")[1])
 
     assert f"{team} {row}" in quota(ADMIN, "refusals -A")[1]
-    assert f"{team} {row}" in quota(f"view@{team}-lab", f"refusals -n {team}-lab")[1]
+    assert row not in quota(ADMIN, f"refusals -n {team}-lab")[1]
+    assert mentions(quota(f"view@{team}", f"-n {team}")[1], "Refused", "QuotaClaim/large")
+    assert "Refused" not in quota(ADMIN, f"-n {team}-lab")[1]
     for home in (team, f"{team}-lab"):
         assert row in quota(f"view@{home}", f"refusals -n {home} --quota {team}-lab/share")[1]
     assert quota("view@other", f"refusals -n {team}")[0] == 1

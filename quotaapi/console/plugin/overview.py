@@ -14,11 +14,12 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.display import unenforced
+from quotaapi.console.display import only_warns, unenforced
 from quotaapi.console.division import read_trees
 from quotaapi.console.names import full_name, namespace_and_name, quota_name_of
 from quotaapi.console.plugin.eviction_table import print_evictions
 from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota_list
+from quotaapi.console.plugin.refusals import mention_recent
 from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.scope import Choice, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
@@ -68,6 +69,8 @@ async def show(session: Session, view: View, only: Choice) -> None:
         for tree in await read_trees(session, quotas or ()):
             print_tree(view, tree)
     await print_evictions(session, view, everything)
+    if everything and not only:
+        await mention_recent(session, view)
     _explain_empty_output(session, only, everything)
 
 
@@ -105,9 +108,12 @@ def no_access(what: str, session: Session) -> ConsoleError:
 
 
 def warn_of_unenforced(quotas: Iterable[RawAnyQuota]) -> None:
-    """Warns about the Quotas and AppliedQuotas that are not enforced. Quotas with the same reason share a warning."""
+    """Warns about the Quotas and AppliedQuotas that a fault keeps from being enforced.
+
+    Quotas with the same reason share a warning.
+    """
     by_reason = defaultdict[str, list[str]](list)
-    for name, reason in unenforced(quotas):
+    for name, reason in unenforced(quota for quota in quotas if not only_warns(quota)):
         by_reason[reason].append(name)
     for reason, names in by_reason.items():
         subject = "the quota" if len(names) == 1 else "each of the quotas"

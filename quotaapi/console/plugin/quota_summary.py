@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from apis.garden.v1beta1.amounts import amount_phrase
-from apis.garden.v1beta1.common import some_names
+from apis.garden.v1beta1.common import Action, some_names
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from quotaapi.console.display import day_text, terms_words
+from quotaapi.console.display import day_text, only_warns, terms_words
 from quotaapi.console.fullness import Fullness, of_quota
 from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_limits, is_shared
 from quotaapi.console.names import full_name, metric_word
@@ -57,11 +57,20 @@ def print_quota_list(view: View, quotas: Sequence[QuotaSummary]) -> None:
         _print_limit_rows(view, ordered)
     else:
         rows = [_list_row(summary) for summary in ordered]
-        if not any(row["Runs out"] != "-" for row in rows):
-            rows = [{name: row[name] for name in row if name != "Runs out"} for row in rows]
-        view.narrowed(rows, keep=3)
+        view.narrowed(_without_empty(rows, "Runs out"), keep=3)
     for sentence in _attention(quotas):
         view.remark(sentence)
+
+
+def _without_empty(rows: Sequence[Row], column: str) -> Sequence[Row]:
+    """Removes a column if it has nothing but dashes."""
+    if any(row[column] != "-" for row in rows):
+        return rows
+    return [{name: row[name] for name in row if name != column} for row in rows]
+
+
+def _action(summary: QuotaSummary) -> Row:
+    return {"Action": Action.WARN.value if only_warns(summary.quota) else "-"}
 
 
 def _fullest_first(summary: QuotaSummary) -> tuple[int, bool, str]:
@@ -74,10 +83,12 @@ def _fullest_first(summary: QuotaSummary) -> tuple[int, bool, str]:
 def _list_row(summary: QuotaSummary) -> Row:
     fullest = summary.fullest
     usage = "<no limits>" if summary.fullness.measured else "<unknown>"
+    if fullest:
+        usage = _usage_phrase(fullest)
     return {
         "Quota": full_name(summary.quota),
         "Used": f"{fullest.percent}%" if fullest else "-",
-        "Highest usage": _usage_phrase(fullest) if fullest else usage,
+        "Highest usage": f"{usage} (Warn)" if only_warns(summary.quota) else usage,
         "Runs out": _runs_out(summary.fullness.budgets),
     }
 
@@ -116,14 +127,22 @@ def _print_limit_rows(view: View, quotas: Sequence[QuotaSummary]) -> None:
     for summary in quotas:
         unnamed = "<all>" if is_shared(summary.quota) else "<each>"
         limit_rows += [
-            {**gauges.limit_row(limit), "Namespace": _namespace(limit) or unnamed}
+            {
+                **gauges.limit_row(limit),
+                "Namespace": _namespace(limit) or unnamed,
+                **_action(summary),
+            }
             for limit in summary.fullness.limits
         ]
         budget_rows += [
-            {**gauges.budget_row(budget), "Namespace": _namespace(budget) or unnamed}
+            {
+                **gauges.budget_row(budget),
+                "Namespace": _namespace(budget) or unnamed,
+                **_action(summary),
+            }
             for budget in summary.fullness.budgets
         ]
-    gauges.print_rows(view, [limit_rows, budget_rows])
+    gauges.print_rows(view, [_without_empty(rows, "Action") for rows in (limit_rows, budget_rows)])
 
 
 def _print_gauges(view: View, summary: QuotaSummary) -> None:

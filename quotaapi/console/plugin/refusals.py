@@ -1,14 +1,13 @@
 """Reads and prints the recorded refusals, for `kubectl quota refusals`."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from datetime import date, datetime, timedelta
 from typing import Final
 
-from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.common import Action, some_names
 from apis.garden.v1beta1.refusal import KEPT_DAYS
 from apis.meta.table import age
-from quotaapi.console.calls import ConsoleError
+from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.names import metric_word
 from quotaapi.console.periods import DayRange
 from quotaapi.console.plugin.scope import Choice
@@ -19,7 +18,6 @@ from quotaapi.console.refusals import (
     Refusal,
     RefusalQuery,
     read_refusals,
-    read_refusals_of_own_quotas,
 )
 
 _RANKED: Final = ("namespace", "workload", "action", "count", "metric", "last", "quota")
@@ -38,13 +36,24 @@ async def read(session: Session, only: Choice, days: int | None) -> list[Refusal
     if only is not None and not isinstance(only, tuple):
         raise ConsoleError("refusals has no -l. Choose one quota with --quota NAMESPACE/NAME.")
     period = None if days is None else _last_days(session.clock().date(), days)
-    query = RefusalQuery(period, only)
-    if session.namespace and not only:
-        own = await read_refusals(session, replace(query, namespace=session.namespace))
-        # A namespace that only stores quotas has no refusals itself, so show the refusals by its quotas
-        # instead.
-        return own or await read_refusals_of_own_quotas(session, query)
-    return await read_refusals(session, query)
+    return await read_refusals(
+        session, RefusalQuery(period, only, "" if only else session.namespace)
+    )
+
+
+async def mention_recent(session: Session, view: View) -> None:
+    """Names the workloads that were refused in the last day, or their namespaces if the session covers all."""
+    now = session.clock()
+    query = RefusalQuery(_last_days(now.date(), 2), namespace=session.namespace)
+    names = {
+        (refusal.workload or OTHER_WORKLOADS) if session.namespace else refusal.namespace
+        for refusal in await if_allowed(read_refusals(session, query)) or ()
+        if refusal.action is Action.DENY and now - refusal.last_time < timedelta(days=1)
+    }
+    if names:
+        where = f"-n {session.namespace}" if session.namespace else "-A"
+        view.remark(f"Refused in the last 24 hours: {some_names(names)}")
+        view.remark(f"For details, run `kubectl quota refusals {where}`.")
 
 
 def _last_days(today: date, days: int) -> DayRange:

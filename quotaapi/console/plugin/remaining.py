@@ -11,7 +11,7 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console.display import missing_quotas, terms_words
+from quotaapi.console.display import missing_quotas, only_warns, terms_words
 from quotaapi.console.headroom import Headroom, grants_of, headroom_by_binding
 from quotaapi.console.limits import AppliedLimit, applied_budgets, applied_limits
 from quotaapi.console.names import full_name, quota_name_of
@@ -186,6 +186,11 @@ def _sentences(
         found.append(
             f"The request {full_name(grant)} adds {terms_words(terms, currency_of(*answer.quotas))}{end}."
         )
+    found += (
+        f"{quota_name_of(quota)} only warns if you exceed it."
+        for quota in answer.quotas
+        if only_warns(quota)
+    )
     contacts = {limit.quota_name: limit.quota["spec"].get("contact") for limit in answer.limits}
     return found + [
         f"Contact for {name}: {contact}" for name, contact in contacts.items() if contact

@@ -112,3 +112,13 @@ def test_a_budget_that_evicts_is_enforced_only_if_the_meter_of_every_cluster_may
     quota["spec"]["budget"]["whenSpent"] = "Evict"
 
     assert judge(quota, {}, metering)[:2] == verdict
+
+
+def test_a_meter_that_only_warns_does_not_hide_another_fault() -> None:
+    meter = a_reporting_meter()
+    meter["spec"]["action"] = "Warn"
+    metering = Metering({"pods": MeterState(meter)}, has_profiles=False, now=datetime.now(UTC))
+    quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
+
+    assert judge(quota, {}, metering).reason == "OnlyWarns"
+    assert judge(quota, {"kube-system": {}}, metering).reason == "NamespacesNotMetered"
