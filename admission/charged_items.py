@@ -25,12 +25,12 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
         expires = expiration_of(obj)
         fields = {
             "binding": text_at(obj, "spec", "cloud", "secretBindingRef", "name"),
-            "expires": expires and format_rfc3339(expires),
+            "expirationTime": expires and format_rfc3339(expires),
         }
     else:
         fields = {
             "binding": text_at(obj, "spec", "secretBindingRef", "name"),
-            "expires": text_at(obj, "spec", "expirationTime"),
+            "expirationTime": text_at(obj, "spec", "expirationTime"),
             "eviction": at(obj, "status", "eviction"),
             "objectRef": at(obj, "spec", "objectRef"),
             "shootRef": at(obj, "spec", "shootRef"),

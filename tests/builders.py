@@ -55,7 +55,7 @@ def a_request(
     until: str | None = None,
     budget: Mapping[str, object] | None = None,
 ) -> Object:
-    terms: Object = {"metrics": metrics, "additionalLifetimeDays": days, "until": until}
+    terms: Object = {"metrics": metrics, "additionalLifetimeDays": days, "expirationTime": until}
     terms["budget"] = None if budget is None else {"metrics": dict(budget)}
     spec: Object = {"quotaRef": {"namespace": "garden-trial", "name": quota}, "reason": "a test"}
     spec |= {key: value for key, value in terms.items() if value is not None}

@@ -50,7 +50,7 @@ class EvictionRights:
             raise attributes.forbidden(
                 f"User {user} cannot create or change a quota with spec.budget.whenSpent: Evict: "
                 f"this requires the {EVICT} verb on the quota. Ask an administrator to make the "
-                "change, or set whenSpent to Refuse"
+                "change, or set whenSpent to Deny"
             )
         if selector_of(quota) == selector_of(attributes.old):
             return

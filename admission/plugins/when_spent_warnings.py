@@ -42,7 +42,7 @@ class WhenSpentWarnings:
             attributes.warnings.append(
                 "spec.budget.gracePeriod: has no effect without whenSpent: Evict"
             )
-        if when_spent is WhenSpent.REFUSE:
+        if when_spent is WhenSpent.DENY:
             return
         if action_of(quota) is Action.WARN:
             attributes.warnings.append(

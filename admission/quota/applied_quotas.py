@@ -137,7 +137,7 @@ def applied_spec(quota: Object) -> Object:
     # The meter checks the AppliedQuota just before it evicts a pod. An AppliedQuota has no deletionTimestamp,
     # so the spec itself must show that the quota has stopped evicting.
     if has_stopped_evicting(quota):
-        spec = spec | {"budget": spec["budget"] | {"whenSpent": WhenSpent.REFUSE.value}}
+        spec = spec | {"budget": spec["budget"] | {"whenSpent": WhenSpent.DENY.value}}
     return {"quotaRef": reference, **{field: spec[field] for field in _FROM_SPEC if field in spec}}
 
 

@@ -41,9 +41,9 @@ def budget_status(budget: QuotaBudget, spending: Spending, warn_at: int) -> Obje
     """Builds the value of `status.budget`, which shows how much of the budget has been spent."""
     renews = spending.renews_at(budget.period)
     return {
-        "asOf": format_rfc3339(moment_of(spending.at)),
+        "observedTime": format_rfc3339(moment_of(spending.at)),
         "period": budget.period.value,
-        **({} if renews is None else {"renewsAt": format_rfc3339(moment_of(renews))}),
+        **({} if renews is None else {"renewalTime": format_rfc3339(moment_of(renews))}),
         "metrics": {use.name: use.status(warn_at) for use in budget_uses(budget, spending)},
     }
 

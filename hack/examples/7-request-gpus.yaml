@@ -10,5 +10,5 @@ spec:
     name: trial-project
   metrics:
     gpu: "2"
-  until: "2099-03-31T00:00:00Z"
+  expirationTime: "2099-03-31T00:00:00Z"
   reason: Training of the demo's model.

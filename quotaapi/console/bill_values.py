@@ -176,7 +176,7 @@ def parse_bill(obj: Object, *, quota: str = "", namespace: str = "", next_page: 
     # A total has some of the fields of a row, all of which are optional, so it can be read as a row.
     return Bill(
         period=DayRange(date.fromisoformat(body["from"]), date.fromisoformat(body["to"])),
-        as_of=parse_rfc3339(body["asOf"]),
+        as_of=parse_rfc3339(body["observedTime"]),
         currency=currency,
         group_by=body["groupBy"],
         billing_labels=body.get("billingLabels", ()),

@@ -144,7 +144,7 @@ def of_report_item(obj: Object) -> ChargedObject:
         type=CLUSTER if item["kind"] == "Shoot" else _type_of(ref),
         amounts=nanos_by_metric(item["charged"]),
         created=metadata["creationTimestamp"],
-        expires=_in_utc(item.get("expires") or ""),
+        expires=_in_utc(item.get("expirationTime") or ""),
         terminating="deletionTimestamp" in metadata,
         owner=item.get("createdBy", ""),
         binding=item.get("binding") or "",

@@ -116,7 +116,11 @@ def with_end(text: str, terms: ReadOnlyObject) -> str:
 
     If `terms` has no end date, `text` is returned unchanged.
     """
-    until = f"until {time_words(parse_rfc3339(terms['until']))}" if "until" in terms else ""
+    until = (
+        f"until {time_words(parse_rfc3339(terms['expirationTime']))}"
+        if "expirationTime" in terms
+        else ""
+    )
     return ", ".join(filter(None, (text, until)))
 
 

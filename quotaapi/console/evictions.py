@@ -82,10 +82,10 @@ def _report_of(quota: RawAnyQuota) -> tuple[QuotaKey, str]:
 def _eviction(item: RawChargedObject) -> Eviction:
     ref = item.get("objectRef", {})
     return Eviction(
-        time=parse_rfc3339(item["eviction"]["time"]),
+        time=parse_rfc3339(item["eviction"]["scheduledTime"]),
         namespace=own_namespace(item),
         pod=ref.get("name", ""),
         workload=ref.get("workload", ""),
-        quota=item["eviction"]["quota"],
+        quota="{namespace}/{name}".format_map(item["eviction"]["quotaRef"]),
         metric=item["eviction"]["metric"],
     )

@@ -29,6 +29,7 @@ _LABELS: Final = {
     "autoScalerMax": "Maximum machines",
     "autoScalerMin": "Minimum machines",
     "clusterLifetimeDays": "Lifetime in days",
+    "expirationTime": "Last day",
     "metrics": "Amounts",
     "namespaceSelector": "Labels",
     "parentRef": "Parent quota",
@@ -36,7 +37,6 @@ _LABELS: Final = {
     "quotaRef": "Quota",
     "secretBindingRef": "Binding",
     "secretRef": "Account",
-    "until": "Last day",
 }
 _NAMESPACE_FIELDS: Final = ("bindToNamespace", "metadata.namespace")
 

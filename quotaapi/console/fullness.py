@@ -79,7 +79,9 @@ def of_quota(
     if is_shared(quota):
         # These objects all report the same usage, but were read at different times.
         limits = applied_limits(ledgers[:1])
-        ledgers = [max(ledgers, key=lambda ledger: text_at(ledger, "status", "budget", "asOf"))]
+        ledgers = [
+            max(ledgers, key=lambda ledger: text_at(ledger, "status", "budget", "observedTime"))
+        ]
     else:
         limits = list(
             {limit.metric: limit for limit in sorted(applied_limits(ledgers), key=_rank)}.values()

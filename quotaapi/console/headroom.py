@@ -179,4 +179,6 @@ def grants_of(headroom: Headroom, requests: Iterable[RawQuotaRequest]) -> list[R
 def active_grants(requests: Iterable[RawQuotaRequest]) -> list[RawQuotaRequest]:
     """Returns the QuotaRequests that are granted and still in effect, sorted by when they end."""
     grants = filter(is_granted, requests)
-    return sorted(grants, key=lambda grant: grant["status"]["granted"].get("until", "never"))
+    return sorted(
+        grants, key=lambda grant: grant["status"]["granted"].get("expirationTime", "never")
+    )

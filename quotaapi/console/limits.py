@@ -246,7 +246,7 @@ def when_spent_text(quota: RawAnyQuota) -> str:
     if action_of(quota) is Action.WARN:
         return "Once the budget is spent, new workloads get a warning, but nothing is refused."
     match when_spent_of(quota):
-        case WhenSpent.REFUSE:
+        case WhenSpent.DENY:
             return "Once the budget is spent, new workloads are refused, and running ones keep spending."
         case WhenSpent.EXPIRE:
             return "Once the budget is spent, the clusters that spend it will be deleted."
@@ -303,7 +303,7 @@ def applied_budgets(
     found = []
     for quota in quotas:
         if budget := dict_at(quota, "status", "budget"):
-            counted = parse_rfc3339(budget["asOf"])
+            counted = parse_rfc3339(budget["observedTime"])
             time = max(now or counted, counted)
             uses = uses_at(budget, time, currency_of(quota))
             found += [AppliedBudget(quota, use.name, use, time) for use in uses]

@@ -98,8 +98,12 @@ def parse_outlook(bill: RawBill) -> Outlook | None:
 
 
 def _budget(item: RawTeamBudget, bill: RawBill) -> TeamBudget:
-    status = {"asOf": bill["asOf"], "period": item["period"], "metrics": {item["metric"]: item}}
-    (use,) = uses_at(status, parse_rfc3339(bill["asOf"]), bill.get("currency", ""))
+    status = {
+        "observedTime": bill["observedTime"],
+        "period": item["period"],
+        "metrics": {item["metric"]: item},
+    }
+    (use,) = uses_at(status, parse_rfc3339(bill["observedTime"]), bill.get("currency", ""))
     return TeamBudget(use, Period(item["period"]), item["state"])
 
 

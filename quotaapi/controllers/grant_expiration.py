@@ -1,4 +1,4 @@
-"""Expires QuotaRequests at their `until` time.
+"""Expires QuotaRequests at their `expirationTime`.
 
 A granted QuotaRequest increases a quota's limits. The write that expires it also takes that increase back.
 
@@ -66,5 +66,5 @@ def _ends_at(request: Object) -> datetime | None:
     if phase == GRANTED and "deletionTimestamp" in request["metadata"]:
         return datetime.min.replace(tzinfo=UTC)
     terms = ("status", "granted") if phase == GRANTED else ("spec",)
-    until = text_at(request, *terms, "until")
+    until = text_at(request, *terms, "expirationTime")
     return parse_rfc3339(until) if until and phase in (GRANTED, PENDING) else None

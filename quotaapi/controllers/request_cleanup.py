@@ -42,7 +42,7 @@ def _kept_until(request: Object) -> datetime | None:
         return None
     times = (
         metadata["creationTimestamp"],
-        text_at(request, "status", "decidedAt"),
+        text_at(request, "status", "decisionTime"),
         *(
             text_at(condition, "lastTransitionTime")
             for condition in list_at(request, "status", "conditions")

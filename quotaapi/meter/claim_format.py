@@ -44,7 +44,11 @@ class ShownEviction(NamedTuple):
     metric: str
 
     def status(self) -> RawEviction:
-        return {"quota": str(self.quota), "metric": self.metric, "time": format_rfc3339(self.time)}
+        return {
+            "quotaRef": {"namespace": self.quota.namespace, "name": self.quota.name},
+            "metric": self.metric,
+            "scheduledTime": format_rfc3339(self.time),
+        }
 
 
 @valueclass
@@ -118,8 +122,8 @@ def parse_claim(obj: Object) -> Claim:
 def _parse_eviction(status: RawQuotaClaimStatus) -> ShownEviction | None:
     if not (eviction := status.get("eviction")):
         return None
-    namespace, _, name = eviction["quota"].partition("/")
-    return ShownEviction(parse_rfc3339(eviction["time"]), Key(namespace, name), eviction["metric"])
+    quota = Key(eviction["quotaRef"]["namespace"], eviction["quotaRef"]["name"])
+    return ShownEviction(parse_rfc3339(eviction["scheduledTime"]), quota, eviction["metric"])
 
 
 def _parse_node(status: RawQuotaClaimStatus) -> NodeRecord | None:

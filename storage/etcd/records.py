@@ -1,6 +1,6 @@
 """Encodes and decodes stored values. A value has two lines: a JSON header, and the object's JSON.
 
-    {"v":5,"p":"007","t":"0123456789abcdef","charge":{...},"count":3,"prices":{...}}
+    {"v":6,"p":"007","t":"0123456789abcdef","charge":{...},"count":3,"prices":{...}}
     {"apiVersion":...}
 
 The first 39 bytes, up to and including `t`, are the *write ID*. `t` is the ID of the etcd transaction (Txn)
@@ -21,8 +21,11 @@ from apis.meta.storage.record import HEADER_FIELDS, NO_HEADER, UNIQUE_HEADER_MAR
 from storage.etcd import wire
 from storage.interface import UnreadableRecord
 
-FORMAT = 5
+FORMAT = 6
 """The storage format of the first release. Before you change anything that is stored, read docs/reference/compatibility.md."""
+
+_PILOT_FORMAT = 5
+"""The last format before the first release. Only `quotaapi import` reads it."""
 
 _START = b'{"v":%d,"p":"' % FORMAT
 _WRITE_ID = _START + b'%03d","t":"%b"'
@@ -124,7 +127,12 @@ def _unreadable(key: str, mod_revision: int, value: bytes) -> UnreadableRecord:
         version = wire.decode(line).get("v") if newline else None
     except (ValueError, AttributeError):
         version = None
-    if version not in (None, FORMAT):
+    if version == _PILOT_FORMAT:
+        what = (
+            f"is stored in format {version}, and this release reads format {FORMAT}. To convert "
+            "the data, run `quotaapi export` with the old version and `quotaapi import` with this one"
+        )
+    elif version not in (None, FORMAT):
         what = f"is stored in format {version!r}, which this server does not know"
     else:
         what = "is not a record of this server"

@@ -48,7 +48,7 @@ async def test_a_record_in_a_newer_format_is_neither_misread_nor_overwritten(
             await api.have(a_profile(), a_quota(), a_binding(quotas=["quota"]))
             await api.have(a_shoot(name="old"))
             known = await stored(etcd.endpoint, QUOTA)
-            newer = known.replace('{"v":5,', '{"v":6,', 1)
+            newer = known.replace('{"v":6,', '{"v":7,', 1)
             await put(etcd.endpoint, QUOTA, newer)
 
             # A ledger that cannot be read cannot be charged.
@@ -69,7 +69,7 @@ async def test_a_record_in_a_newer_format_is_neither_misread_nor_overwritten(
             assert await stored(etcd.endpoint, QUOTA) == newer
             assert not server.is_ready()
             assert "Traceback" not in server.log()
-            assert "is stored in format 6, which this server does not know" in server.log()
+            assert "is stored in format 7, which this server does not know" in server.log()
 
             # The record gets its old format back. Everything works again, and all balances are exact.
             await put(etcd.endpoint, QUOTA, known)

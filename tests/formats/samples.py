@@ -3,6 +3,8 @@
 store.jsonl     every key in etcd, with its value exactly as that release stored it
 export.jsonl    the output of that release's `quotaapi export`
 answers.json    what that release answered to a number of API requests at the time `NOW`
+
+Servers don't read format 5, so its folder has no `store.jsonl`.
 """
 
 from collections.abc import Iterable
@@ -10,6 +12,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from apis.meta.storage.record import Record
+from quotaapi.cli.transfer.export_file import read_records
 from storage.etcd import wire
 from tests.faults.filling import call
 from tests.harness.api import Api, Object
@@ -21,6 +25,12 @@ _MAY_CHANGE = ("resourceVersion", "message", "warnings")
 
 def sample_folders() -> list[Path]:
     return sorted(DIRECTORY.glob("format-*"))
+
+
+def exported_records(folder: Path) -> list[Record]:
+    """Returns the records of a sample's export, in the current format."""
+    with (folder / "export.jsonl").open("rb") as file:
+        return list(read_records(file))
 
 
 async def dump_store(etcd_url: str) -> bytes:

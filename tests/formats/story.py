@@ -110,7 +110,11 @@ async def _have_metered_claims(api: Api) -> None:
         "observed": amounts,
         "running": amounts | {"cost": "30m"},
         "node": {"podUID": "running", "labels": [{"key": "spot", "value": "no"}, {"key": "gpu"}]},
-        "eviction": {"quota": "garden-trial/once", "metric": GPU, "time": "2026-12-03T00:00:00Z"},
+        "eviction": {
+            "quotaRef": {"namespace": "garden-trial", "name": "once"},
+            "metric": GPU,
+            "scheduledTime": "2026-12-03T00:00:00Z",
+        },
     }
     path = f"{names['running']}/status"
     assert (await api.patch("QuotaClaim", "garden-dev", path, {"status": status})).status == 200

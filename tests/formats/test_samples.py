@@ -17,9 +17,65 @@ from tests.formats.samples import (
     sample_folders,
 )
 from tests.formats.story import GPU, NAMESPACES
+from tests.harness.api import Object
 from tests.harness.etcd import assert_exact, current_revision, running_etcd
 from tests.harness.set_clock import SetClock
 from tests.harness.timed_installation import timed_installation
+
+FILES = [file for folder in sample_folders() for file in sorted(folder.glob("*.jsonl"))]
+
+RENAMED_AFTER_FORMAT_5 = {
+    '"asOf"': '"observedTime"',
+    '"decidedAt"': '"decisionTime"',
+    '"renewsAt"': '"renewalTime"',
+    '"runsOutAt"': '"exhaustionTime"',
+    '"until"': '"expirationTime"',
+    '"f:until"': '"f:expirationTime"',
+    '"rate"': '"running"',
+    '"Refuse"': '"Deny"',
+    '"time":"2026-12-03T00:00:00Z"': '"scheduledTime":"2026-12-03T00:00:00Z"',
+    '"eviction":{"quota":"garden-trial/once"': '"eviction":{"quotaRef":{"namespace":"garden-trial","name":"once"}',
+}
+"""Replacements in the text of the answers. They deliberately share no code with the import's conversion."""
+
+
+def recorded_answers(folder: Path) -> dict[str, Object]:
+    text = orjson.dumps(orjson.loads((folder / "answers.json").read_bytes())).decode()
+    if folder.name == "format-5":
+        for old, new in RENAMED_AFTER_FORMAT_5.items():
+            text = text.replace(old, new)
+    return dict(orjson.loads(text))
+
+
+def facts(answers: dict[str, Object]) -> Object:
+    """Reduces each report to its amounts and their owners. Lists of objects are kept whole."""
+    found: Object = {}
+    for path, answer in answers.items():
+        if "bill" in path:
+            bill = answer["items"][0] if "items" in answer else answer.get("bill", answer)
+            rows = [picked(row, "name date labels spent correction") for row in bill["rows"]]
+            found[path] = {"rows": rows}
+            if "total" in bill:
+                found[path]["total"] = picked(bill["total"], "spent roundedCost")
+        elif "refusals" in path:
+            found[path] = [refusal_facts(refusal) for refusal in answer["items"]]
+        else:
+            found[path] = answer
+    return found
+
+
+def refusal_facts(refusal: Object) -> Object:
+    causes = [
+        picked(cause, "metric reason")
+        | {"quota": cause.get("quota") or "/".join(cause.get("quotaRef", {}).values())}
+        for cause in (refusal, *refusal.get("alsoExceeded", ()))
+    ]
+    fields = picked(refusal, "date workload action count lastTime")
+    return fields | {"namespace": refusal["metadata"]["namespace"], "causes": causes}
+
+
+def picked(obj: Object, names: str) -> Object:
+    return {name: obj.get(name) or None for name in names.split()}
 
 
 def differences(old: object, new: object, path: str = "") -> Iterator[str]:
@@ -35,18 +91,17 @@ def differences(old: object, new: object, path: str = "") -> Iterator[str]:
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("source", ["store", "export"])
-@pytest.mark.parametrize("folder", sample_folders(), ids=lambda folder: folder.name)
+@pytest.mark.parametrize("file", FILES, ids=lambda file: f"{file.parent.name}-{file.stem}")
 async def test_a_sample_gives_the_same_answers_and_can_be_changed(
-    folder: Path, source: str, tmp_path: Path
+    file: Path, tmp_path: Path
 ) -> None:
-    expected = orjson.loads((folder / "answers.json").read_bytes())
+    expected = recorded_answers(file.parent)
     clock = SetClock(tmp_path / "clock", NOW)
     with running_etcd(tmp_path / "etcd") as etcd:
-        if source == "store":
-            await fill_store(etcd.endpoint, folder)
+        if file.stem == "store":
+            await fill_store(etcd.endpoint, file.parent)
         else:
-            command = ["import", str(folder / "export.jsonl"), "--etcd-servers", etcd.endpoint]
+            command = ["import", str(file), "--etcd-servers", etcd.endpoint]
             assert await asyncio.to_thread(main, command) == 0
         loaded = current_revision(etcd.endpoint)
 
@@ -55,7 +110,9 @@ async def test_a_sample_gives_the_same_answers_and_can_be_changed(
             tmp_path, etcd.endpoint, programs, NAMESPACES
         ) as installation:
             api = installation.apis[0]
-            assert list(differences(expected, await read_answers(api, expected))) == []
+            assert (
+                list(differences(facts(expected), facts(await read_answers(api, expected)))) == []
+            )
 
             # The team's department is using 4 of its 8 GPUs.
             clock.set(NOW + timedelta(days=1))

@@ -213,7 +213,7 @@ def test_eviction_needs_a_confirmation_and_its_grace_period_can_be_reset(site) -
 
     page.fill({"Grace period": "2h"})
     page.press("Save")
-    assert spec_of(site, "edited")["budget"]["whenSpent"] == "Refuse"
+    assert spec_of(site, "edited")["budget"]["whenSpent"] == "Deny"
     page.press("Save anyway")
     budget = {"metrics": {"cost": "500"}, "period": "Quarter", "whenSpent": "Evict"}
     assert spec_of(site, "edited")["budget"] == budget | {"gracePeriod": "2h"}
@@ -232,9 +232,9 @@ def _notices(site: Installation) -> None:
     site.api("PATCH", path, {"spec": {"budget": budget}}).raise_for_status()
     for namespace, name, hour in (("evicted-a", "train", 14), ("evicted-b", "serve", 13)):
         notice = {
-            "quota": "platform/evicted",
+            "quotaRef": {"namespace": "platform", "name": "evicted"},
             "metric": "cost",
-            "time": f"2090-12-13T{hour}:00:00Z",
+            "scheduledTime": f"2090-12-13T{hour}:00:00Z",
         }
         set_status(site, namespace, name, eviction=notice)
 

@@ -37,7 +37,7 @@ RAW = re.compile(r"regex|regular expression|\^|metadata\.|[a-z]Error|sapcloud\.i
 
 
 def test_a_user_reads_one_amount_one_lifetime_and_the_end_of_a_grant(site, home, namespace) -> None:
-    ask(site, namespace, home, metrics={"cpu": "4"}, until="2099-03-31T08:00:00Z")
+    ask(site, namespace, home, metrics={"cpu": "4"}, expirationTime="2099-03-31T08:00:00Z")
     site.api("PUT", f"namespaces/{namespace}/quotarequests/more/approval", {"decision": "Grant"})
 
     page = user_view(site, namespace)

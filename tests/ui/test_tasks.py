@@ -136,18 +136,18 @@ def test_an_edit_conflicts_with_another_edit_but_not_with_usage(site, home, name
 def test_a_decision_is_about_the_request_that_was_read(site, home, namespace) -> None:
     path = f"namespaces/{namespace}/quotarequests/more"
     until = "2099-03-31T08:00:00Z"
-    site.have(request_of(namespace, home, until=until))
+    site.have(request_of(namespace, home, expirationTime=until))
     page = Reader(site.url, ADMIN, f"/requests/{namespace}/more")
     assert "Requested by" in page.text()
     assert site.api("GET", path).json()["status"]["requestedBy"] in page.text()
     site.api("DELETE", path)
-    site.have(request_of(namespace, home, until=until, reason="something else"))
+    site.have(request_of(namespace, home, expirationTime=until, reason="something else"))
 
     page.press("Grant")
     assert "something else" in page.text()
     assert site.api("GET", path).json()["status"]["phase"] == "Pending"
     page.press("Grant")
-    assert site.api("GET", path).json()["status"]["granted"]["until"] == until
+    assert site.api("GET", path).json()["status"]["granted"]["expirationTime"] == until
 
 
 def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, namespace) -> None:

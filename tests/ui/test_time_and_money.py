@@ -282,7 +282,7 @@ def test_the_form_keeps_a_budget_and_extends_it(site, own) -> None:
     assert budget_of(site, own) == {
         "metrics": {"cost": "1099.5", "gpus": "9", "memory": "100Gi", "pods": "5"},
         "period": "Month",
-        "whenSpent": "Refuse",
+        "whenSpent": "Deny",
     }
 
 

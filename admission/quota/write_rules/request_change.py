@@ -114,7 +114,7 @@ class RequestChange(ObjectChange):
         """
         if quota.budget is None or (renewal := quota.budget.period.renewal(now)) is None:
             return
-        until = text_at(self._obj, "status", "granted", "until")
+        until = text_at(self._obj, "status", "granted", "expirationTime")
         noun = quota.budget.period.noun
         if "budget" in (self._after or {}) and not (until and parse_rfc3339(until) <= renewal):
             yield (

@@ -248,7 +248,7 @@ _PRICE_CHANGE = Struct(
 )
 
 _IN_USE = Struct(
-    doc="The amounts in use at `asOf`, grouped like `rows`. Present only if `to` is today or later. The rows and their total "
+    doc="The amounts in use at `observedTime`, grouped like `rows`. Present only if `to` is today or later. The rows and their total "
     "leave out the CPUs, memory and GPUs that pods request inside Shoots, because they include the Shoots' machines.",
     fields={
         "rows": ListOf(
@@ -285,7 +285,9 @@ _IN_USE = Struct(
 BILL_FIELDS: Final = {
     "from": String(doc="The first day that this bill covers, in UTC."),
     "to": String(doc="The last day that this bill covers, in UTC."),
-    "asOf": String(doc="The time up to which spending is counted.", format=Format.DATE_TIME),
+    "observedTime": String(
+        doc="The time up to which spending is counted.", format=Format.DATE_TIME
+    ),
     "currency": String(
         doc="The currency of `cost`. Present only if the server runs with `--currency`."
     ),

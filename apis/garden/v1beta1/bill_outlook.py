@@ -39,8 +39,8 @@ _BUDGET = Struct(
         "hard": String(doc="The budget including grants."),
         "spent": String(doc="The amount that was spent in the current period."),
         "overdrawn": String(doc="The amount by which the budget is exceeded, if it is."),
-        "rate": String(doc="The amount that is being spent per hour."),
-        "runsOutAt": String(
+        "running": String(doc="The amount that is being spent per hour."),
+        "exhaustionTime": String(
             doc="When the budget runs out at this rate. Absent if it renews before that.",
             format=Format.DATE_TIME,
         ),
@@ -48,7 +48,7 @@ _BUDGET = Struct(
 )
 
 TEAMS: Final = ListOf(
-    doc="The teams that exist at `asOf`, ordered by name. Present only with `groupBy=team`, and only with `inUse`.",
+    doc="The teams that exist at `observedTime`, ordered by name. Present only with `groupBy=team`, and only with `inUse`.",
     items=Struct(
         doc="The namespaces of one shared quota, or a namespace on its own.",
         fields={

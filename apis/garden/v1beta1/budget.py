@@ -34,7 +34,7 @@ from apis.meta.values import Object, ReadOnlyObject
 class WhenSpent(StrEnum):
     """The values of `spec.budget.whenSpent`."""
 
-    REFUSE = "Refuse"
+    DENY = "Deny"
     EXPIRE = "Expire"
     EVICT = "Evict"
 
@@ -80,14 +80,14 @@ BUDGET: Final = Struct(
             default=Period.MONTH.value,
         ),
         "whenSpent": String(
-            doc="What happens when the budget is spent. `Refuse` only refuses new usage. `Evict` "
+            doc="What happens when the budget is spent. `Deny` only refuses new usage. `Evict` "
             "also gives notice to the running pods that spend the metric, and evicts them after "
             f"`gracePeriod`. To create or update a quota with `Evict`, you need the `{EVICT}` "
             "verb on it, and each metric of the budget needs a limit. `Expire` schedules the "
             "Shoots that use the metric for deletion a day later (`--lifetime-grace`), unless the "
             "budget renews or is raised by then. Volumes and other objects are never removed.",
             enum=tuple(action.value for action in WhenSpent),
-            default=WhenSpent.REFUSE.value,
+            default=WhenSpent.DENY.value,
         ),
         "gracePeriod": String(
             doc="With `whenSpent: Evict`, the time between a pod's notice and its eviction, such as `30m` or `2h`. "
@@ -118,11 +118,11 @@ _METRIC_STATUS = Struct(
             enum=(BELOW_THRESHOLD, NEAR_LIMIT, EXHAUSTED),
         ),
         "hard": _amount("The maximum spending in this period, including grants."),
-        "spent": _amount("The spending in this period up to `asOf`, rounded down."),
+        "spent": _amount("The spending in this period up to `observedTime`, rounded down."),
         "overdrawn": _amount("The amount by which `spent` exceeds `hard`, if it does."),
-        "rate": _amount("The current spending per hour."),
-        "runsOutAt": String(
-            doc="The time at which the budget will run out at the current rate, or `asOf` if it "
+        "running": _amount("The current spending per hour."),
+        "exhaustionTime": String(
+            doc="The time at which the budget will run out at the current rate, or `observedTime` if it "
             "has already run out. Absent if the budget will last until it renews.",
             format=Format.DATE_TIME,
         ),
@@ -135,15 +135,15 @@ def budget_status(doc: str) -> Struct:
     return Struct(
         doc=doc,
         fields={
-            "asOf": String(
+            "observedTime": String(
                 doc="The time at which the amounts were computed. After that, `spent` increases "
-                "by `rate` every hour.",
+                "by `running` every hour.",
                 format=Format.DATE_TIME,
             ),
             "period": String(
                 doc="The budget's period.", enum=tuple(period.value for period in Period)
             ),
-            "renewsAt": String(
+            "renewalTime": String(
                 doc="The time at which `spent` is reset to 0. Absent if the period is `Once`.",
                 format=Format.DATE_TIME,
             ),
@@ -175,10 +175,10 @@ def period_of(obj: object, *path: str) -> Period:
 def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
     """Returns the `whenSpent` behaviour that is in effect for a Quota or an AppliedQuota.
 
-    It is always `Refuse` if the quota has `action: Warn`.
+    It is always `Deny` if the quota has `action: Warn`.
     """
     if action_of(quota) is Action.WARN or has_stopped_evicting(quota):
-        return WhenSpent.REFUSE
+        return WhenSpent.DENY
     return declared_when_spent(quota)
 
 
@@ -198,7 +198,7 @@ def declared_when_spent(quota: ReadOnlyObject | None) -> WhenSpent:
     """Returns `spec.budget.whenSpent` as it is written in the quota. For the behaviour that is in effect, see
     `when_spent_of`.
     """
-    return WhenSpent(at(quota, "spec", "budget", "whenSpent") or WhenSpent.REFUSE)
+    return WhenSpent(at(quota, "spec", "budget", "whenSpent") or WhenSpent.DENY)
 
 
 def grace_seconds_of(quota: ReadOnlyObject) -> float:

@@ -79,8 +79,8 @@ class BudgetUse:
             "hard": self.unit.quantity(self.hard),
             "spent": self.unit.quantity(self._rounded()),
             **({"overdrawn": self.unit.quantity(over)} if over > 0 else {}),
-            "rate": self.unit.quantity(self.rate),
-            **({"runsOutAt": format_rfc3339(self.runs_out)} if self.runs_out else {}),
+            "running": self.unit.quantity(self.rate),
+            **({"exhaustionTime": format_rfc3339(self.runs_out)} if self.runs_out else {}),
         }
 
     def amounts(self, separator: str) -> str:
@@ -117,7 +117,7 @@ def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Seq
     """
     if not budget:
         return ()
-    since = parse_rfc3339(budget["asOf"])
+    since = parse_rfc3339(budget["observedTime"])
     now = max(now, since)
     bounds = Period(budget["period"]).bounds(now)
     new_period = bounds if bounds is not None and bounds[0] > since else None
@@ -127,10 +127,10 @@ def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Seq
     uses = []
     for name, entry in sorted(budget["metrics"].items()):
         hard = nanos_of(entry["hard"])
-        rate = nanos_of(entry["rate"])
+        rate = nanos_of(entry["running"])
         spent = (0 if new_period else nanos_of(entry["spent"])) + rate * seconds // 3600
-        is_size = any(entry[amount].endswith("i") for amount in ("hard", "spent", "rate"))
-        runs_out = parse_rfc3339(entry["runsOutAt"]) if "runsOutAt" in entry else None
+        is_size = any(entry[amount].endswith("i") for amount in ("hard", "spent", "running"))
+        runs_out = parse_rfc3339(entry["exhaustionTime"]) if "exhaustionTime" in entry else None
         if new_period is not None:
             runs_out = _runs_out(*new_period, hard, rate)
         uses.append(BudgetUse(name, is_size, hard, spent, rate, runs_out, currency))

@@ -34,8 +34,8 @@ fast.
 # References
 
 
-def quota_reference(doc: str) -> Struct:
-    """Returns the schema of an immutable reference to a quota, such as `spec.quotaRef`."""
+def quota_reference(doc: str, *, immutable: bool = True) -> Struct:
+    """Returns the schema of a reference to a quota, such as `spec.quotaRef`."""
     return Struct(
         doc=doc,
         fields={
@@ -43,7 +43,7 @@ def quota_reference(doc: str) -> Struct:
             "name": object_name("The name of the quota."),
         },
         required=("namespace", "name"),
-        immutable=True,
+        immutable=immutable,
     )
 
 

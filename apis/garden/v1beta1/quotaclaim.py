@@ -209,8 +209,14 @@ def _binding_keys(claim: Object) -> tuple[str, ...]:
     return () if plural is None else (f"{plural}/{own_namespace(claim)}/{name}",)
 
 
+def evicting_quota(claim: Object) -> str:
+    """Returns the `NAMESPACE/NAME` of the quota that is about to evict a claim's pod, or an empty string."""
+    ref = dict_at(claim, "status", "eviction", "quotaRef")
+    return f"{ref['namespace']}/{ref['name']}" if ref else ""
+
+
 def _eviction_index(claim: Object) -> tuple[str, ...]:
-    quota = text_at(claim, "status", "eviction", "quota")
+    quota = evicting_quota(claim)
     return (quota,) if quota else ()
 
 

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from apis.garden.v1beta1.common import metric_quantities
+from apis.garden.v1beta1.common import metric_quantities, quota_reference
 from apis.garden.v1beta1.meter_prices import MAX_LABEL_KEYS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, MAX_NAME_LENGTH, describe_metrics
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
@@ -121,16 +121,14 @@ _EVICTION = Struct(
     doc="Present while a running pod is due to be evicted because a budget with `whenSpent: Evict` is spent. "
     "The meter writes it for information only, and never acts on it.",
     fields={
-        "quota": String(
-            doc="The quota whose budget is spent, as `NAMESPACE/NAME`.", max_length=317
-        ),
+        "quotaRef": quota_reference("The quota whose budget is spent.", immutable=False),
         "metric": String(doc="The metric whose budget is spent.", max_length=MAX_NAME_LENGTH),
-        "time": String(
+        "scheduledTime": String(
             doc="The time at which the notice ends. If the meter restarts before then, it gives a new notice.",
             format=Format.DATE_TIME,
         ),
     },
-    required=("quota", "metric", "time"),
+    required=("quotaRef", "metric", "scheduledTime"),
     atomic=True,
 )
 

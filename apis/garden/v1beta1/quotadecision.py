@@ -50,7 +50,7 @@ DECISION: Final = Schema(
                 minimum=0,
                 maximum=MAX_LIFETIME_DAYS,
             ),
-            "until": String(
+            "expirationTime": String(
                 doc="The time at which the grant ends. Defaults to the requested time, if there is one.",
                 format=Format.DATE_TIME,
             ),
@@ -72,7 +72,7 @@ def status_of(decision: Object, request: Object, *, by: str, now: datetime) -> O
     """Returns the status that a decision gives to its QuotaRequest. The decision must have passed `check`."""
     before = dict_at(request, "status")
     time = format_rfc3339(now)
-    status: Object = {"decidedBy": by, "decidedAt": time}
+    status: Object = {"decidedBy": by, "decisionTime": time}
     if "requestedBy" in before:
         status["requestedBy"] = before["requestedBy"]
     phase = DENIED
@@ -95,7 +95,7 @@ def granted_terms(decision: Object, request: ReadOnlyObject) -> Object:
     return {name: value for name, value in terms.items() if value}
 
 
-_TERMS = ("metrics", "budget", "additionalLifetimeDays", "until")
+_TERMS = ("metrics", "budget", "additionalLifetimeDays", "expirationTime")
 
 
 def _term(decision: Object, spec: Object, name: str) -> Any:
@@ -123,12 +123,14 @@ def _decision_errors(decision: Object, spec: Object, now: datetime) -> Iterator[
         yield field_errors.invalid("additionalLifetimeDays", days, detail)
     if raises_nothing(granted_terms(decision, {"spec": spec})):
         yield field_errors.required("metrics", "this would grant nothing; deny the request instead")
-    until = _term(decision, spec, "until")
-    latest = spec.get("until")
+    until = _term(decision, spec, "expirationTime")
+    latest = spec.get("expirationTime")
     if until is not None and parse_rfc3339(until) <= now:
-        yield field_errors.invalid("until", until, "must be in the future")
+        yield field_errors.invalid("expirationTime", until, "must be in the future")
     elif until is not None and latest is not None and parse_rfc3339(until) > parse_rfc3339(latest):
-        yield field_errors.invalid("until", until, f"must not be later than requested ({latest})")
+        yield field_errors.invalid(
+            "expirationTime", until, f"must not be later than requested ({latest})"
+        )
 
 
 def _excess(

@@ -62,7 +62,7 @@ def _amounts(verb: str) -> dict[str, SchemaNode]:
             minimum=1,
             maximum=MAX_LIFETIME_DAYS,
         ),
-        "until": String(
+        "expirationTime": String(
             doc="The time at which the grant ends. If not set, the grant lasts until it is revoked.",
             format=Format.DATE_TIME,
         ),
@@ -104,7 +104,7 @@ _STATUS = Struct(
             fields=_amounts("granted"),
         ),
         "decidedBy": String(doc="The name of the user who decided."),
-        "decidedAt": String(doc="The time of the decision.", format=Format.DATE_TIME),
+        "decisionTime": String(doc="The time of the decision.", format=Format.DATE_TIME),
         "message": String(doc="An explanation of the decision.", max_length=4096),
     },
 )
@@ -243,8 +243,8 @@ QUOTA_REQUEST = Resource(
         Column("Phase", text_cell("status", "phase"), description="The state of the request."),
         Column("Granted", _granted, priority=1, description="The granted increase."),
         Column(
-            "Until",
-            text_cell("status", "granted", "until"),
+            "Expires",
+            text_cell("status", "granted", "expirationTime"),
             priority=1,
             description="The time at which the grant ends, if any.",
         ),

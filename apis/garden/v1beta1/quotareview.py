@@ -85,7 +85,7 @@ _QUOTA = Struct(
             max_properties=MAX_METRICS,
         ),
         "budget": budget_status(
-            "The budget at the time of the review. `rate` and `runsOutAt` include the change."
+            "The budget at the time of the review. `running` and `exhaustionTime` include the change."
         ),
     },
 )
@@ -129,7 +129,7 @@ _STATUS = Struct(
             "groups, only the first ones are listed.",
             items=_WORKER,
         ),
-        "expires": String(
+        "expirationTime": String(
             doc="The time at which the cluster would be deleted.", format=Format.DATE_TIME
         ),
         "warnings": ListOf(
@@ -195,7 +195,7 @@ QUOTA_REVIEW = Resource(
         Column("Largest", _largest, description="The largest autoScalerMax of each worker group."),
         Column(
             "Expires",
-            text_cell("status", "expires"),
+            text_cell("status", "expirationTime"),
             description="The time at which the Shoot would be deleted.",
         ),
         Column("Reason", _reason, description="The message of the refusal."),

@@ -6,7 +6,7 @@ webhook's Status. So the amounts are encoded in the message, as exact canonical 
 
     reason          field                   message
     QuotaExceeded   namespace/name[metric]  requested=3,used=6,limited=8,requestable=true,contact=ada@example.com
-    BudgetSpent     namespace/name[metric]  spent=501500m,budget=500,renewsAt=2026-06-01T00:00:00Z,requestable=true
+    BudgetSpent     namespace/name[metric]  spent=501500m,budget=500,renewalTime=2026-06-01T00:00:00Z,requestable=true
     BudgetTooSmall  namespace/name[metric]  requested=90k,budget=1k,currency=EUR
     Objection                               a sentence giving any other reason for the same refusal
 
@@ -134,7 +134,7 @@ class ExhaustedBudget(_QuotaMetric):
     def cause(self) -> Cause:
         pairs = self._pairs(self.currency, spent=self.spent, budget=self.budget)
         if self.renews_at is not None:
-            pairs += f",renewsAt={format_rfc3339(self.renews_at)}"
+            pairs += f",renewalTime={format_rfc3339(self.renews_at)}"
         return Cause(self.reason, self.field, pairs + self.next_steps.pairs())
 
     def __str__(self) -> str:
@@ -221,7 +221,7 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
         yield TooFastForBudget(quota, name, form, nanos_of(pairs["requested"]), budget, currency)
     elif reason == BUDGET_SPENT:
         spent = nanos_of(pairs["spent"])
-        renews_at = parse_rfc3339(pairs["renewsAt"]) if "renewsAt" in pairs else None
+        renews_at = parse_rfc3339(pairs["renewalTime"]) if "renewalTime" in pairs else None
         yield ExhaustedBudget(quota, name, form, spent, budget, renews_at, next_steps, currency)
 
 

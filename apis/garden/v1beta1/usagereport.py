@@ -228,7 +228,7 @@ _OBJECT = Struct(
         "charged": _amounts("The amounts that the object has in use, by metric."),
         "running": _amounts("The amounts that are being billed. Absent if they equal `charged`."),
         "state": String(doc=STATE_DOC, enum=(INACTIVE, PENDING, RUNNING)),
-        "expires": String(
+        "expirationTime": String(
             doc="The time at which the object expires and is deleted.", format=Format.DATE_TIME
         ),
         "eviction": _field(QUOTA_CLAIM, "status", "eviction"),
@@ -244,7 +244,7 @@ USAGE_REPORT: Final = Struct(
         "scope": String(doc="The scope of the quota.", enum=SCOPES),
         "selectsNamespaces": Boolean(doc="Whether the quota has a namespaceSelector."),
         "spec": _field(APPLIED_QUOTA, "spec"),
-        "asOf": String(doc="The time that this report describes.", format=Format.DATE_TIME),
+        "observedTime": String(doc="The time that this report describes.", format=Format.DATE_TIME),
         "projects": ListOf(
             doc="The namespaces that the quota applies to, sorted by name. `applied` is the "
             "status of the namespace's AppliedQuota, including its limits, grants and budget.",

@@ -130,7 +130,7 @@ def _databases(now: datetime) -> Iterator[StoryRequest]:
 
 def _requests(now: datetime) -> Iterator[StoryRequest]:
     reason = "A distillation run for the paper that is due this month."
-    terms = {"metrics": {GPU: "12"}, "until": format_rfc3339(_ago(now, -3))}
+    terms = {"metrics": {GPU: "12"}, "expirationTime": format_rfc3339(_ago(now, -3))}
     grant = story_requests.request(
         "language-training", "paper", "research/language", reason, **terms
     )

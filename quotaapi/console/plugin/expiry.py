@@ -55,7 +55,12 @@ class Ending:
     def value(self) -> Object:
         """Returns the item for `-o json` and `-o yaml`."""
         expires = format_rfc3339(self.time)
-        return {"kind": self.kind, "name": self.name, "expires": expires, "owner": self.owner}
+        return {
+            "kind": self.kind,
+            "name": self.name,
+            "expirationTime": expires,
+            "owner": self.owner,
+        }
 
 
 async def read_endings(session: Session, only: Choice, before: datetime) -> list[Ending]:
@@ -97,7 +102,8 @@ def endings(
             request["status"].get("requestedBy", ""),
         )
         for request in requests
-        if is_granted(request) and (until := request["status"].get("granted", {}).get("until", ""))
+        if is_granted(request)
+        and (until := request["status"].get("granted", {}).get("expirationTime", ""))
     ]
     return sorted(ending for ending in found if ending.time < before)
 

@@ -61,7 +61,7 @@ def limit_row(limit: AppliedLimit) -> Row:
 
 def budget_heading(quota: RawAnyQuota) -> str:
     """Returns the heading to print above a quota's budgets, which says when they renew."""
-    renews = text_at(quota, "status", "budget", "renewsAt").partition("T")[0]
+    renews = text_at(quota, "status", "budget", "renewalTime").partition("T")[0]
     return f"  Budget ({f'renews on {renews}' if renews else 'never renews'})"
 
 
@@ -92,7 +92,7 @@ def budget_row(budget: AppliedBudget) -> Row:
         "Spent": use.amounts("/"),
         "Percent": f"{use.percent}%",
         "Runs out": "<spent>" if use.is_exhausted else runs_out,
-        "Renews": text_at(budget.quota, "status", "budget", "renewsAt") or "<never>",
+        "Renews": text_at(budget.quota, "status", "budget", "renewalTime") or "<never>",
     }
 
 

@@ -182,7 +182,7 @@ def _sentences(
         found.append(f"Machine types{which}: {', '.join(types) or 'none'}.")
     for grant in grants_of(answer, requests):
         terms = grant["status"]["granted"]
-        end = "" if "until" in terms else ", with no end date"
+        end = "" if "expirationTime" in terms else ", with no end date"
         found.append(
             f"The request {full_name(grant)} adds {terms_words(terms, currency_of(*answer.quotas))}{end}."
         )

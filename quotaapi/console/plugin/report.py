@@ -65,7 +65,7 @@ async def _bills_of_namespace(session: Session, query: BillQuery) -> list[Bill]:
 
 def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
     first = bills[0]
-    now = first.body["asOf"]
+    now = first.body["observedTime"]
     if period.first > first.today:
         raise ConsoleError(f"{period.name} has not begun yet. The server's time is {now}.")
     for warning in dict.fromkeys(warning for bill in bills for warning in bill.warnings):

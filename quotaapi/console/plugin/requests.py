@@ -47,7 +47,7 @@ class Terms:
             "metrics": dict(self.metrics),
             "budget": self.budget and {"metrics": dict(self.budget)},
             "additionalLifetimeDays": self.days,
-            "until": self.until and format_rfc3339(self.until),
+            "expirationTime": self.until and format_rfc3339(self.until),
         }
         return {name: value for name, value in fields.items() if value}
 
@@ -88,8 +88,8 @@ class Terms:
         if self.days is not None:
             fields["additionalLifetimeDays"] = self.days
         if self.until:
-            latest = parse_rfc3339(spec["until"]) if "until" in spec else None
-            fields["until"] = format_rfc3339(at_most(self.until, latest))
+            latest = parse_rfc3339(spec["expirationTime"]) if "expirationTime" in spec else None
+            fields["expirationTime"] = format_rfc3339(at_most(self.until, latest))
         return fields
 
 

@@ -126,6 +126,6 @@ def _steady(status: Mapping[str, Any]) -> Object:
     return {
         **status,
         "budget": {
-            name: (budget["state"], budget["hard"], budget["rate"]) for name, budget in budgets
+            name: (budget["state"], budget["hard"], budget["running"]) for name, budget in budgets
         },
     }

@@ -72,11 +72,11 @@ def _spent(quota: Key, applied: RawAppliedQuota, now_seconds: float) -> Spent:
     budget = applied.get("status", {}).get("budget")
     if not budget or when_spent_of(applied) is not WhenSpent.EVICT:
         return {}
-    if abs(parse_rfc3339(budget["asOf"]).timestamp() - now_seconds) > MAX_SKEW_SECONDS:
+    if abs(parse_rfc3339(budget["observedTime"]).timestamp() - now_seconds) > MAX_SKEW_SECONDS:
         raise ClockSkew(
             f"the clocks of the server and the meter are more than {MAX_SKEW_SECONDS} seconds apart"
         )
-    renews_at = budget.get("renewsAt", "")
+    renews_at = budget.get("renewalTime", "")
     return {
         Cause(quota, canonical_metric(name) or name, renews_at): grace_seconds_of(applied)
         for name, use in budget["metrics"].items()

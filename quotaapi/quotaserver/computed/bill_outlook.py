@@ -1,6 +1,6 @@
 """Computes a bill's `outlook` field, which contains this month's forecast and the previous month's cost.
 
-The forecast assumes that everything that is running now keeps running, just as a budget's `runsOutAt` does.
+The forecast assumes that everything that is running now keeps running, just as a budget's `exhaustionTime` does.
 Amounts of money are in nanos (billionths of the currency unit). This module does no I/O.
 """
 

@@ -279,7 +279,7 @@ class Biller:
         return {
             "from": query.first.isoformat(),
             "to": query.last.isoformat(),
-            "asOf": format_rfc3339(query.now),
+            "observedTime": format_rfc3339(query.now),
             **({"currency": self.currency} if self.currency else {}),
             "groupBy": query.group_by,
             "billingLabels": list(self.billing_labels),

@@ -116,7 +116,7 @@ class ShootReview:
             return None
         status = review_status(refusal or reviewed.refusal, reviewed.revision)
         if expires := attributes.obj["metadata"].get("annotations", {}).get(EXPIRATION):
-            status["expires"] = expires
+            status["expirationTime"] = expires
         if reviewed.judgement is not None:
             status["quotas"] = quota_figures(reviewed.judgement)
             if write.attributes.obj is not None:

@@ -17,6 +17,7 @@ from typing import Final
 from admission.charged_items import charged_item, is_within
 from admission.quota.usage import decode, without_adjustments
 from apis.garden.storage_keys import split_object_key
+from apis.garden.v1beta1.quotaclaim import evicting_quota
 from apis.garden.v1beta1.usagereport import OBJECT_FIELDS
 from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339
@@ -32,7 +33,7 @@ Items = AsyncGenerator[tuple[Position, Object], None]
 
 _FIELD_PATHS: Final = {
     name: (f"spec.{name}" if "Ref." in name else name).split(".") for name in OBJECT_FIELDS
-} | {"eviction.quota": ["status", "eviction", "quota"]}
+}
 """Maps each selectable field of an item to its path in the stored object, where the references are in `spec`."""
 
 
@@ -87,9 +88,12 @@ def _wanted_item(record: Record, query: UsageQuery) -> Object | None:
     before = query.expires_before
     if not query.fields.empty:
         fields = {name: text_at(obj, *path) for name, path in _FIELD_PATHS.items()}
+        fields["eviction.quota"] = evicting_quota(obj)
         if not query.fields.matches(fields):
             return None
     item = charged_item(obj, without_adjustments(record.header.charge or {}))
-    if before is not None and ("expires" not in item or parse_rfc3339(item["expires"]) >= before):
+    if before is not None and (
+        "expirationTime" not in item or parse_rfc3339(item["expirationTime"]) >= before
+    ):
         return None
     return item if is_within(item, query.within) else None

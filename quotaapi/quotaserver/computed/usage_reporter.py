@@ -372,7 +372,7 @@ def _heading(users: _Users, query: UsageQuery) -> Object:
         "scope": quota.scope.value,
         "selectsNamespaces": quota.selects,
         "spec": applied_spec(users.record.object()),
-        "asOf": format_rfc3339(query.now),
+        "observedTime": format_rfc3339(query.now),
     }
 
 

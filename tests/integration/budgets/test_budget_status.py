@@ -97,16 +97,16 @@ async def test_computed_kinds_tables_and_metrics_are_as_of_now_without_a_write(
 
     runs_out = format_rfc3339(start + 100 * HOUR)
     status = await applied(api)
-    cost = {"state": "BelowThreshold", "hard": "25.00", "spent": "2.50", "rate": "0.25"}
-    memory = {"state": "BelowThreshold", "hard": "102400Gi", "spent": "80Gi", "rate": "8Gi"}
+    cost = {"state": "BelowThreshold", "hard": "25.00", "spent": "2.50", "running": "0.25"}
+    memory = {"state": "BelowThreshold", "hard": "102400Gi", "spent": "80Gi", "running": "8Gi"}
     assert status["percent"] == 10
     assert status["budget"] == {
-        "asOf": format_rfc3339(clock.now),
+        "observedTime": format_rfc3339(clock.now),
         "period": "Month",
-        "renewsAt": format_rfc3339(next_month(start)),
-        "metrics": {"cost": cost | {"runsOutAt": runs_out}, "memory": memory},
+        "renewalTime": format_rfc3339(next_month(start)),
+        "metrics": {"cost": cost | {"exhaustionTime": runs_out}, "memory": memory},
     }
-    doubled = {"rate": "0.50", "runsOutAt": format_rfc3339(start + 55 * HOUR)}
+    doubled = {"running": "0.50", "exhaustionTime": format_rfc3339(start + 55 * HOUR)}
     assert (await review(api, 2))["quotas"][0]["budget"]["metrics"]["cost"] == cost | doubled
     cell = f"cost: 2.50/25.00 (runs out {runs_out[:10]}), memory: 80Gi/102400Gi hours"
     assert await budget_cell(api, f"{kind[0].lower()}s") == cell
@@ -149,7 +149,9 @@ async def test_a_grant_raises_the_budget_of_every_month_until_it_ends(
     renewal = format_rfc3339(next_month(clock.now))
     assert (await api.create(a_shoot("second", 1))).status == 403
 
-    once = await decide(api, decision="Grant", budget={"metrics": {"cpu": 2.5}}, until=renewal)
+    once = await decide(
+        api, decision="Grant", budget={"metrics": {"cpu": 2.5}}, expirationTime=renewal
+    )
     assert (once.status, once.warnings) == (200, ())
     assert (await applied(api))["budget"]["metrics"]["cpu"]["hard"] == "12.5"
     await api.have(a_shoot("second", 1))
@@ -163,7 +165,7 @@ async def test_a_grant_raises_the_budget_of_every_month_until_it_ends(
         return budget
 
     async def has_renewed() -> bool:
-        return bool((await stored())["renewsAt"] > renewal)
+        return bool((await stored())["renewalTime"] > renewal)
 
     await until(has_renewed)
     assert (await stored())["metrics"]["cpu"].items() >= {"hard": "110", "spent": "20"}.items()
@@ -190,7 +192,10 @@ async def test_a_new_period_counts_what_was_spent_in_it_and_renews_while_no_serv
                 change = {"spec": {"budget": {"period": period}}}
                 await api.patch("Quota", "garden-trial", "quota", change)
                 budget = (await applied(api))["budget"]
-                found[period] = budget["metrics"]["cpu"]["spent"], budget.get("renewsAt", "")[:10]
+                found[period] = (
+                    budget["metrics"]["cpu"]["spent"],
+                    budget.get("renewalTime", "")[:10],
+                )
 
     assert found == {
         Period.DAY: ("12", "2032-01-03"),

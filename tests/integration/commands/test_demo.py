@@ -82,7 +82,9 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
         for quota in found["appliedquotas"]["items"]
     }
     assert budgets.pop("students")["state"] == "Exhausted"
-    overrun = {name: cost["runsOutAt"] for name, cost in budgets.items() if "runsOutAt" in cost}
+    overrun = {
+        name: cost["exhaustionTime"] for name, cost in budgets.items() if "exhaustionTime" in cost
+    }
     # In the last minute of a month, no time is left to overrun a budget.
     assert set(overrun) == ({"language"} if now.day == 1 else set())
     assert all(now < parse_rfc3339(moment) for moment in overrun.values())

@@ -32,7 +32,7 @@ from storage.etcd.records import FORMAT
 from storage.interface import Expired, RawPage, UnreadableRecord
 from tests.contract.stacks import etcd_stack
 from tests.documented import example
-from tests.formats.samples import DIRECTORY, dump_store, read_answers
+from tests.formats.samples import dump_store, exported_records, read_answers, sample_folders
 from tests.harness.api import Api
 from tests.harness.backend import open_backend
 from tests.harness.etcd import assert_exact, current_revision
@@ -42,7 +42,7 @@ from tests.waiting import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
-SAMPLE = DIRECTORY / f"format-{FORMAT}" / "export.jsonl"
+SAMPLE = sample_folders()[-1] / "export.jsonl"
 
 
 async def run(command: str, file: Path, etcd_url: str, *arguments: str) -> int:
@@ -126,7 +126,7 @@ DAMAGES: dict[str, Callable[[bytes], bytes]] = {
 async def test_a_damaged_file_changes_nothing(tmp_path: Path, own_etcd_url: str) -> None:
     file = tmp_path / "damaged.jsonl"
     for name, damage in DAMAGES.items():
-        file.write_bytes(damage(SAMPLE.read_bytes()))
+        file.write_bytes(damage(export_of(exported_records(SAMPLE.parent))))
 
         assert await run("import", file, own_etcd_url) == 2, name
         assert await run("import", file, own_etcd_url, "--check-only") == 2, name
@@ -159,7 +159,7 @@ async def test_an_export_postpones_compaction_for_a_limited_time(
             await stores.export_store(store, file, lambda: next(instants))
 
     if not is_too_slow:
-        assert file.getvalue() == SAMPLE.read_bytes()
+        assert file.getvalue() == export_of(exported_records(SAMPLE.parent))
 
 
 async def test_a_store_with_data_is_left_alone(own_etcd_url: str, capsys) -> None:
@@ -247,4 +247,4 @@ def test_the_guides_commands_and_pipes_preserve_the_data(tmp_path: Path) -> None
     )
 
     assert done.returncode == 0, done.stderr
-    assert done.stdout == SAMPLE.read_bytes()
+    assert done.stdout == export_of(exported_records(SAMPLE.parent))

@@ -280,13 +280,13 @@ async def test_a_value_in_an_unknown_format_is_refused_and_its_key_is_named(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
     async with etcd_stack(etcd_process.endpoint, prefix=prefix) as stack:
-        value = b'{"v":6,"p":"000","t":"0123456789abcdef"}\n{}'
+        value = b'{"v":7,"p":"000","t":"0123456789abcdef"}\n{}'
         put = b'{"key":"%b","value":"%b"}' % (
             wire.b64(stack.store.full_key("a")),
             wire.b64(value),
         )
         await stack.client.call("/kv/put", put)
-        with pytest.raises(UnreadableRecord, match=r"a at revision .* format 6"):
+        with pytest.raises(UnreadableRecord, match=r"a at revision .* format 7"):
             await stack.store.read(["a"])
 
 

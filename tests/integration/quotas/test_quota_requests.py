@@ -202,7 +202,7 @@ async def test_a_grant_ends_at_its_time_and_evicts_nothing(api: Api) -> None:
     await api.have(shoot("large", 4))
     for seconds in (2, 8, 32):  # on a slow machine the end has passed when the decision arrives
         until = format_rfc3339(datetime.now(UTC) + timedelta(seconds=seconds))
-        answer = await decide(api, "soon", decision="Grant", until=until)
+        answer = await decide(api, "soon", decision="Grant", expirationTime=until)
         if answer.status == 200:
             break
         assert seconds < 32, answer.body
@@ -250,7 +250,7 @@ async def test_decisions_expiries_and_creates_at_once_end_exact(
             async with asyncio.timeout(60):
                 while any(  # noqa: ASYNC110 -- another process
                     request["status"]["phase"] == "Granted"
-                    and "until" in request["status"]["granted"]
+                    and "expirationTime" in request["status"]["granted"]
                     for request in (await apis[0].request("GET", "quotarequests")).body["items"]
                 ):
                     await asyncio.sleep(0.2)

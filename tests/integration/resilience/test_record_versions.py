@@ -19,7 +19,7 @@ from tests.waiting import until
 QUOTA = "/registry/garden.sapcloud.io/quotas/garden-trial/quota"
 SHOOT = "/registry/garden.sapcloud.io/shoots/garden-dev/shoot"
 LATER_FORMATS = {
-    "format": (b'{"v":5', b'{"v":6'),
+    "format": (b'{"v":6', b'{"v":7'),
     "part": (b'"charge"', b'"deposit":1,"charge"'),
 }
 

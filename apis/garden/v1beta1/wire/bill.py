@@ -99,8 +99,8 @@ class RawTeamBudget(TypedDict, total=False):
     hard: str
     spent: str
     overdrawn: str
-    rate: str
-    runsOutAt: str
+    running: str
+    exhaustionTime: str
 
 
 class RawTeam(TypedDict, total=False):
@@ -141,7 +141,7 @@ _Keywords = TypedDict("_Keywords", {"from": str}, total=False)
 
 class RawBill(RawObject, _Keywords, total=False):
     to: str
-    asOf: str
+    observedTime: str
     currency: str
     groupBy: str
     billingLabels: list[str]

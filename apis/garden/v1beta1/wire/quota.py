@@ -36,14 +36,14 @@ class RawBudgetUse(TypedDict, total=False):
     hard: str
     spent: str
     overdrawn: str
-    rate: str
-    runsOutAt: str
+    running: str
+    exhaustionTime: str
 
 
 class RawBudgetStatus(TypedDict, total=False):
-    asOf: str
+    observedTime: str
     period: str
-    renewsAt: str
+    renewalTime: str
     metrics: dict[str, RawBudgetUse]
 
 

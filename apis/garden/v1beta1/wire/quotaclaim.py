@@ -2,7 +2,7 @@
 
 from typing import Required, TypedDict
 
-from apis.garden.v1beta1.wire.common import RawAmounts, RawObject
+from apis.garden.v1beta1.wire.common import RawAmounts, RawObject, RawQuotaRef
 
 
 class RawBindingRef(TypedDict):
@@ -45,9 +45,9 @@ class RawNode(TypedDict, total=False):
 
 
 class RawEviction(TypedDict):
-    quota: str
+    quotaRef: RawQuotaRef
     metric: str
-    time: str
+    scheduledTime: str
 
 
 class RawQuotaClaimStatus(TypedDict, total=False):

@@ -14,7 +14,7 @@ class RawQuotaRequestSpec(TypedDict, total=False):
     metrics: RawAmounts
     budget: RawAddedBudget
     additionalLifetimeDays: int
-    until: str
+    expirationTime: str
     reason: Required[str]
 
 
@@ -22,7 +22,7 @@ class RawGrant(TypedDict, total=False):
     metrics: RawAmounts
     budget: RawAddedBudget
     additionalLifetimeDays: int
-    until: str
+    expirationTime: str
 
 
 class RawQuotaRequestStatus(TypedDict, total=False):
@@ -31,7 +31,7 @@ class RawQuotaRequestStatus(TypedDict, total=False):
     requestedBy: str
     granted: RawGrant
     decidedBy: str
-    decidedAt: str
+    decisionTime: str
     message: str
 
 

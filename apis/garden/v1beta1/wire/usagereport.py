@@ -64,7 +64,7 @@ class RawChargedObject(TypedDict, total=False):
     charged: RawAmounts
     running: RawAmounts
     state: str
-    expires: str
+    expirationTime: str
     eviction: RawEviction
     objectRef: RawObjectRef
     shootRef: RawShootRef
@@ -79,7 +79,7 @@ class RawUsageReport(RawObject, _Keywords, total=False):
     scope: str
     selectsNamespaces: bool
     spec: RawAppliedQuotaSpec
-    asOf: str
+    observedTime: str
     projects: list[RawNamespaceUsage]
     appliedQuotas: list[RawAppliedQuota]
     quota: RawQuota

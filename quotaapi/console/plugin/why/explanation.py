@@ -58,8 +58,10 @@ def _verdict(status: Object) -> str:
         return "It exceeds a quota, but would be admitted."
     if unchecked := status.get("unchecked"):
         return f"It may not fit, because {', '.join(unchecked)} could not be checked."
-    if "expires" in status:
-        return f"It fits, and would expire on {time_words(parse_rfc3339(status['expires']))}."
+    if "expirationTime" in status:
+        return (
+            f"It fits, and would expire on {time_words(parse_rfc3339(status['expirationTime']))}."
+        )
     return "It fits."
 
 

@@ -145,7 +145,7 @@ def request_items(
     for request in requests:
         name = full_name(request)
         link = f"/requests/{name}"
-        until = request["status"].get("granted", {}).get("until", "")
+        until = request["status"].get("granted", {}).get("expirationTime", "")
         if request["status"]["phase"] == PENDING:
             text = f"{more_text(request['spec'], currency)}, requested"
             created = request["metadata"]["creationTimestamp"]

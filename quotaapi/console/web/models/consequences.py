@@ -44,7 +44,7 @@ def when_spent_consequences(old: ReadOnlyObject, new: RawQuota) -> Iterator[str]
 
     For example, a quota with `whenSpent: Evict` gains that power when its `spec.action` is switched to Deny.
     """
-    if when_spent_of(new) not in (WhenSpent.REFUSE, when_spent_of(old)):
+    if when_spent_of(new) not in (WhenSpent.DENY, when_spent_of(old)):
         yield when_spent_text(new)
 
 

@@ -70,7 +70,9 @@ def lacking(quota: RawAppliedQuota, now: datetime) -> Object:
             # Ask for one more unit, because a budget that is exactly spent still causes refusals.
             budgets[budget.name] = f"{missing // use.unit.nanos + 1}{'Gi' * use.is_size}"
             end = (
-                {"until": f"{budget.renews - timedelta(days=1):%Y-%m-%d}"} if budget.renews else {}
+                {"expirationTime": f"{budget.renews - timedelta(days=1):%Y-%m-%d}"}
+                if budget.renews
+                else {}
             )
     return {"metrics": metrics, "budget": {"metrics": budgets}, **end}
 

@@ -213,8 +213,8 @@ def terms(form: Form, prefix: str = "") -> Object:
         found["budget"] = {"metrics": budget}
     if days := form.get(f"{prefix}additionalLifetimeDays"):
         found["additionalLifetimeDays"] = _whole_number(f"{prefix}additionalLifetimeDays", days)
-    if day := form.get(f"{prefix}until"):
-        found["until"] = f"{day_in(day, f'{prefix}until')}T23:59:59Z"
+    if day := form.get(f"{prefix}expirationTime"):
+        found["expirationTime"] = f"{day_in(day, f'{prefix}expirationTime')}T23:59:59Z"
     _check_amounts(found["metrics"], f"{prefix}metrics")
     _check_amounts(budget, f"{prefix}budget.metrics")
     return found
@@ -224,7 +224,7 @@ def terms_form(given: Object) -> dict[str, str]:
     return _metric_fields(given.get("metrics", {}), "") | {
         **{f"budget.metrics[{name}]": amount for name, amount in budget_metrics(given).items()},
         "additionalLifetimeDays": str(given.get("additionalLifetimeDays", "")),
-        "until": given.get("until", "").partition("T")[0],
+        "expirationTime": given.get("expirationTime", "").partition("T")[0],
     }
 
 

@@ -93,10 +93,10 @@ def _request(visit: Visit, quota: RawAppliedQuota) -> Object:
     asked = terms(form := visit.form, "spec.")
     if not form.get("spec.reason"):
         raise ConsoleError.at("spec.reason", "This is required")
-    if not any(asked[term] for term in asked if term != "until"):
+    if not any(asked[term] for term in asked if term != "expirationTime"):
         raise ConsoleError("Enter how much more you need.", 422)
-    if "until" in asked and parse_rfc3339(asked["until"]) <= visit.clock():
-        raise ConsoleError.at("spec.until", "This date is in the past")
+    if "expirationTime" in asked and parse_rfc3339(asked["expirationTime"]) <= visit.clock():
+        raise ConsoleError.at("spec.expirationTime", "This date is in the past")
     spec = {"quotaRef": quota["spec"]["quotaRef"], "reason": form["spec.reason"]}
     return new_object("QuotaRequest", name=f"{_topic(asked)}-{form['suffix']}", spec=spec | asked)
 
@@ -267,8 +267,13 @@ def _decision(form: Form, request: RawQuotaRequest) -> Object:
         if chosen == _HALF:
             decision |= halved(request["spec"])
         offered = _offered(request)
-        if "until" in decision and form["until"] == terms_form(offered)["until"]:
-            decision["until"] = offered["until"]  # the field does not show the time of day
+        if (
+            "expirationTime" in decision
+            and form["expirationTime"] == terms_form(offered)["expirationTime"]
+        ):
+            decision["expirationTime"] = offered[
+                "expirationTime"
+            ]  # the field does not show the time of day
     return decision
 
 

@@ -199,7 +199,7 @@ async def test_a_new_budget_is_compared_with_what_was_spent_in_its_period(
     assert await warnings(world, quota, {"budget": {"metrics": {"cost": "401"}}}) == []
 
 
-@pytest.mark.parametrize(("before", "count"), [("Refuse", 1), ("Evict", 0)])
+@pytest.mark.parametrize(("before", "count"), [("Deny", 1), ("Evict", 0)])
 async def test_adding_evict_to_a_budget_that_is_spent_gets_a_warning(
     world: World, before: str, count: int
 ) -> None:

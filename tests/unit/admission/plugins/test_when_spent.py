@@ -72,7 +72,7 @@ class Server:
         return False
 
 
-@pytest.mark.parametrize("old", [None, budgeted("Refuse")])
+@pytest.mark.parametrize("old", [None, budgeted("Deny")])
 async def test_a_department_admin_cannot_set_evict(old: Object | None) -> None:
     assert await Server().needs_evict(budgeted("Evict"), old)
     assert await Server().needs_evict(edited(budgeted("Evict"), {"action": "Warn"}), old)
@@ -100,7 +100,7 @@ async def test_a_department_admin_may_remove_evict_and_change_labels() -> None:
     old = budgeted("Evict")
     labelled = old | {"metadata": old["metadata"] | {"labels": {"a": "b"}}}
 
-    assert not await Server().needs_evict(budgeted("Refuse"), old)
+    assert not await Server().needs_evict(budgeted("Deny"), old)
     assert not await Server().needs_evict(labelled, old)
 
 
@@ -133,7 +133,7 @@ async def test_a_department_admin_cannot_widen_what_a_descendant_with_evict_sele
         (budgeted("Expire", "cpu"), True, None),
         (budgeted("Expire", "cost"), False, "Shoots"),
         (budgeted("Expire"), True, CPU),
-        (edited(budgeted("Refuse"), {"budget": {"gracePeriod": "1h"}}), False, "gracePeriod"),
+        (edited(budgeted("Deny"), {"budget": {"gracePeriod": "1h"}}), False, "gracePeriod"),
     ],
 )
 async def test_a_warning_says_where_when_spent_has_no_effect_or_a_wide_one(

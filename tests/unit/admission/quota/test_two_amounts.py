@@ -57,7 +57,7 @@ def test_a_claim_keeps_its_charge_and_spends_what_runs() -> None:
     for running in ("0", "4", "1", "6", "0"):
         simulator.put(pod({"cpu": "4"}, {"cpu": running}))
         status = simulator.get(QUOTA)["status"]
-        assert (status["used"], status["budget"]["metrics"]["cpu"]["rate"]) == (
+        assert (status["used"], status["budget"]["metrics"]["cpu"]["running"]) == (
             {"cpu": "4"},
             running,
         )

@@ -23,7 +23,7 @@ def test_a_budget_is_monthly_refuses_and_keeps_its_amounts_as_written() -> None:
     assert quota["spec"]["budget"] == {
         "metrics": {"gpu": "1000", "cpu": "99.50", "memory": "1024Gi"},
         "period": "Month",
-        "whenSpent": "Refuse",
+        "whenSpent": "Deny",
     }
 
 

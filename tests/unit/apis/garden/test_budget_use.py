@@ -31,7 +31,7 @@ def test_amounts_are_decimal_and_only_what_is_spent_is_rounded(
 
     status = BudgetUse(metric, metric == "memory", hard, spent, rate, None).status(80)
 
-    assert [status["hard"], status["spent"], status["rate"]] == shown.split()
+    assert [status["hard"], status["spent"], status["running"]] == shown.split()
 
 
 @pytest.mark.parametrize(
@@ -46,8 +46,8 @@ def test_amounts_are_decimal_and_only_what_is_spent_is_rounded(
     ],
 )
 def test_a_table_shows_a_budget_as_of_now_and_not_of_the_last_write(now: str, shown: str) -> None:
-    gpu = {"hard": "500", "spent": "400", "rate": "2", "runsOutAt": "2026-11-22T02:00:00Z"}
-    budget = {"asOf": "2026-11-20T00:00:00Z", "period": "Month"}
+    gpu = {"hard": "500", "spent": "400", "running": "2", "exhaustionTime": "2026-11-22T02:00:00Z"}
+    budget = {"observedTime": "2026-11-20T00:00:00Z", "period": "Month"}
     quota = a_quota() | {"status": {"budget": budget | {"metrics": {"gpu": gpu}}}}
 
     assert shown in cells(

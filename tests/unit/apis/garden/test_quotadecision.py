@@ -34,21 +34,25 @@ def test_a_grant_without_terms_is_what_was_requested() -> None:
             }
         ],
         "decidedBy": "sue",
-        "decidedAt": "2026-05-01T12:00:00Z",
+        "decisionTime": "2026-05-01T12:00:00Z",
         "granted": {
             "metrics": {"gpus": "4", "cpu": "8"},
             "additionalLifetimeDays": 14,
-            "until": "2026-06-01T00:00:00Z",
+            "expirationTime": "2026-06-01T00:00:00Z",
         },
     }
 
 
 def test_less_can_be_granted() -> None:
-    less = {"metrics": {"gpu": "1"}, "additionalLifetimeDays": 0, "until": "2026-05-02T00:00:00Z"}
+    less = {
+        "metrics": {"gpu": "1"},
+        "additionalLifetimeDays": 0,
+        "expirationTime": "2026-05-02T00:00:00Z",
+    }
 
     status = decide(decision="Grant", message="one is enough", **less)
 
-    assert status["granted"] == {"metrics": {"gpu": "1"}, "until": "2026-05-02T00:00:00Z"}
+    assert status["granted"] == {"metrics": {"gpu": "1"}, "expirationTime": "2026-05-02T00:00:00Z"}
     assert status["message"] == "one is enough"
 
 
@@ -77,8 +81,8 @@ def test_a_denial_grants_nothing() -> None:
         ("additionalLifetimeDays", {"additionalLifetimeDays": 15}),
         ("metrics", {"metrics": {}, "additionalLifetimeDays": 0}),
         ("metrics", {"metrics": {"gpu": "0"}, "additionalLifetimeDays": 0}),
-        ("until", {"until": "2026-07-01T00:00:00Z"}),
-        ("until", {"until": "2026-05-01T12:00:00Z"}),
+        ("expirationTime", {"expirationTime": "2026-07-01T00:00:00Z"}),
+        ("expirationTime", {"expirationTime": "2026-05-01T12:00:00Z"}),
     ],
 )
 def test_more_than_requested_is_refused_and_so_is_nothing(field: str, value: Object) -> None:
@@ -90,7 +94,9 @@ def test_more_than_requested_is_refused_and_so_is_nothing(field: str, value: Obj
 def test_a_request_whose_end_has_passed_cannot_be_granted() -> None:
     late = datetime(2026, 7, 1, tzinfo=UTC)
 
-    assert [fault.field for fault in check({"decision": "Grant"}, REQUEST, late)] == ["until"]
+    assert [fault.field for fault in check({"decision": "Grant"}, REQUEST, late)] == [
+        "expirationTime"
+    ]
     assert check({"decision": "Deny"}, REQUEST, late) == []
 
 

@@ -40,7 +40,7 @@ def test_a_cause_is_read_back_exactly(shortage: Shortage) -> None:
 
 
 def test_a_client_builds_the_sentence_from_the_causes() -> None:
-    budget = "spent=501500m,budget=500,requestable=true,renewsAt=2026-06-01T00:00:00Z"
+    budget = "spent=501500m,budget=500,requestable=true,renewalTime=2026-06-01T00:00:00Z"
     causes = [
         {"reason": "BudgetSpent", "field": "a/b[gpu]", "message": budget},
         {"reason": "Objection", "field": "", "message": "it is too big"},

@@ -38,7 +38,7 @@ def a_bill(**fields: object) -> Object:
     return {
         "from": "2026-11-01",
         "to": "2026-11-30",
-        "asOf": "2026-12-01T00:00:00Z",
+        "observedTime": "2026-12-01T00:00:00Z",
         "groupBy": "namespace",
         "units": {DISK: "Bytes", "cost": "Money"},
         "restricted": [DISK],

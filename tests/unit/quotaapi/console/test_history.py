@@ -16,7 +16,7 @@ NOW = datetime(2026, 12, 20, 6, tzinfo=UTC)
 
 def history_of(rows: list[Object]) -> History:
     """Returns the history of a bill by day for two days and a quarter."""
-    heading = {"from": "2026-12-18", "to": "2026-12-20", "asOf": "2026-12-20T06:00:00Z"}
+    heading = {"from": "2026-12-18", "to": "2026-12-20", "observedTime": "2026-12-20T06:00:00Z"}
     bill = parse_bill(heading | {"groupBy": "namespace", "rows": rows})
     return History(bill.period, [bill])
 
@@ -76,10 +76,14 @@ def test_columns_are_stacked_on_the_scale_of_the_limit() -> None:
     ],
 )
 def test_a_forecast_says_when_a_budget_ends_and_renews(period, spent, runs_out, forecast) -> None:
-    entry: Object = {"hard": "500", "spent": spent, "rate": "1"}
-    entry |= {"runsOutAt": runs_out} if runs_out else {}
+    entry: Object = {"hard": "500", "spent": spent, "running": "1"}
+    entry |= {"exhaustionTime": runs_out} if runs_out else {}
     status = {
-        "budget": {"asOf": "2026-12-20T06:00:00Z", "period": "Month", "metrics": {"gpu": entry}}
+        "budget": {
+            "observedTime": "2026-12-20T06:00:00Z",
+            "period": "Month",
+            "metrics": {"gpu": entry},
+        }
     }
 
     (budget,) = applied_budgets(
@@ -90,19 +94,23 @@ def test_a_forecast_says_when_a_budget_ends_and_renews(period, spent, runs_out, 
 
 
 @pytest.mark.parametrize(
-    ("department_ends", "hard"), [({}, "100"), ({"runsOutAt": "2026-12-24T10:00:00Z"}, "500")]
+    ("department_ends", "hard"), [({}, "100"), ({"exhaustionTime": "2026-12-24T10:00:00Z"}, "500")]
 )
 def test_a_team_sees_its_own_budget_unless_the_fuller_one_of_its_department_runs_out(
     department_ends, hard
 ) -> None:
     def quota(entry: Object) -> RawQuota:
-        budget = {"asOf": "2026-12-20T06:00:00Z", "period": "Month", "metrics": {"gpu": entry}}
+        budget = {
+            "observedTime": "2026-12-20T06:00:00Z",
+            "period": "Month",
+            "metrics": {"gpu": entry},
+        }
         return cast(
             "RawQuota", {"spec": {"budget": {"period": "Month"}}, "status": {"budget": budget}}
         )
 
-    department = quota({"hard": "500", "spent": "300", "rate": "0.5", **department_ends})
-    team = quota({"hard": "100", "spent": "10", "rate": "0.1"})
+    department = quota({"hard": "500", "spent": "300", "running": "0.5", **department_ends})
+    team = quota({"hard": "100", "spent": "10", "running": "0.1"})
 
     (budget,) = tightest_budgets(applied_budgets([department, team], NOW))
 

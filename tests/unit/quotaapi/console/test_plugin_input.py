@@ -54,7 +54,7 @@ def test_metrics_that_an_administrator_leaves_out_are_granted_as_requested() -> 
 
 
 def test_the_requested_last_day_can_be_granted_although_it_ends_at_noon() -> None:
-    spec = {"until": "2027-03-31T12:00:00Z"}
+    spec = {"expirationTime": "2027-03-31T12:00:00Z"}
 
     assert Terms(until=parse_time("2027-03-31")).granted(spec) == spec
 

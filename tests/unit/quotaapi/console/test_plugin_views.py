@@ -40,7 +40,7 @@ def shown(draw: Callable[[View], object], width: int = 80) -> list[str]:
 def cluster(name: str, expires: str = "", **charged: str) -> ChargedObject:
     metadata = {"namespace": "blue", "name": name, "creationTimestamp": ""}
     return of_report_item(
-        {"kind": "Shoot", "metadata": metadata, "charged": charged, "expires": expires}
+        {"kind": "Shoot", "metadata": metadata, "charged": charged, "expirationTime": expires}
     )
 
 
@@ -62,7 +62,7 @@ def test_a_user_reads_each_metric_once_with_one_lifetime_and_the_end_of_a_grant(
         applied("share", days=30, cpu="22/20", gpu="0/4", shoots="1/5"),
         applied("total", scope="secret", days=14, cpu="22/30", gpu="3/4", memory="80Gi/1Ti"),
     ]
-    terms = {"metrics": {"gpu": "2"}, "until": "2027-03-31T23:59:59Z"}
+    terms = {"metrics": {"gpu": "2"}, "expirationTime": "2027-03-31T23:59:59Z"}
     grant = decided(a_request(name="gpus", quota="share"), terms)
 
     assert shown(lambda view: print_remaining(view, quotas, (), [grant])) == [
@@ -97,9 +97,9 @@ def test_each_binding_has_its_own_answer_and_one_that_is_being_deleted_has_nothi
 
 def test_nothing_is_said_to_be_left_of_a_metric_whose_budget_is_spent() -> None:
     quota = applied("share", gpu="1/4")
-    spent: Object = {"gpu": {"hard": "50", "spent": "60", "rate": "1"}}
+    spent: Object = {"gpu": {"hard": "50", "spent": "60", "running": "1"}}
     quota["status"]["budget"] = {
-        "asOf": "2026-11-02T00:00:00Z",
+        "observedTime": "2026-11-02T00:00:00Z",
         "period": "Month",
         "metrics": spent,
     }
@@ -149,11 +149,11 @@ def test_usage_that_may_not_be_read_is_not_shown_as_zero() -> None:
 def test_a_list_of_quotas_is_one_table_with_the_fullest_limit_or_budget_first() -> None:
     def shared(name: str, gpus: str, spent: str) -> QuotaSummary:
         quota = a_quota(name=name, scope="shared", metrics={"requests.nvidia.com/gpu": "8"})
-        cost = {"hard": "1000", "spent": spent, "rate": "0"}
+        cost = {"hard": "1000", "spent": spent, "running": "0"}
         quota["status"] = {
             "used": {"requests.nvidia.com/gpu": gpus},
             "budget": {
-                "asOf": "2026-11-02T00:00:00Z",
+                "observedTime": "2026-11-02T00:00:00Z",
                 "period": "Month",
                 "metrics": {"cost": cost},
             },
@@ -230,7 +230,7 @@ def test_what_expires_is_listed_in_order_and_hours_do_not_look_like_days() -> No
         cluster("next-week", "2026-11-10T00:00:00Z"),
         cluster("never"),
     ]
-    grant = decided(a_request(name="gpus"), {"until": "2026-11-04T23:59:59Z"})
+    grant = decided(a_request(name="gpus"), {"expirationTime": "2026-11-04T23:59:59Z"})
     found = endings(objects, [grant], NOW + timedelta(days=7))
 
     assert shown(lambda view: print_endings(view, found, NOW))[1:] == [

@@ -17,7 +17,7 @@ class AllowsEverything:
     timeout_seconds = 1.0
 
     async def request(self, _method, path, *_arguments, **_options) -> KubeResponse:
-        days = {"from": "2026-12-01", "to": "2026-12-01", "asOf": "2026-12-01T00:00:00Z"}
+        days = {"from": "2026-12-01", "to": "2026-12-01", "observedTime": "2026-12-01T00:00:00Z"}
         items = [days | {"groupBy": "namespace"}] if path.endswith("/bills") else []
         listing = {"metadata": {"resourceVersion": "1"}, "items": items}
         return KubeResponse(200, {"status": {"allowed": True}} | listing)

@@ -118,7 +118,7 @@ async def test_the_leader_writes_once_at_each_threshold_and_renewal_and_never_be
             status = await scene.status(scope)
             [condition] = status["conditions"]
             cpus = status["budget"]["metrics"]["cpus"]
-            assert status["budget"]["asOf"] == condition["lastUpdateTime"] == at(hours)
+            assert status["budget"]["observedTime"] == condition["lastUpdateTime"] == at(hours)
             written.append((hours, cpus["spent"], cpus["state"], condition["reason"]))
 
     assert written == [

@@ -1,4 +1,4 @@
-"""The controller that ends QuotaRequests at their `until`."""
+"""The controller that ends QuotaRequests at their `expirationTime`."""
 
 from datetime import UTC, datetime
 
@@ -25,7 +25,7 @@ async def requests(**statuses: Object) -> Rig:
 
 
 def granted(until: str | None) -> Object:
-    terms = {"metrics": {"cpu": "4"}} | ({"until": until} if until else {})
+    terms = {"metrics": {"cpu": "4"}} | ({"expirationTime": until} if until else {})
     return {"phase": "Granted", "granted": terms, "decidedBy": "sue"}
 
 

@@ -27,15 +27,19 @@ async def requests(**statuses: Object) -> Rig:
 
 
 def expired(at: str) -> Object:
-    return {"phase": "Expired", "decidedAt": LONG_AGO, "conditions": [{"lastTransitionTime": at}]}
+    return {
+        "phase": "Expired",
+        "decisionTime": LONG_AGO,
+        "conditions": [{"lastTransitionTime": at}],
+    }
 
 
 async def test_requests_are_deleted_thirty_days_after_their_end() -> None:
     rig = await requests(
         pending={"phase": "Pending"},
-        granted={"phase": "Granted", "decidedAt": LONG_AGO},
-        denied={"phase": "Denied", "decidedAt": LONG_AGO},
-        just_denied={"phase": "Denied", "decidedAt": LATELY},
+        granted={"phase": "Granted", "decisionTime": LONG_AGO},
+        denied={"phase": "Denied", "decisionTime": LONG_AGO},
+        just_denied={"phase": "Denied", "decisionTime": LATELY},
         expired=expired(LONG_AGO),
         just_expired=expired(LATELY),
     )
@@ -49,7 +53,7 @@ async def test_requests_are_deleted_thirty_days_after_their_end() -> None:
 
 
 async def test_a_request_that_is_granted_meanwhile_stays() -> None:
-    rig = await requests(one={"phase": "Denied", "decidedAt": LONG_AGO})
+    rig = await requests(one={"phase": "Denied", "decisionTime": LONG_AGO})
     rig.final_admission.before_commit.append(
         lambda: rig.change_on_other_replica(
             "one", lambda obj: obj["status"].update(phase="Granted")

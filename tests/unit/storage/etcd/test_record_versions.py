@@ -31,9 +31,9 @@ def test_a_header_field_of_a_later_release_is_not_dropped(header: Header) -> Non
 
 
 def test_a_later_format_is_named_in_the_error() -> None:
-    value = stored(Header(count=1)).replace(b'{"v":5', b'{"v":6')
+    value = stored(Header(count=1)).replace(b'{"v":6', b'{"v":7')
 
     with pytest.raises(UnreadableRecord) as caught:
         records.decode("k", 5, value)
 
-    assert mentions(str(caught.value), "k", "revision 5", "format 6")
+    assert mentions(str(caught.value), "k", "revision 5", "format 7")

@@ -42,7 +42,7 @@ def test_the_write_id_is_encoded_separately(header: Header, body: bytes) -> None
 def test_the_header_is_one_line_of_json() -> None:
     line, body = value(Header({"cpu": "4"}, 2, {"m": {"cpu": "1"}})).split(b"\n")
     assert wire.decode(line) == {
-        "v": 5,
+        "v": 6,
         "p": "007",
         "t": ID.decode(),
         "charge": {"cpu": "4"},
@@ -53,7 +53,7 @@ def test_the_header_is_one_line_of_json() -> None:
 
 
 def test_a_record_without_header_has_only_a_write_id() -> None:
-    assert value() == b'{"v":5,"p":"007","t":"0123456789abcdef"}\n' + BODY
+    assert value() == b'{"v":6,"p":"007","t":"0123456789abcdef"}\n' + BODY
 
 
 def test_an_empty_charge_is_not_the_same_as_none() -> None:
@@ -69,16 +69,16 @@ def test_a_foreign_value_has_no_txn_id(foreign: bytes) -> None:
     assert records.txn_id_of(foreign) == b""
 
 
-@pytest.mark.parametrize("version", ["4", "6", '"1"', "1.5", "10", "null"])
+@pytest.mark.parametrize("version", ["4", "5", "7", '"1"', "1.5", "10", "null"])
 def test_an_unknown_format_is_refused_and_the_key_is_named(version: str) -> None:
-    stored = value().replace(b'"v":5', b'"v":' + version.encode())
+    stored = value().replace(b'"v":6', b'"v":' + version.encode())
     with pytest.raises(UnreadableRecord, match="k at revision 5"):
         records.decode("k", 5, stored)
 
 
 def test_the_error_names_the_format() -> None:
-    with pytest.raises(UnreadableRecord, match="format 6"):
-        records.decode("k", 5, value().replace(b'"v":5', b'"v":6'))
+    with pytest.raises(UnreadableRecord, match="format 7"):
+        records.decode("k", 5, value().replace(b'"v":6', b'"v":7'))
 
 
 @pytest.mark.parametrize(
@@ -106,7 +106,7 @@ def test_any_value_is_either_decoded_or_unreadable(stored: bytes) -> None:
         records.decode("k", 5, stored)
     except UnreadableRecord:
         return
-    assert stored.startswith(b'{"v":5,"p":"')
+    assert stored.startswith(b'{"v":6,"p":"')
 
 
 def test_twenty_thousand_records_fit_their_memory_budget() -> None:
@@ -137,3 +137,8 @@ def test_only_short_headers_stay_in_memory(machine_types: int, shared: bool) -> 
 
     assert first == header
     assert (first is second) is shared
+
+
+def test_the_error_for_format_5_says_how_to_convert_it() -> None:
+    with pytest.raises(UnreadableRecord, match=r"format 5.*quotaapi export.*quotaapi import"):
+        records.decode("k", 9, value().replace(b'"v":6', b'"v":5'))

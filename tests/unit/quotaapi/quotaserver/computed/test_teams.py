@@ -132,7 +132,7 @@ async def test_a_team_has_the_budget_that_runs_out_first(world: World) -> None:
     (budget,) = (team["budget"] for team in (await overview(world))["teams"] if "budget" in team)
 
     assert (budget["quota"], budget["spent"]) == ("platform/small", "12.00")
-    assert budget["runsOutAt"] == "2026-01-30T12:00:00Z"
+    assert budget["exhaustionTime"] == "2026-01-30T12:00:00Z"
 
 
 async def test_a_narrow_right_shows_no_other_quota_and_no_shared_limit(world: World) -> None:

@@ -103,7 +103,7 @@ async def test_only_what_is_charged_on_the_quota_is_revealed_and_no_more_of_it(
         *(f"{ONE}/expiring", f"{ONE}/shoot", f"{TWO}/claim", f"{TWO}/shoot")
     ]
     assert "private" not in str(report)
-    assert [obj["expires"] for obj in expiring["objects"]] == ["2026-02-01T00:00:00Z"]
+    assert [obj["expirationTime"] for obj in expiring["objects"]] == ["2026-02-01T00:00:00Z"]
     assert "projects" not in expiring
     for selector, expected in {
         "kind=QuotaClaim,objectRef.resource!=pods": [f"{TWO}/claim"],

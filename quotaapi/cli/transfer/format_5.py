@@ -1,0 +1,75 @@
+"""Converts the records of an export in format 5 to the current format.
+
+Format 5 was used by pilot installations, before the first release. Servers don't read it, so an export and an
+import are the only way to keep that data.
+
+Field names and values are spelled out here instead of being imported, because format 5 never changes.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Final
+
+from apis.meta.storage.record import Record
+from apis.meta.unstructured import at
+from apis.meta.values import Object
+from storage.etcd import wire
+
+FORMAT: Final = 5
+
+
+def convert(records: Iterable[Record]) -> Iterator[Record]:
+    """Yields the records in the current format.
+
+    The same input always gives the same records in the same order, which an interrupted import relies on.
+    """
+    for record in records:
+        converter = _CONVERTERS.get("/".join(record.key.split("/")[:2]))
+        if converter is None:
+            yield record
+            continue
+        obj = wire.decode(record.body)
+        converter(obj)
+        yield Record(record.key, 0, 0, wire.encode(obj), record.header)
+
+
+def _convert_budget(obj: Object) -> None:
+    if at(obj, "spec", "budget", "whenSpent") == "Refuse":
+        obj["spec"]["budget"]["whenSpent"] = "Deny"
+    _rename(obj, ("status", "budget"), {"asOf": "observedTime", "renewsAt": "renewalTime"})
+    for metric in at(obj, "status", "budget", "metrics") or ():
+        path = ("status", "budget", "metrics", metric)
+        _rename(obj, path, {"rate": "running", "runsOutAt": "exhaustionTime"})
+
+
+def _convert_request(request: Object) -> None:
+    _rename(request, ("spec",), {"until": "expirationTime"})
+    _rename(request, ("status",), {"decidedAt": "decisionTime"})
+    _rename(request, ("status", "granted"), {"until": "expirationTime"})
+
+
+def _convert_claim(claim: Object) -> None:
+    if eviction := at(claim, "status", "eviction"):
+        namespace, _, name = eviction["quota"].partition("/")
+        eviction["quota"] = {"namespace": namespace, "name": name}
+        _rename(claim, ("status", "eviction"), {"quota": "quotaRef", "time": "scheduledTime"})
+
+
+_CONVERTERS: Final[Mapping[str, Callable[[Object], None]]] = {
+    "garden.sapcloud.io/quotaclaims": _convert_claim,
+    "garden.sapcloud.io/quotarequests": _convert_request,
+    "garden.sapcloud.io/quotas": _convert_budget,
+    "garden.sapcloud.io/quotausages": _convert_budget,
+}
+"""For each resource that has changed, a function that converts one of its objects in place."""
+
+
+def _rename(obj: Object, path: tuple[str, ...], new_names: Mapping[str, str]) -> None:
+    """Renames fields of the structure at `path`. They keep their owners in `managedFields`."""
+    if fields := at(obj, *path):
+        renamed = {new_names.get(name, name): value for name, value in fields.items()}
+        at(obj, *path[:-1])[path[-1]] = renamed
+    for entry in at(obj, "metadata", "managedFields") or ():
+        owned = at(entry, "fieldsV1", *(f"f:{step}" for step in path)) or {}
+        for old, new in new_names.items():
+            if f"f:{old}" in owned:
+                owned[f"f:{new}"] = owned.pop(f"f:{old}")
