@@ -17,6 +17,7 @@ from cachetools import TTLCache
 from admission.attributes import Attributes
 from admission.chain import Chain
 from admission.interface import MutatingPlugin, ValidatingPlugin
+from admission.plugins.binding_rights import BindingRights
 from admission.plugins.child_quotas import ChildQuotas
 from admission.plugins.claim_owners import ClaimOwners
 from admission.plugins.claim_rights import ClaimRights
@@ -135,6 +136,7 @@ def build_plugins(
         config,
         NamespaceLifecycle(access.namespaces),
         ReferenceManager(access.references, newest, newest),
+        BindingRights(newest, access.references, access.namespaces),
         ClaimOwners(newest),
         SharedGrants(newest, access.references, access.namespaces),
         ranges,

@@ -27,6 +27,7 @@ OPTIONAL_PLUGINS: Final = (
 """The admission plugins that --disable-admission-plugins accepts. All are on by default."""
 
 REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
+    "BindingRights": "without it, anyone who can write a binding could lift its quotas",
     "ChildQuotas": "without it, department admins could create any number of child quotas",
     "ClaimOwners": "without it, a meter would keep recreating the claims that the server releases",
     "ClaimRights": "without it, users could release the quota of objects that still exist in a cluster",

@@ -6,7 +6,16 @@ import pytest
 
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding.codec import encode, encode_yaml
-from tests.builders import a_binding, a_correction, a_profile, a_quota, a_shoot, a_worker, an_object
+from tests.builders import (
+    a_binding,
+    a_core,
+    a_correction,
+    a_profile,
+    a_quota,
+    a_shoot,
+    a_worker,
+    an_object,
+)
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.people import person, refusal, user_with_role, wait_allowed
 from tests.facts import mentions
@@ -152,13 +161,17 @@ def test_an_editor_cannot_write_bindings(cluster, namespace) -> None:
 def test_an_admin_can_bind_secrets_of_the_namespace(cluster, namespace) -> None:
     may = hands(cluster, namespace, "admin")
     binding = a_private_binding(namespace)
+    cluster.apply(a_core("Secret", "own", namespace))
+    unlimited = a_binding(name="own", namespace=namespace, kind=binding["kind"], secret="own")
 
     assert [
         may.create(binding),
-        may.replace({**binding, "quotas": []}),
         may.label("psb/mine"),
-        may("delete", "psb", "mine"),
+        may.create(unlimited),
+        may("delete", "psb", "own"),
     ] == [""] * 4
+    assert mentions(may.replace({**binding, "quotas": []}), "update", f"{namespace}/quota")
+    assert mentions(may("delete", "psb", "mine"), "update", f"{namespace}/quota")
 
 
 def test_users_without_a_role_can_only_read_profiles(cluster, namespace) -> None:

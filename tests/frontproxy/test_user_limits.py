@@ -53,7 +53,9 @@ class Tenant:
         if kind == "Shoot":
             return a_shoot(name, namespace=ns, profile=ns)
         if kind == "PrivateSecretBinding":
-            return a_binding(name=name, namespace=ns, kind=kind)
+            return a_binding(
+                name=name, namespace=ns, kind=kind, quotas=["quota"], quota_namespace=ns
+            )
         request = a_request(name=name, namespace=ns, metrics={"cpu": "1"})
         request["spec"]["quotaRef"]["namespace"] = ns
         return request

@@ -152,7 +152,8 @@ def _schema(doc: str, secret: Struct) -> Schema:
     )
     quotas = ListOf(
         doc="The quotas that apply to the Shoots and claims that use this binding. You can list "
-        "at most one quota of each scope.",
+        "at most one quota of each scope. To remove a quota, or to delete the binding, you need "
+        "permission to update that quota.",
         items=quota,
         max_items=MAX_QUOTAS,
     )
@@ -225,8 +226,7 @@ PRIVATE_SECRET_BINDING = _binding(
     defaults=_default_namespaces,
     rules=_private_rules,
     # A namespace's admins own its secrets, so they may write this kind. The other kinds can bind another
-    # namespace's secret, along with the quotas under which it was shared. Anyone who could change such a
-    # binding could drop those quotas.
+    # namespace's secret, which is for that secret's owner to decide.
     writers="admin",
 )
 
