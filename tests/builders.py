@@ -1,6 +1,7 @@
 """Builders for valid API objects. They have defaults, so a test passes only the values that matter to it."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from copy import deepcopy
 
 from apis.garden.v1beta1.meter_status import derive_ready
 from apis.meta.values import Object
@@ -191,6 +192,15 @@ def a_metered_claim(
     if shoot is not None:
         claim["spec"]["shootRef"] = {key: shoot["metadata"][key] for key in ("name", "uid")}
     return claim
+
+
+def restored(obj: Object, namespace: str) -> Object:
+    """Returns a stored object as a backup tool creates it again: without its status and its identity."""
+    copy = deepcopy(obj)
+    copy.pop("status", None)
+    kept = copy["metadata"].keys() & {"name", "labels", "annotations", "finalizers"}
+    copy["metadata"] = {field: copy["metadata"][field] for field in kept} | {"namespace": namespace}
+    return copy
 
 
 def a_correction(name: str, namespace: str, date: str, metrics: Mapping[str, str]) -> Object:

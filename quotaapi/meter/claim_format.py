@@ -6,12 +6,11 @@ The API requests that were admitted, but may not have completed yet, are stored 
 """
 
 import hashlib
-import re
 from datetime import datetime
 from typing import Final, NamedTuple, cast
 
 from admission.quota.usage import decode, encode
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER, METERED_PREFIX
+from apis.garden.v1beta1.claim_owners import METER_FINALIZER, metered_name
 from apis.garden.v1beta1.wire.quotaclaim import (
     RawEviction,
     RawNode,
@@ -31,9 +30,8 @@ from quotaapi.meter.rule import AdmittedRequest, ClaimState, NodeRecord, Version
 
 RESERVATIONS: Final = f"quota.{GROUP}/reservations"
 
-_READABLE_LENGTH: Final = 60
-_DIGEST_LENGTH: Final = 32
-"""The length of the hash in a claim's name. It is long enough that tenants can't construct a collision."""
+LABELS: Final = {"velero.io/exclude-from-backup": "true"}
+"""The labels of every claim. Backup tools should skip the claims, because restored objects get new ones."""
 
 
 class ShownEviction(NamedTuple):
@@ -82,10 +80,7 @@ class Claim:
 
 def claim_name(cluster: str, resource: ApiResource, key: Key) -> str:
     """Returns the name of an object's claim, such as `metered.pods-web-0-<digest>`."""
-    identity = codec.encode([cluster, resource.group, resource.plural, *key])
-    readable = re.sub("[^a-z0-9]+", "-", f"{resource.plural}-{key.name}".lower())
-    digest = hashlib.sha256(identity).hexdigest()[:_DIGEST_LENGTH]
-    return f"{METERED_PREFIX}{readable[:_READABLE_LENGTH].strip('-')}-{digest}"
+    return metered_name(cluster, resource.group, resource.plural, *key)
 
 
 def parse_claim(obj: Object) -> Claim:

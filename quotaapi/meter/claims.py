@@ -27,6 +27,7 @@ from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.attribution import Attribution
 from quotaapi.meter.batches import Batcher
 from quotaapi.meter.claim_format import (
+    LABELS,
     RESERVATIONS,
     Claim,
     ShownEviction,
@@ -232,7 +233,7 @@ class ClaimStore:
             if not claim.is_protected:  # Somebody has removed the finalizer.
                 metadata["finalizers"] = [*claim.finalizers, METER_FINALIZER]
             return await self._patch(key, {"metadata": metadata, "spec": spec}, query=query)
-        metadata = {"name": self._name(key), "finalizers": [METER_FINALIZER]}
+        metadata = {"name": self._name(key), "labels": LABELS, "finalizers": [METER_FINALIZER]}
         if annotation:
             metadata["annotations"] = {RESERVATIONS: annotation}
         body = {

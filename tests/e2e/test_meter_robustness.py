@@ -1,4 +1,4 @@
-"""Slow start with the real ReplicaSet controller, backlogs under load, and the webhook of a skipped Meter."""
+"""Slow start with the real ReplicaSet controller, backlogs under load, restores, and the webhook of a skipped Meter."""
 
 import asyncio
 from collections import Counter
@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from apis.garden.v1beta1.meter_status import ready_condition
-from tests.builders import a_core, a_meter, a_pod
+from tests.builders import a_core, a_meter, a_pod, restored
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
 from tests.e2e.metering import Metering, a_deployment, create_pod
@@ -164,3 +164,26 @@ def test_a_skipped_meter_of_a_cluster_scoped_resource_refuses_nothing_while_no_m
     meter.kill9()
 
     cluster.kubectl("create", "priorityclass", "trial", "--value=1", "--dry-run=server")
+
+
+async def test_a_namespace_that_is_restored_under_another_name_counts_once_and_can_be_deleted(
+    cluster: RealCluster, metering: Metering, api: Api
+) -> None:
+    metric = f"requests.{GPU}"
+    team = metering.team({metric: "16"}, namespaces=2)
+    shop, copy = team.namespaces
+    metering.start()
+    metering.enforce(team.meter())
+    pod = a_pod("train", shop)
+    pod["spec"]["containers"][0]["resources"] = {"limits": {GPU: "4"}}
+    stored = (await create_pod(api, pod)).body
+    (claim,) = await api.items("QuotaClaim", shop)
+
+    await api.create(restored(claim, copy))
+    assert (await create_pod(api, restored(stored, copy))).status == 201
+
+    claims = await api.items("QuotaClaim", copy)
+    assert [found["status"]["charged"][metric] for found in claims] == ["4"]
+    assert claim["metadata"]["labels"] == {"velero.io/exclude-from-backup": "true"}
+    cluster.kubectl("delete", "namespace", copy, "--timeout=100s")
+    await team.until_used(api, {metric: "4"})

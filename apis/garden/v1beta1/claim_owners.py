@@ -4,10 +4,13 @@ cluster) in `spec.shootRef`.
 If either owner is deleted, the server releases the claim.
 """
 
+import hashlib
+import re
 from typing import Final, NamedTuple
 
 from apis.garden.storage_keys import object_key
 from apis.group import GROUP
+from apis.meta.encoding import codec
 from apis.meta.unstructured import at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 
@@ -21,6 +24,10 @@ such names.
 
 OWNER_INDEX: Final = "owner"
 """The name of the watch cache index that finds objects by their `Owner`. Look an owner up as `str(owner)`."""
+
+_READABLE_LENGTH: Final = 60
+_DIGEST_LENGTH: Final = 32
+"""The length of the hash in a claim's name. It is long enough that tenants can't construct a collision."""
 
 
 class Owner(NamedTuple):
@@ -52,6 +59,14 @@ def resource_of(claim: Object) -> str:
     """
     ref = at(claim, "spec", "objectRef")
     return meter_name(text_at(ref, "group"), text_at(ref, "resource"))
+
+
+def metered_name(cluster: str, group: str, resource: str, namespace: str, name: str) -> str:
+    """Returns the name that the meter gives to an object's claim, such as `metered.pods-web-0-<digest>`."""
+    identity = codec.encode([cluster, group, resource, namespace, name])
+    readable = re.sub("[^a-z0-9]+", "-", f"{resource}-{name}".lower())
+    digest = hashlib.sha256(identity).hexdigest()[:_DIGEST_LENGTH]
+    return f"{METERED_PREFIX}{readable[:_READABLE_LENGTH].strip('-')}-{digest}"
 
 
 def is_metered(claim: Object | None) -> bool:

@@ -23,7 +23,7 @@ from quotaapi.meter.controller import ClaimController
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook import Webhook
-from tests.builders import a_meter, a_metered_claim, a_pod
+from tests.builders import a_meter, a_metered_claim, a_pod, restored
 from tests.fakes import kube_apiserver
 from tests.harness.api import path_of
 from tests.harness.metered_cluster import MeteredCluster
@@ -227,3 +227,29 @@ async def test_only_an_explicit_option_removes_the_finalizer(metered: MeteredClu
     assert (await api.request("GET", path)).status == 200
     await api.request("DELETE", path, params={"releaseFinalizer": "true"})
     assert (await api.request("GET", path)).status == 404
+
+
+async def test_a_restored_claim_is_refused_unless_the_meter_will_release_it(
+    metered: MeteredCluster,
+) -> None:
+    shop, copy = [await metered.namespace({"pods": "5"}) for _ in range(2)]
+    await metered.start_meter("--reservation-timeout=1s")
+    await metered.enforce()
+    await metered.create_pod("web", shop)
+    (claim,) = await metered.api.items("QuotaClaim", shop)
+    await metered.delete_pod("web", shop)
+    await metered.until_no_claims(shop)
+
+    renamed = restored(claim, copy)
+    renamed["metadata"]["name"] = "copy"
+    without_finalizer = restored(claim, copy)
+    del without_finalizer["metadata"]["finalizers"]
+    for obj in (restored(claim, copy), renamed, without_finalizer):
+        refusal = await metered.api.create(obj, dry_run=True)
+        assert refusal.causes == [("spec.objectRef.namespace", "FieldValueInvalid")]
+    rewritten = restored(claim, copy)
+    rewritten["spec"]["objectRef"]["namespace"] = copy
+    assert (await metered.api.create(rewritten)).causes == [("metadata.name", "FieldValueInvalid")]
+
+    await metered.api.have(restored(claim, shop))
+    await metered.until_no_claims(shop)

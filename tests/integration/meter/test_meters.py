@@ -10,6 +10,7 @@ import yaml
 from apis.garden.v1beta1.common import enforced_condition
 from tests.builders import (
     a_binding,
+    a_claim,
     a_meter,
     a_metered_claim,
     a_profile,
@@ -324,8 +325,7 @@ async def test_a_meter_that_overrides_the_action_says_so(metered: MeteredCluster
 
 
 async def test_tables_show_the_clusters_of_a_meter_and_the_object_of_a_claim(api: Api) -> None:
-    claim = a_metered_claim()
-    claim["spec"]["objectRef"]["namespace"] = "shop"
+    claim = a_claim(objectRef={"resource": "pods", "namespace": "shop", "name": "claim"})
     await api.have(a_binding(), a_meter(), claim)
     await report(api, "east", "True", objects=3, unpricedObjects=1)
     await report(api, "west", "True", objects=4, observedGeneration=0)
