@@ -12,6 +12,9 @@ object hasn't appeared yet. **A workload, such as a ReplicaSet, is allowed one p
 each object that it has recently created.** So a workload that starts normally never reaches the limit. If a
 workload's objects are refused, it reserves quota for only one of them.
 
+One controller can also own unrelated objects. For example, all pods of a virtual cluster have the same owner. So
+**a pending request only counts against requests that look like retries of it** (see `Shape`).
+
 A request that reaches the limit isn't refused immediately, because the watch may just be lagging. The webhook
 waits until the workload's oldest pending request has had time to complete, and then reads that object from
 the cluster. If the object exists, the earlier request has succeeded. Otherwise the new request is refused,
@@ -28,13 +31,21 @@ import sys
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from itertools import takewhile
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, NewType
 
+from admission.quota.usage import Usage
 from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 
 _JOB_OF_CRON_JOB: Final = re.compile(r"(.+)-[0-9]{8}")
 """Matches the name of a CronJob's Job: the CronJob's name, followed by the scheduled time in minutes since 1970."""
+
+Shape = NewType("Shape", int)
+"""A hash of the properties that stay the same when a controller retries an object under a new name.
+
+These are the first word of its name, the images of its containers, and its charge. Labels, annotations, variables
+and volumes are left out, because they often contain the name, an index or a random suffix.
+"""
 
 
 class Workload(NamedTuple):
@@ -59,6 +70,14 @@ def workload_of(obj: Object) -> Workload | None:
     return None
 
 
+def shape_of(obj: Object, amounts: Usage) -> Shape:
+    """Returns the shape of a new object whose charge is `amounts`. Shapes are only comparable within one process."""
+    name = text_at(obj, "metadata", "generateName") or text_at(obj, "metadata", "name")
+    word = "".join(takewhile(str.isalpha, name))
+    images = tuple(text_at(container, "image") for container in list_at(obj, "spec", "containers"))
+    return Shape(hash((word, images, frozenset(amounts.items()))))
+
+
 class PendingCreate(NamedTuple):
     """A create request that hasn't completed yet. `admitted_at` is infinite while its admission review is in
     progress.
@@ -66,18 +85,18 @@ class PendingCreate(NamedTuple):
 
     name: str
     admitted_at: float
+    shape: Shape
 
 
 @dataclass(slots=True)
 class _Window:
     """The recent create requests of one workload.
 
-    `pending` contains the objects that were admitted, but haven't appeared yet. It maps their names to the
-    time of admission. `stored` contains the objects that have appeared, oldest first. It maps their names to
-    the time at which they were seen.
+    `pending` contains the objects that were admitted, but haven't appeared yet, by name. `stored` contains the
+    objects that have appeared, oldest first. It maps their names to the time at which they were seen.
     """
 
-    pending: dict[str, float] = field(default_factory=dict)
+    pending: dict[str, PendingCreate] = field(default_factory=dict)
     stored: dict[str, float] = field(default_factory=dict)
     used_at: float = 0.0
 
@@ -93,32 +112,35 @@ class SlowStart:
         self._seconds = seconds
         self._windows: OrderedDict[Workload, _Window] = OrderedDict()
 
-    def begin(self, workload: Workload, name: str, instant: float) -> PendingCreate | None:
+    def begin(
+        self, workload: Workload, name: str, shape: Shape, instant: float
+    ) -> PendingCreate | None:
         """Tries to register a pending create request for a workload.
 
         Returns None on success, and the caller must then call `admitted` or `refused`. If the workload has
-        too many pending requests already, returns the oldest of them.
+        too many pending requests of this shape already, returns the oldest of them.
         """
         window = self._window(workload, instant)
         window.pending = {
-            pending_name: since
-            for pending_name, since in window.pending.items()
-            if since > instant - self._seconds
+            create.name: create
+            for create in window.pending.values()
+            if create.admitted_at > instant - self._seconds
         }
-        if name not in window.pending and len(window.pending) > len(window.stored):
-            return PendingCreate(*min(window.pending.items(), key=lambda entry: entry[1]))
-        window.pending.setdefault(name, math.inf)
+        alike = [create for create in window.pending.values() if create.shape == shape]
+        if name not in window.pending and len(alike) > len(window.stored):
+            return min(alike, key=lambda create: create.admitted_at)
+        window.pending.setdefault(name, PendingCreate(name, math.inf, shape))
         return None
 
     def admitted(self, workload: Workload, name: str, instant: float) -> None:
         pending = self._window(workload, instant).pending
         if name in pending:
-            pending[name] = instant
+            pending[name] = pending[name]._replace(admitted_at=instant)
 
     def refused(self, workload: Workload, name: str, instant: float) -> None:
         """Undoes `begin`. If an earlier attempt under the same name was admitted, that attempt stays pending."""
         pending = self._window(workload, instant).pending
-        if pending.get(name) == math.inf:
+        if name in pending and pending[name].admitted_at == math.inf:
             del pending[name]
 
     def record_stored(self, workload: Workload, name: str, instant: float) -> None:

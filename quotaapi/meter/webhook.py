@@ -34,7 +34,7 @@ from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.scale import replicas_of, scaled
-from quotaapi.meter.slow_start import Workload, workload_of
+from quotaapi.meter.slow_start import Shape, Workload, shape_of, workload_of
 
 DEADLINE_SECONDS: Final = 8.0
 """The time limit for one review. It is shorter than the webhook's timeout, so that the user gets a useful error."""
@@ -71,7 +71,7 @@ class Webhook:
     def __init__(self, context: MeterContext, inventories: Mapping[str, Inventory]) -> None:
         self._context = context
         self._inventories = inventories
-        self._locks: WeakValueDictionary[tuple[str, Key | Workload], asyncio.Lock] = (
+        self._locks: WeakValueDictionary[tuple[str, Key | tuple[Workload, Shape]], asyncio.Lock] = (
             WeakValueDictionary()
         )
 
@@ -159,7 +159,7 @@ class Webhook:
         dry_run = bool(request.get("dryRun"))
         if old or dry_run or not (workload := workload_of(new)):
             return await self._reserve(inventory, key, admitted, new, dry_run=dry_run)
-        async with self._slow_start(inventory, key, workload):
+        async with self._slow_start(inventory, key, workload, shape_of(new, admitted.amounts)):
             return await self._reserve(inventory, key, admitted, new, dry_run=False)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
@@ -201,23 +201,23 @@ class Webhook:
 
     @contextlib.asynccontextmanager
     async def _slow_start(
-        self, inventory: Inventory, key: Key, workload: Workload
+        self, inventory: Inventory, key: Key, workload: Workload, shape: Shape
     ) -> AsyncIterator[None]:
-        """Waits until the workload may have another pending create request, or raises StatusError.
+        """Waits until the workload may have another pending create request of this shape, or raises StatusError.
 
         The request counts as admitted unless the body of the `with` block raises an exception.
         """
         slow_start = inventory.slow_start
         # Reviews take turns, so that they do not all read the same object.
-        async with self._locks.setdefault((inventory.name, workload), asyncio.Lock()):
-            while earlier := slow_start.begin(workload, key.name, time.monotonic()):
+        async with self._locks.setdefault((inventory.name, (workload, shape)), asyncio.Lock()):
+            while earlier := slow_start.begin(workload, key.name, shape, time.monotonic()):
                 earlier_key = Key(key.namespace, earlier.name)
                 if time.monotonic() < earlier.admitted_at + MAX_WAIT_SECONDS:
                     await asyncio.sleep(_POLL_SECONDS)
                 elif (await read(self._context.cluster, inventory.resource, earlier_key)).obj:
                     slow_start.record_stored(workload, earlier.name, time.monotonic())
                 # Check again, because the watch may have reported a new object during the read.
-                elif slow_start.begin(workload, key.name, time.monotonic()) == earlier:
+                elif slow_start.begin(workload, key.name, shape, time.monotonic()) == earlier:
                     raise refusals.refused_elsewhere(inventory, key, workload, earlier.name)
         try:
             yield

@@ -74,6 +74,31 @@ async def test_a_deployment_that_a_resource_quota_refuses_leaves_quota_for_its_s
     assert "was refused by something else" in "".join(await failures(api, stuck))
 
 
+async def test_a_refused_pod_of_a_virtual_cluster_holds_back_only_its_retries(
+    cluster: RealCluster, metering: Metering, api: Api
+) -> None:
+    team = metering.team({"pods": "9"})
+    (here,) = team.namespaces
+    cluster.apply(
+        a_core("ResourceQuota", "cpu", here, spec={"hard": {"requests.cpu": "1"}}),
+        a_core("Service", "vcluster", here, spec={"clusterIP": "None"}),
+    )
+    cluster.wait(lambda: cluster.get("resourcequota", "cpu", "-n", here)["status"].get("hard"))
+    uid = cluster.get("service", "vcluster", "-n", here)["metadata"]["uid"]
+    owner = {"apiVersion": "v1", "kind": "Service", "name": "vcluster", "uid": uid}
+    metering.start("--reservation-timeout=1h")
+    metering.enforce(team.meter())
+
+    async def create(name: str, **requests: str) -> Answer:
+        pod = a_pod(name, here, requests)
+        pod["metadata"]["ownerReferences"] = [owner | {"controller": True}]
+        return await create_pod(api, pod)
+
+    assert "must specify requests.cpu" in (await create("db-0")).message
+    assert f"{WAIT} of pending creates" in (await create("db-1")).message
+    assert (await create("web-1", cpu="100m")).status == 201
+
+
 async def test_a_deployment_of_200_replicas_that_fit_starts_without_a_refusal(
     cluster: RealCluster, metering: Metering, api: Api
 ) -> None:

@@ -6,9 +6,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quotaapi.meter.slow_start import PendingCreate, SlowStart, Workload, workload_of
+from quotaapi.meter.slow_start import (
+    PendingCreate,
+    Shape,
+    SlowStart,
+    Workload,
+    shape_of,
+    workload_of,
+)
+from tests.builders import a_pod
 
 SECONDS = 45.0
+SHAPE = Shape(0)
 WEB = Workload("shop", "ReplicaSet", "web")
 
 
@@ -20,7 +29,7 @@ def test_batches_that_double_never_wait_at_any_replica(wanted, replicas, random)
         batch = [f"pod-{n}" for n in range(created, min(2 * created + 1, wanted))]
         for name in batch:
             meter = random.choice(meters)
-            assert meter.begin(WEB, name, 0) is None
+            assert meter.begin(WEB, name, SHAPE, 0) is None
             meter.admitted(WEB, name, 0)
         for name in batch:
             for meter in meters:
@@ -33,7 +42,7 @@ steps = st.tuples(
     st.sampled_from(
         [WEB, Workload("shop", "Job", "batch"), Workload("other", "ReplicaSet", "web")]
     ),
-    st.sampled_from("abcde"),
+    st.sampled_from("abcdABC"),
     st.sampled_from([0, 0, 0, 1, 20, 45]),
 )
 
@@ -55,10 +64,15 @@ def test_a_workload_has_one_create_pending_and_one_for_each_recent_landing(histo
             admitted.pop((workload, name), None)
             stored[workload, name] = now
             continue
-        pending = recent(admitted, workload)
+        shape = Shape(name.isupper())
+        pending = {
+            other: since
+            for other, since in recent(admitted, workload).items()
+            if other.isupper() == name.isupper()
+        }
         is_allowed = name in pending or len(pending) < 1 + len(recent(stored, workload))
 
-        in_the_way = slow_start.begin(workload, name, now)
+        in_the_way = slow_start.begin(workload, name, shape, now)
 
         assert (in_the_way is None) == is_allowed
         if in_the_way:
@@ -72,9 +86,9 @@ def test_a_workload_has_one_create_pending_and_one_for_each_recent_landing(histo
 
 def test_a_create_has_no_time_to_succeed_until_its_review_has_ended() -> None:
     slow_start = SlowStart(SECONDS)
-    slow_start.begin(WEB, "first", 0)
+    slow_start.begin(WEB, "first", SHAPE, 0)
 
-    assert slow_start.begin(WEB, "second", 7) == PendingCreate("first", math.inf)
+    assert slow_start.begin(WEB, "second", SHAPE, 7) == PendingCreate("first", math.inf, SHAPE)
 
 
 @pytest.mark.parametrize(
@@ -90,3 +104,22 @@ def test_the_owner_is_the_controller_or_its_cron_job(kind, name, controller, own
     reference = {"kind": kind, "name": name, "controller": controller}
 
     assert workload_of({"metadata": {"namespace": "shop", "ownerReferences": [reference]}}) == owner
+
+
+@pytest.mark.parametrize(
+    ("metadata", "image", "cpu", "is_alike"),
+    [
+        ({"name": "web-29876544-1-q2w4z", "labels": {"index": "1"}}, "none", 1, True),
+        ({"name": "webq2w4z", "generateName": "web"}, "none", 1, True),
+        ({"name": "db-0"}, "none", 1, False),
+        ({"name": "web-1"}, "other", 1, False),
+        ({"name": "web-1"}, "none", 2, False),
+    ],
+)
+def test_only_retries_have_the_same_shape(metadata, image, cpu, is_alike) -> None:
+    first = shape_of(a_pod("web-29876543-0-x7k2p", "shop"), {"requests.cpu": 1})
+    spec = {"containers": [{"image": image}], "volumes": [{"name": "kube-api-access-b5n8d"}]}
+
+    second = shape_of({"metadata": metadata, "spec": spec}, {"requests.cpu": cpu})
+
+    assert (second == first) == is_alike
