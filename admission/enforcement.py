@@ -18,14 +18,19 @@ objects in any namespace, and the verdict's reader might not be allowed to read 
 A Meter stops being `Ready` after each edit and while it is still creating the claims for existing objects. To
 keep `Enforced` from flapping, a Meter only counts as unready after `UNREADY_GRACE_PERIOD`. If a Meter has
 never been ready, the condition is Unknown during the grace period.
+
+If a Meter is only unready because the server refuses some claims, just the quotas that should count those claims
+are affected. Their usage is known to be wrong, so they get no grace period.
 """
 
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from itertools import filterfalse
 from typing import Final, NamedTuple
 
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.budget import WhenSpent, declared_when_spent, limited_metrics
 from apis.garden.v1beta1.common import (
     CANNOT_EVICT,
@@ -43,16 +48,17 @@ from apis.garden.v1beta1.meter_status import (
     OBSERVING,
     clusters_of,
     excluded_namespaces,
+    is_partly_ready,
     is_skipped,
     ready_condition,
     shoot_of_cluster,
 )
 from apis.garden.v1beta1.metric_names import COST, DEVICES_OF_CLASS, canonical_metric, is_fixed_name
-from apis.garden.v1beta1.quota import selector_of
+from apis.garden.v1beta1.quota import QUOTA, Scope, selector_of
 from apis.meta.encoding import codec
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 
 UNREADY_GRACE_PERIOD: Final = timedelta(minutes=2)
@@ -86,6 +92,9 @@ class MeterState:
     if any of its clusters is, or if no cluster has reported yet. Shoot clusters are ignored, because they
     come and go, and their meters don't use the Meter's selector.
 
+    `uncounted` maps each namespace with a refused claim to its labels in the metered cluster. `down_since` is like
+    `unready_since`, but ignores the clusters in which only these namespaces are affected.
+
     `excluded` contains the namespaces that the meter ignores in at least one cluster.
     """
 
@@ -96,24 +105,24 @@ class MeterState:
         self.selector = LabelSelector.of_object(self.spec["namespaceSelector"])
         self.excluded = excluded_namespaces(meter) | {_NEVER_METERED}
         clusters = clusters_of(meter)
-        own = [
-            ready_condition(cluster) for cluster in clusters if shoot_of_cluster(cluster) is None
-        ]
+        entries = [cluster for cluster in clusters if shoot_of_cluster(cluster) is None]
+        own = [ready_condition(entry) for entry in entries]
         self.uses_selector = self.name != NODES and (bool(own) or not clusters)
         self.has_shoots = len(own) < len(clusters)
         self.is_skipped = bool(clusters) and all(map(is_skipped, clusters))
         self.has_observer = any(ready.get("reason") == OBSERVING for ready in own)
         self.has_emergency = any(ready.get("reason") == EMERGENCY_SWITCH for ready in own)
-        self.may_evict = all(
-            cluster.get("mayEvict") for cluster in clusters if shoot_of_cluster(cluster) is None
-        )
+        self.may_evict = all(entry.get("mayEvict") for entry in entries)
+        self.uncounted: dict[str, Mapping[str, str]] = {
+            namespace["name"]: {**dict_at(namespace, "labels"), _NAME_LABEL: namespace["name"]}
+            for entry in entries
+            for namespace in list_at(entry, "uncountedNamespaces")
+        }
         created = meter["metadata"]["creationTimestamp"]
         overall = ready_condition(meter["status"])
-        behind = [
-            ready for ready in (own if clusters else [overall]) if ready.get("status") != "True"
-        ]
-        times = (text_at(ready, "lastTransitionTime") or created for ready in behind)
-        self.unready_since = min(map(parse_rfc3339, times), default=None)
+        statuses = entries if clusters else [meter["status"]]
+        self.unready_since = _unready_since(statuses, created)
+        self.down_since = _unready_since(filterfalse(is_partly_ready, statuses), created)
         self.was_ready = parse_rfc3339(overall["lastTransitionTime"]) > parse_rfc3339(created)
 
     def always_charges(self, metric: str) -> bool:
@@ -128,6 +137,12 @@ class MeterState:
         return is_built_in or metric in self.metrics.named or metric in priced
 
 
+def _unready_since(statuses: Iterable[object], created: str) -> datetime | None:
+    behind = (ready for ready in map(ready_condition, statuses) if ready.get("status") != "True")
+    times = (text_at(ready, "lastTransitionTime") or created for ready in behind)
+    return min(map(parse_rfc3339, times), default=None)
+
+
 @dataclass(frozen=True, slots=True)
 class Metering:
     """A snapshot, taken at the time `now`, of everything that can charge usage to quotas.
@@ -138,12 +153,15 @@ class Metering:
     To keep stored records small, the meter ignores some metrics if child quotas name too many different ones.
     `ignored` is a function that returns those metrics. It has to read all quotas, so it is only
     called when necessary.
+
+    `uncounted_quotas` maps each namespace with a refused claim to the storage keys of the quotas that select it.
     """
 
     meters: Mapping[str, MeterState]
     has_profiles: bool
     now: datetime
     ignored: Callable[[], Container[str]] = frozenset
+    uncounted_quotas: Mapping[str, Container[str]] = field(default_factory=dict)
 
     def charging(self, metric: str) -> list[MeterState]:
         """Returns the Meters that can charge a canonical metric."""
@@ -169,6 +187,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     found += _of_ignored(charging, metering)
     for meter in meters:
         found += _of_meter(meter, metering.now)
+        found += _of_uncounted(quota, meter, namespaces or {}, metering)
         found += _of_namespaces(meter, namespaces) if meter.uses_selector else ()
     found += _of_excluded(quota, meters, namespaces or {})
     found += _of_eviction(quota, meters, namespaces, metering)
@@ -277,6 +296,7 @@ def _of_eviction(
         return
     if pods not in charging:
         yield from _of_meter(pods, metering.now)
+        yield from _of_uncounted(quota, pods, namespaces or {}, metering)
         yield from _of_namespaces(pods, namespaces) if pods.uses_selector else ()
     if not pods.may_evict:
         message = (
@@ -343,10 +363,32 @@ def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
         yield Verdict("False", "OnlyObserves", message)
     elif meter.spec["failurePolicy"] == IGNORE:
         yield Verdict("True", "FailsOpen", f"{subject} admits all API requests during an outage")
-    if meter.unready_since is not None and now >= meter.unready_since + UNREADY_GRACE_PERIOD:
+    if meter.down_since is not None and now >= meter.down_since + UNREADY_GRACE_PERIOD:
         yield Verdict("False", "MeterNotReady", f"{subject} is not ready: {see}")
-    elif meter.unready_since is not None and not meter.was_ready:
+    elif meter.down_since is not None and not meter.was_ready:
         yield Verdict("Unknown", "MeterStarting", f"{subject} is not ready yet: {see}")
+
+
+def _of_uncounted(
+    quota: Object, meter: MeterState, namespaces: Container[str], metering: Metering
+) -> Iterator[Verdict]:
+    """Yields a problem if the server refuses claims that should count against a Quota or an AppliedQuota."""
+    if not meter.uncounted:
+        return
+    reference = quota["spec"].get("quotaRef")
+    named = reference or quota["metadata"]
+    key = object_key(QUOTA.plural, named["namespace"], named["name"])
+    selected = {name for name in meter.uncounted if key in metering.uncounted_quotas.get(name, ())}
+    if reference and quota["spec"]["scope"] == Scope.PROJECT:
+        selected &= {quota["metadata"]["namespace"]}
+    visible = sorted(name for name in meter.uncounted if name in namespaces)
+    if visible or selected:
+        where = some_names(visible) if visible else "one of the quota's namespaces"
+        message = (
+            f"the Meter {meter.name} cannot count some objects in {where}, because the server "
+            f"refuses their claims: run `kubectl describe meter {meter.name}` for details"
+        )
+        yield Verdict("False", "ObjectsNotCounted", message)
 
 
 def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -> Iterator[Verdict]:

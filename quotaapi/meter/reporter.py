@@ -3,6 +3,9 @@
 All replicas write the same entry. A replica that has just started trusts the stored `Ready` condition, so
 that a restart doesn't make the Meter unready. Each replica pauses between its writes, so that two replicas
 that disagree don't flood the server.
+
+A refused claim makes the Meter unready, but only concerns the quotas of its namespace. The server relies on the
+meter in all other namespaces, so the reason `NotCharged` is only reported if nothing else is wrong.
 """
 
 import asyncio
@@ -18,14 +21,22 @@ from apis.garden.v1beta1.meter import METER, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
     EARLIER_WRITES,
     EMERGENCY_SWITCH,
+    MAX_UNCOUNTED,
+    MAX_UNCOUNTED_LABELS,
     MAX_UNPRICED,
     MAX_UNPRICED_MESSAGE,
+    NOT_CHARGED,
     OBSERVING,
     READY,
+    is_partly_ready,
     ready_condition,
 )
 from apis.garden.v1beta1.wire.common import RawCondition
-from apis.garden.v1beta1.wire.meter import RawClusterStatus, RawUnpricedObject
+from apis.garden.v1beta1.wire.meter import (
+    RawClusterStatus,
+    RawUncountedNamespace,
+    RawUnpricedObject,
+)
 from apis.group import GARDEN_V1BETA1
 from apis.meta import metrics
 from apis.meta.types.times import format_rfc3339
@@ -144,7 +155,10 @@ class Reporter:
                 instant = time.monotonic()
                 if readiness != _CHARGING:
                     self._uncharged = None
-                if readiness.ready:
+                is_still_refused = readiness.reason == NOT_CHARGED and is_partly_ready(
+                    self._stored()
+                )
+                if readiness.ready or is_still_refused:
                     self._good_until = instant + TRUST_READY_SECONDS
                 elif self._inventory.backlog:
                     self._good_until = instant
@@ -167,9 +181,6 @@ class Reporter:
             return _EMERGENCY
         if inventory.fault:
             return Readiness(False, "NotWatching", inventory.fault)
-        if self._refused:
-            key = min(self._refused)
-            return Readiness(False, "NotCharged", f"{key} cannot be counted: {self._refused[key]}")
         if has_webhook and self._in_force_since == math.inf:
             why = self._webhook_fault or "the webhook is being installed"
             return Readiness(False, "WebhookNotInForce", why)
@@ -178,6 +189,9 @@ class Reporter:
         ready = self._ready
         if inventory.nodes.informer.forbidden:
             ready = ready._replace(message=ready.message + _WITHOUT_NODES)
+        if self._refused:
+            key = min(self._refused)
+            ready = Readiness(False, NOT_CHARGED, f"{key} cannot be counted: {self._refused[key]}")
         if self._is_stored_as_ready():
             return ready
         if (
@@ -196,18 +210,39 @@ class Reporter:
     def _is_uncharged(self, key: Key) -> bool:
         claim = self._inventory.claims.values.get(key)
         charged = claim.state.charged if claim else {}
-        return bool(rule.excess(self._comparison.cost(key), charged))
+        return key not in self._refused and bool(rule.excess(self._comparison.cost(key), charged))
 
     def _is_stored_as_ready(self) -> bool:
+        """Reports whether the stored entry says that this generation is in effect, apart from refused claims."""
         stored = self._stored()
         is_current = stored is not None and stored.get("observedGeneration") == self._generation
-        return is_current and ready_condition(stored).get("reason") == self._ready.reason
+        reason = (
+            _CHARGED.reason if is_partly_ready(stored) else ready_condition(stored).get("reason")
+        )
+        return is_current and reason == self._ready.reason
 
-    async def _entry(self, readiness: Readiness) -> RawClusterStatus:
+    def _uncounted_namespaces(self, readiness: Readiness) -> list[RawUncountedNamespace]:
+        """Lists the namespaces with refused claims. The list is empty if other namespaces may be affected too."""
+        if readiness.ready or self._settings.shoot or self._ready is _OBSERVING:
+            return []
+        names = {key.namespace for key in self._refused}
+        if readiness.reason != NOT_CHARGED and (stored := self._stored()):
+            # This replica may not have tried all claims yet.
+            names.update(namespace["name"] for namespace in stored.get("uncountedNamespaces", ()))
+        if len(names) > MAX_UNCOUNTED:
+            return []
+        labels = self._inventory.context.labels
+        return [_uncounted_namespace(name, labels(name) or {}) for name in sorted(names)]
+
+    def _condition(self, readiness: Readiness) -> RawCondition:
         status = str(readiness.ready)
         before = ready_condition(self._stored())
         since = before.get("lastTransitionTime") if before.get("status") == status else None
-        condition: RawCondition = {
+        if is_partly_ready(self._stored()) and readiness.reason != NOT_CHARGED:
+            since = (
+                None  # The other namespaces only become unready now, and get their grace period.
+            )
+        return {
             "type": READY,
             "status": status,
             "observedGeneration": self._generation,
@@ -215,6 +250,10 @@ class Reporter:
             "reason": readiness.reason,
             "message": readiness.message,
         }
+
+    async def _entry(self, readiness: Readiness) -> RawClusterStatus:
+        condition = self._condition(readiness)
+        uncounted = self._uncounted_namespaces(readiness)
         count, unpriced, uncontrolled = await count_objects(self._inventory)
         name = self._inventory.name
         _READY.labels(name).set(readiness.ready)
@@ -235,6 +274,8 @@ class Reporter:
         # In a Shoot, the objects in excluded namespaces are still counted.
         if self._settings.excluded_namespaces and not self._settings.shoot:
             entry["excludedNamespaces"] = sorted(self._settings.excluded_namespaces)
+        if uncounted:
+            entry["uncountedNamespaces"] = uncounted
         if unpriced:
             entry["unpriced"] = [
                 _unpriced_object(key, why) for key, why in sorted(unpriced.items())[:MAX_UNPRICED]
@@ -283,6 +324,10 @@ class Reporter:
         if failure and failure != self._failure:
             _log.warning("cannot write the status of the Meter %s, retrying: %s", name, failure)
         self._failure = failure
+
+
+def _uncounted_namespace(name: str, labels: Mapping[str, str]) -> RawUncountedNamespace:
+    return {"name": name, "labels": dict(sorted(labels.items())[:MAX_UNCOUNTED_LABELS])}
 
 
 def _unpriced_object(key: Key, why: str) -> RawUnpricedObject:

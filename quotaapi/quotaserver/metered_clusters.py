@@ -4,7 +4,7 @@ That condition says whether the quota's limits are really enforced. `admission.e
 """
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from functools import cache
 from typing import TYPE_CHECKING, Final
@@ -65,7 +65,26 @@ class MeteredClusterReader:
         )
         profiles = await self._reader.list(resource_prefix(CLOUD_PROFILE.plural), ListOptions(0))
         meters = {state.name: state for state in map(self._states.of_record, page.records)}
-        return Metering(meters, bool(profiles.records), self._clock(), cache(self._ignored))
+        uncounted = await self._uncounted_quotas(meters.values())
+        return Metering(
+            meters, bool(profiles.records), self._clock(), cache(self._ignored), uncounted
+        )
+
+    async def _uncounted_quotas(self, meters: Iterable[MeterState]) -> dict[str, set[str]]:
+        """Maps each namespace with a refused claim to the storage keys of the quotas that select it."""
+        reported = {
+            name: {"metadata": {"labels": labels}}
+            for meter in meters
+            for name, labels in meter.uncounted.items()
+        }
+        if not reported:
+            return {}
+        selectors = await self._resolver.selectors()
+        known = self.known_namespaces() or {}
+        return {
+            name: {quota.key for quota in selectors.matching(known.get(name, namespace))}
+            for name, namespace in reported.items()
+        }
 
     def _ignored(self) -> frozenset[str]:
         records = self._reader.cached(resource_prefix(QUOTA.plural)) or ()

@@ -14,7 +14,7 @@ from apis.garden.v1beta1.claim_owners import Owner, shoot_owner
 from apis.garden.v1beta1.metric_names import MAX_NAME_LENGTH
 from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
-from apis.meta.schema.structural import Boolean, Integer, ListOf, ListType, String, Struct
+from apis.meta.schema.structural import Boolean, Integer, ListOf, ListType, MapOf, String, Struct
 from apis.meta.unstructured import at, dict_at, find_condition, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
@@ -31,6 +31,9 @@ with `--observe`, which overrides the Meter's action.
 EARLIER_WRITES: Final = "EarlierWrites"
 """The `Ready` reason for a cluster whose webhook is active, while API requests that started earlier can still complete."""
 
+NOT_CHARGED: Final = "NotCharged"
+"""The `Ready` reason for a cluster whose only problem is that the server refuses the claims of some objects."""
+
 EMERGENCY_SWITCH: Final = "EmergencySwitch"
 """The `Ready` reason for a cluster that is not ready because an administrator has turned on its emergency switch."""
 
@@ -43,6 +46,10 @@ MAX_UNPRICED: Final = 10
 MAX_UNPRICED_MESSAGE: Final = 512
 
 MAX_UNCONTROLLED: Final = 20
+
+MAX_UNCOUNTED: Final = 64
+MAX_UNCOUNTED_LABELS: Final = 32
+"""The maximum number of `uncountedNamespaces` in a cluster's status entry, and of the labels of each."""
 
 MAX_EXCLUDED: Final = 256
 """The maximum number of namespaces that a meter can exclude. Its status entry lists all of them."""
@@ -69,6 +76,20 @@ _UNCONTROLLED = Struct(
         "objects": Integer(doc="The number of running objects that use it.", minimum=0),
     },
     required=("metric", "objects"),
+)
+
+_UNCOUNTED = Struct(
+    doc="A namespace with an object whose claim the server refuses.",
+    fields={
+        "name": namespace_name("The name of the namespace."),
+        "labels": MapOf(
+            doc="The namespace's labels in this cluster. They show which quotas are affected if "
+            "the server's cluster has no such namespace.",
+            values=String(doc="The value of the label.", max_length=63),
+            max_properties=MAX_UNCOUNTED_LABELS,
+        ),
+    },
+    required=("name",),
 )
 
 _CLUSTER = Struct(
@@ -105,6 +126,13 @@ _CLUSTER = Struct(
             doc="The namespaces that the meter ignores in this cluster, even if the Meter selects them.",
             items=namespace_name("The name of a namespace."),
             max_items=MAX_EXCLUDED,
+        ),
+        "uncountedNamespaces": ListOf(
+            doc="The namespaces whose quotas are not enforced, because the server refuses a claim "
+            f"there. If the reason of `Ready` is `{NOT_CHARGED}` and this list is absent, any "
+            "namespace may be affected.",
+            items=_UNCOUNTED,
+            max_items=MAX_UNCOUNTED,
         ),
         "objects": Integer(doc="The number of objects that are metered.", minimum=0),
         "unpricedObjects": Integer(doc="The number of objects that cannot be priced.", minimum=0),
@@ -179,6 +207,12 @@ def ready_condition(status: object) -> Mapping[str, Any]:
 
 def is_skipped(cluster: object) -> bool:
     return ready_condition(cluster).get("reason") == SKIPPED
+
+
+def is_partly_ready(cluster: object) -> bool:
+    """Returns whether a cluster isn't ready, but only because of its `uncountedNamespaces`."""
+    is_listed = bool(list_at(cluster, "uncountedNamespaces"))
+    return is_listed and ready_condition(cluster).get("reason") == NOT_CHARGED
 
 
 def derive_ready(meter: Object) -> None:

@@ -17,7 +17,7 @@ from admission.meter_pricing.charged_metrics import meter_for
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
 from apis.garden.v1beta1.meter import METER, OBSERVE, PODS, VOLUME_CLAIMS
 from apis.garden.v1beta1.meter_prices import MAX_PRICES
-from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
+from apis.garden.v1beta1.meter_status import NOT_CHARGED, clusters_of, ready_condition
 from apis.garden.v1beta1.metric_names import counts_as
 from apis.garden.v1beta1.quota import QUOTA
 from apis.meta.unstructured import list_at
@@ -130,7 +130,7 @@ def _is_done(meter: Object) -> bool:
     """
     condition = ready_condition(next(iter(clusters_of(meter)), None))
     is_current = condition.get("observedGeneration") == meter["metadata"]["generation"]
-    is_over = condition.get("status") == "True" or condition.get("reason") == "NotCharged"
+    is_over = condition.get("status") == "True" or condition.get("reason") == NOT_CHARGED
     return bool(is_current and is_over)
 
 

@@ -122,3 +122,24 @@ def test_a_meter_that_only_warns_does_not_hide_another_fault() -> None:
 
     assert judge(quota, {}, metering).reason == "OnlyWarns"
     assert judge(quota, {"kube-system": {}}, metering).reason == "NamespacesNotMetered"
+
+
+@pytest.mark.parametrize(
+    ("reason", "uncounted", "verdict"),
+    [
+        ("NotCharged", ["other"], ("True", "Metered")),
+        ("NotCharged", ["other", "shop"], ("False", "ObjectsNotCounted")),
+        ("NotCharged", [], ("False", "MeterNotReady")),
+        ("WebhookNotInForce", ["other"], ("False", "MeterNotReady")),
+    ],
+)
+def test_a_refused_claim_spares_the_namespaces_that_are_known_to_be_fine(
+    reason, uncounted, verdict
+) -> None:
+    listed = [{"name": name} for name in uncounted]
+    meter = a_reporting_meter(reason=reason, uncountedNamespaces=listed)
+    later = datetime(2026, 1, 2, tzinfo=UTC)
+    metering = Metering({"pods": MeterState(meter)}, has_profiles=False, now=later)
+    quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
+
+    assert judge(quota, {"shop": a_core("Namespace", "shop")}, metering)[:2] == verdict

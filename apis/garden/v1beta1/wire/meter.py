@@ -68,6 +68,11 @@ class RawUncontrolledMetric(TypedDict):
     objects: int
 
 
+class RawUncountedNamespace(TypedDict, total=False):
+    name: Required[str]
+    labels: dict[str, str]
+
+
 class RawClusterStatus(TypedDict, total=False):
     name: Required[str]
     shoot: RawClusterShoot
@@ -75,6 +80,7 @@ class RawClusterStatus(TypedDict, total=False):
     conditions: list[RawCondition]
     mayEvict: bool
     excludedNamespaces: list[str]
+    uncountedNamespaces: list[RawUncountedNamespace]
     objects: int
     unpricedObjects: int
     unpriced: list[RawUnpricedObject]
