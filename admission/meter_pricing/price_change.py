@@ -13,7 +13,7 @@ without asking any cluster. Two things can be missing, and the estimate warns ab
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from admission.meter_pricing.price_list import MeterPrices, cost_of
+from admission.meter_pricing.price_list import MeterPrices
 from admission.quota.usage import Usage, decode
 from apis.garden.v1beta1.claim_owners import resource_of
 from apis.garden.v1beta1.meter import NODES, PODS
@@ -82,4 +82,4 @@ class PriceChange:
 
 
 def _cost_at(prices: MeterPrices, running: Usage, labels: dict[str, Any]) -> int:
-    return cost_of(prices.billable(running), prices.highest(labels))
+    return prices.cost(running, prices.highest(labels))

@@ -3,6 +3,9 @@
 Each metric is priced by the first entry whose `nodeLabels` match the node. An unscheduled pod has no node
 yet, and could run on any node that its nodeSelector allows. Until the pod is scheduled, each metric gets the
 highest price among those nodes. This way, the pod's cost can't rise above a limit when the pod is scheduled.
+
+Some metrics overlap. A volume counts both as `requests.storage` and under its storage class, and a slice of a
+GPU also counts as a fraction of a whole one. Only the most specific metric that has a price is paid for.
 """
 
 from collections.abc import Mapping
@@ -11,22 +14,49 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from admission.meter_pricing.gpu_slices import GPU, GpuWeights
+from admission.meter_pricing.volume_claims import broader_metrics
 from admission.quota.usage import Usage
-from apis.garden.v1beta1.meter_prices import rate_of_price
+from apis.garden.v1beta1.meter_prices import nanos_in
 from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import dict_at, list_at
-from apis.meta.values import ReadOnlyObject
+from apis.meta.values import Object, ReadOnlyObject
 
 NodeLabels = Mapping[str, str | None]
 """The labels of a node. A value of None means that the node is known not to have that label."""
 
-Rates = Mapping[str, Fraction]
-"""Maps each canonical metric to its price per unit and hour."""
+
+class UnitPrice(NamedTuple):
+    """An entry of a price list: on nodes with these labels, the amount `per` of a metric costs `per_hour`.
+
+    Both numbers are in nanos (10^-9).
+    """
+
+    node_labels: Mapping[str, str]
+    per_hour: int
+    per: int
+
+    @property
+    def rate(self) -> Fraction:
+        """The hourly price of one unit, such as one CPU or one byte."""
+        return Fraction(self.per_hour, self.per)
 
 
-class _Entry(NamedTuple):
-    labels: Mapping[str, str]
-    rate: Fraction
+Rates = Mapping[str, UnitPrice]
+"""Maps each canonical metric to the price that applies to it."""
+
+
+class CostPart(NamedTuple):
+    """The part of an object's cost that comes from one price. `quantity` is the amount of the metric, in nanos."""
+
+    metric: str
+    price: UnitPrice
+    quantity: int
+
+    @property
+    def cost(self) -> int:
+        """The hourly cost in nanos, rounded up."""
+        return -(-self.quantity * self.price.per_hour // self.price.per)
 
 
 class MeterPrices:
@@ -37,15 +67,23 @@ class MeterPrices:
     """
 
     def __init__(self, spec: ReadOnlyObject) -> None:
-        self._entries: dict[str, list[_Entry]] = {}
+        self._entries: dict[str, list[UnitPrice]] = {}
         for price in list_at(spec, "prices"):
             entries = self._entries.setdefault(canonical_metric(price["metric"]) or "", [])
-            entries.append(_Entry(dict_at(price, "nodeLabels"), rate_of_price(price)))
+            entries.append(_unit_price(price))
         self.metrics = frozenset(self._entries)
         self._weights = GpuWeights(spec)
         self._priced_slices = [metric for metric in self._entries if self._weights.weight(metric)]
+        self._overlaps = [
+            (metric, broader) for metric in self._entries for broader in broader_metrics(metric)
+        ]
         self.keys = sorted(
-            {label for group in self._entries.values() for entry in group for label in entry.labels}
+            {
+                label
+                for group in self._entries.values()
+                for entry in group
+                for label in entry.node_labels
+            }
         )
         # The search is quadratic in the entries, and most pods have one of a few selectors.
         self._highest = lru_cache(maxsize=256)(self._find_highest)
@@ -60,31 +98,47 @@ class MeterPrices:
             tuple((key, node_selector[key]) for key in self.keys if key in node_selector)
         )
 
-    def billable(self, usage: Usage) -> Usage:
-        """Returns the amounts in `usage` that the prices apply to.
+    def parts(self, usage: Usage, rates: Rates) -> list[CostPart]:
+        """Returns one part for each price that `usage` pays, including prices of 0.
 
-        A GPU slice normally also counts as a fraction of a GPU. If the slice has its own price, that fraction
-        is subtracted, so that it isn't billed twice.
+        `rates` comes from `on_node` or `highest`.
         """
-        paid = self._weights.gpus(usage, self._priced_slices)
-        return usage | {GPU: max(usage.get(GPU, 0) - paid, 0)} if paid else usage
+        billable = self._billable(usage)
+        return [
+            CostPart(metric, price, quantity)
+            for metric, price in rates.items()
+            if (quantity := billable.get(metric, 0)) > 0
+        ]
+
+    def cost(self, usage: Usage, rates: Rates) -> int:
+        """Returns the hourly cost of `usage` in nanos (10^-9), which is the sum of its `parts`."""
+        return sum(part.cost for part in self.parts(usage, rates))
+
+    def _billable(self, usage: Usage) -> Usage:
+        """Subtracts from each metric the amounts that have a more specific price. The result can be negative."""
+        billable = dict(usage)
+        for metric, broader in self._overlaps:
+            billable[broader] = billable.get(broader, 0) - usage.get(metric, 0)
+        billable[GPU] = billable.get(GPU, 0) - self._weights.gpus(usage, self._priced_slices)
+        return billable
 
     def _find_highest(self, required: tuple[tuple[str, str], ...]) -> Rates:
-        # If an entry applies on any matching node, it also applies on a node with only the required labels
-        # and its own.
         return {
-            metric: max(_first(entries, {**entry.labels, **dict(required)}) for entry in entries)
-            for metric, entries in self._entries.items()
+            metric: _highest(entries, dict(required)) for metric, entries in self._entries.items()
         }
 
 
-def cost_of(usage: Usage, rates: Rates) -> int:
-    """Returns the hourly cost of `usage` in nanos (10^-9). The cost of each metric is rounded up."""
-    return sum(
-        -(-usage.get(metric, 0) * rate.numerator // rate.denominator)
-        for metric, rate in rates.items()
-    )
+def _unit_price(price: Object) -> UnitPrice:
+    per = nanos_in(price, "per") or NANOS
+    return UnitPrice(dict_at(price, "nodeLabels"), nanos_in(price, "perHour") or 0, per)
 
 
-def _first(entries: list[_Entry], labels: NodeLabels) -> Fraction:
-    return next(entry.rate for entry in entries if entry.labels.items() <= labels.items())
+def _first(entries: list[UnitPrice], labels: NodeLabels) -> UnitPrice:
+    return next(entry for entry in entries if entry.node_labels.items() <= labels.items())
+
+
+def _highest(entries: list[UnitPrice], required: NodeLabels) -> UnitPrice:
+    # If an entry applies on any matching node, it also applies on a node with only the required labels and its own.
+    possible = (_first(entries, {**entry.node_labels, **required}) for entry in reversed(entries))
+    # Of equal prices, the last and most general entry wins.
+    return max(possible, key=lambda entry: entry.rate)

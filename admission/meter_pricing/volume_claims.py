@@ -8,6 +8,8 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 
 _BETA_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
+_OF_CLASS: Final = ".storageclass.storage.k8s.io/"
+_STORAGE: Final = "requests.storage"
 
 
 def volume_claim_usage(claim: Object, *, in_shoot: bool) -> Usage:
@@ -30,14 +32,25 @@ def bound_volume_usage(claim: Object, *, in_shoot: bool) -> Usage | None:
     return _usage(claim, amounts(status.get("capacity")).get("storage", 0), in_shoot)
 
 
+def broader_metrics(metric: str) -> tuple[str, ...]:
+    """Returns the other metrics that include the volumes of a storage class's metric, such as `requests.storage`.
+
+    The result is empty if `metric` doesn't belong to a storage class.
+    """
+    if metric.startswith("pvc.") and "/" not in metric:
+        return (_STORAGE,)
+    name, _, general = metric.partition(_OF_CLASS)
+    if general == _STORAGE:
+        return general, f"pvc.{name}"
+    return (general, f"count/{general}") if general else ()
+
+
 def _usage(claim: Object, size: int, in_shoot: bool) -> Usage:
     size = -(-size // NANOS) * NANOS
-    usage = {"persistentvolumeclaims": NANOS, "requests.storage": size}
+    usage = {"persistentvolumeclaims": NANOS, _STORAGE: size}
     annotations = claim["metadata"].get("annotations") or {}
     if name := annotations.get(_BETA_CLASS, (claim.get("spec") or {}).get("storageClassName")):
-        usage |= {
-            f"{name}.storageclass.storage.k8s.io/{key}": nanos for key, nanos in usage.items()
-        }
+        usage |= {f"{name}{_OF_CLASS}{key}": nanos for key, nanos in usage.items()}
         if in_shoot:
             usage[f"pvc.{name}"] = size
     return usage

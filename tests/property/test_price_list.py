@@ -6,7 +6,7 @@ from itertools import product
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.meter_pricing.price_list import MeterPrices, cost_of
+from admission.meter_pricing.price_list import MeterPrices
 from apis.garden.v1beta1.meter_prices import increase_errors
 from apis.meta.values import Object
 
@@ -39,7 +39,10 @@ def test_the_admitted_rate_is_the_highest_on_any_node_that_matches(prices, selec
     listed = MeterPrices({"prices": prices})
     possible = [listed.on_node(node) for node in NODES if selector.items() <= node.items()]
 
-    assert listed.highest(selector) == {m: max(rates[m] for rates in possible) for m in METRICS}
+    for metric in METRICS:
+        assert listed.highest(selector)[metric].rate == max(
+            rates[metric].rate for rates in possible
+        )
 
 
 @given(price_lists(), st.sampled_from(NODES), usages)
@@ -52,7 +55,8 @@ def test_the_cost_is_the_sum_of_the_first_entries_that_match(prices, node, usage
                 int(entry["perHour"]), int(entry["per"])
             )
 
-    cost = cost_of(usage, MeterPrices({"prices": prices}).on_node(node))
+    listed = MeterPrices({"prices": prices})
+    cost = listed.cost(usage, listed.on_node(node))
 
     assert exact <= cost < exact + len(METRICS)
 
@@ -62,7 +66,7 @@ def test_a_confirmation_is_needed_exactly_if_a_rate_rises_steeply_on_some_node(o
     before = MeterPrices({"prices": old})
     after = MeterPrices({"prices": new})
     is_steep = any(
-        after.on_node(node)[metric] > 10 * before.on_node(node)[metric]
+        after.on_node(node)[metric].rate > 10 * before.on_node(node)[metric].rate
         for node in NODES
         for metric in METRICS
     )

@@ -6,7 +6,7 @@ from typing import Final
 from zlib import crc32
 
 from admission.meter_pricing.gpu_slices import GPU
-from admission.meter_pricing.price_list import MeterPrices, cost_of
+from admission.meter_pricing.price_list import MeterPrices
 from admission.quota.usage import Usage, decode, encode
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
@@ -107,7 +107,7 @@ class Pods:
         requests = {"pods": "1", "requests.cpu": str(cpus), "requests.memory": f"{4 * cpus}Gi"}
         usage = decode(requests | ({GPU: str(workload.gpus)} if workload.gpus else {}))
         rates = self._prices.on_node(_node_labels(workload))
-        return {**usage, COST: cost_of(usage, rates)}
+        return {**usage, COST: self._prices.cost(usage, rates)}
 
 
 def _node_labels(workload: Workload) -> dict[str, str]:

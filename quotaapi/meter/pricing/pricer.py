@@ -8,14 +8,13 @@ from collections.abc import Container
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from itertools import accumulate
 from typing import Final, cast
 
 from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.pod_resources import LARGEST
-from admission.meter_pricing.price_list import MeterPrices, NodeLabels, Rates, cost_of
+from admission.meter_pricing.price_list import CostPart, MeterPrices, NodeLabels, Rates
 from admission.meter_pricing.program import COST_LIMIT, Program
 from admission.meter_pricing.references import Lookup
 from admission.meter_pricing.resource_claims import allocated_devices, requested_devices
@@ -61,7 +60,8 @@ class Price:
     `changes_at` is the Unix time at which the price expires, if there is one.
 
     `node` is the name of a running pod's node. It is only set if the Meter's prices depend on node labels.
-    `own_cost` is the portion of the metric `cost` that comes from the Meter's expressions.
+    `own_cost` is the portion of the metric `cost` that comes from the Meter's expressions. The rest was calculated
+    at `rates`, which is None if no prices apply.
     """
 
     usage: Usage
@@ -71,6 +71,7 @@ class Price:
     running: Usage = field(default_factory=dict)
     node: str = ""
     own_cost: int = 0
+    rates: Rates | None = None
 
     def charged(self, limited: Container[str]) -> Usage:
         """Returns the amounts that count against limits. Raises Unpriceable if there are too many for one
@@ -214,6 +215,13 @@ class Pricer:
         """Returns the price that a pod has if its node has these labels."""
         return _at_rates(price, self.prices, self.prices.on_node(labels))
 
+    def running_parts(self, price: Price) -> list[CostPart]:
+        """Breaks down the `cost` in `price.running` by the prices that applied.
+
+        The parts add up to that cost, except for what the Meter's expressions charge as `cost` themselves.
+        """
+        return _running_cost(price, self.prices, price.rates or {})[1]
+
     def _price_of(
         self, obj: Object, amounts: Amounts, read: frozenset[ObjectKey] = _NO_KEYS
     ) -> Price:
@@ -268,28 +276,32 @@ class Pricer:
 
 def _at_rates(price: Price, prices: MeterPrices, rates: Rates) -> Price:
     """Returns the price with `cost` recalculated at the given rates, both in `usage` and in `running`."""
-
-    def with_cost(usage: Usage, *, cut: bool) -> Usage:
-        billable = prices.billable(usage)
-        cost = price.own_cost + cost_of(billable, rates) if usage else 0
-        if cost >= LARGEST:
-            cost = LARGEST if cut else _countable_cost(price.own_cost, billable, rates)
-        others = {metric: nanos for metric, nanos in usage.items() if metric != COST}
-        return others | {COST: cost} if cost else others
-
-    usage = with_cost(price.usage, cut=True)
-    running = with_cost(price.running, cut=False)
-    return replace(price, usage=usage, running=usage if running == usage else running)
+    spent, _ = _running_cost(price, prices, rates)
+    running = _with_cost(price.running, spent)
+    # An object can get more than it asked for, such as a larger volume. A limit on `cost` has to see that.
+    charged = max(spent, price.own_cost + prices.cost(price.usage, rates))
+    usage = _with_cost(price.usage, min(charged, LARGEST))
+    return replace(price, usage=usage, running=usage if running == usage else running, rates=rates)
 
 
-def _countable_cost(own_cost: int, usage: Usage, rates: Rates) -> int:
-    """Returns a cost, leaving out its largest parts if that is needed to keep the sum below `LARGEST`.
+def _with_cost(usage: Usage, cost: int) -> Usage:
+    others = {metric: nanos for metric, nanos in usage.items() if metric != COST}
+    return others | {COST: cost} if cost else others
 
-    The smaller parts are still counted. If the whole cost were dropped, one absurd resource request would
-    make all the others free.
+
+def _running_cost(price: Price, prices: MeterPrices, rates: Rates) -> tuple[int, list[CostPart]]:
+    """Returns the hourly cost that an object spends, and the parts of it that come from prices.
+
+    The largest parts are left out if that is needed to keep the cost below `LARGEST`. If the whole cost were
+    dropped, one absurd resource request would make all the others free.
     """
-    parts = [own_cost, *(cost_of(usage, {metric: rate}) for metric, rate in rates.items())]
-    return max((total for total in accumulate(sorted(parts)) if total < LARGEST), default=0)
+    if not price.running:
+        return 0, []
+    own_cost = price.own_cost if price.own_cost < LARGEST else 0
+    parts = prices.parts(price.running, rates)
+    while (cost := own_cost + sum(part.cost for part in parts)) >= LARGEST:
+        parts.remove(max(parts, key=lambda part: part.cost))
+    return cost, parts
 
 
 def _plus(amounts: Amounts, more: Usage) -> Amounts:

@@ -7,7 +7,7 @@ resource requests in the manifest, prices them like a meter would, and asks the 
 from collections import Counter
 from collections.abc import Iterable
 
-from admission.meter_pricing.price_list import MeterPrices, cost_of
+from admission.meter_pricing.price_list import MeterPrices
 from admission.quota.usage import Usage, encode
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
@@ -69,4 +69,4 @@ def _charge(template: Template, meter_spec: Object) -> Usage:
         ) from error
     prices = MeterPrices(meter_spec)
     rates = prices.highest(dict_at(template.obj, "spec", "nodeSelector"))
-    return usage | {COST: cost_of(prices.billable(usage), rates)}
+    return usage | {COST: prices.cost(usage, rates)}

@@ -133,3 +133,72 @@ def test_devices_with_admin_access_spend_nothing(ordinary: int, spent: int | Non
     assert found.running.get("cost") == spent
     assert bool(found.running) == bool(ordinary)
     assert found.usage[DEVICES] == (8 + ordinary) * 10**9
+
+
+def test_the_parts_of_a_cost_name_the_prices_that_applied() -> None:
+    memory = {"metric": "requests.memory", "per": "1Gi", "perHour": "0.5"}
+    unused = {"metric": "limits.cpu", "perHour": "9"}
+    pricer = Pricer(
+        a_meter(prices=[CPU | {"perHour": "1", "nodeLabels": {"spot": ""}}, CPU, memory, unused])
+    )
+    pod = a_pod("web", "dev", {"cpu": "3", "memory": "4Gi"}) | {"status": STARTED}
+
+    found = pricer.on_node(pricer.price(pod, 0, lookup_in()), {"spot": "", "zone": "a"})
+
+    parts = pricer.running_parts(found)
+    assert [(part.metric, *part.price, part.quantity) for part in parts] == [
+        ("requests.cpu", {"spot": ""}, 10**9, 10**9, 3 * 10**9),
+        ("requests.memory", {}, 10**9 // 2, 2**30 * 10**9, 2**32 * 10**9),
+    ]
+    assert sum(part.cost for part in parts) == found.running["cost"] == 5 * 10**9
+
+
+def volume_price(
+    storage_class: str, size: str, capacity: str, shoot: Object | None = None
+) -> Price:
+    per_gibibyte = {
+        "requests.storage": "0.00011",
+        "cold.storageclass.storage.k8s.io/requests.storage": "0.00002",
+        "fast.storageclass.storage.k8s.io/requests.storage": "0.0003",
+        "bucket.storageclass.storage.k8s.io/requests.storage": "0",
+        "pvc.fast": "1",
+        "pvc.local": "0.001",
+    }
+    prices = [
+        {"metric": name, "per": "1Gi", "perHour": rate} for name, rate in per_gibibyte.items()
+    ]
+    claim = {
+        "metadata": {},
+        "spec": {"storageClassName": storage_class, "resources": {"requests": {"storage": size}}},
+        "status": {"phase": "Bound", "capacity": {"storage": capacity}},
+    }
+    return Pricer(a_meter("persistentvolumeclaims", prices=prices), shoot).price(
+        claim, 0, lookup_in()
+    )
+
+
+@pytest.mark.parametrize(
+    ("storage_class", "size", "shoot", "cents_a_month"),
+    [
+        ("cold", "1000Gi", None, 1460),
+        ("fast", "1000Gi", None, 21900),
+        ("bucket", "10Ti", None, 0),
+        ("other", "1000Gi", None, 8030),
+        ("fast", "1000Gi", a_shoot(), 21900),
+        ("local", "1000Gi", a_shoot(), 73000),
+    ],
+)
+def test_a_volume_pays_only_its_most_specific_price(
+    storage_class, size, shoot, cents_a_month
+) -> None:
+    found = volume_price(storage_class, size, size, shoot)
+
+    assert found.usage == found.running
+    assert 730 * found.running.get("cost", 0) == cents_a_month * 10**7
+
+
+def test_a_limit_on_cost_counts_what_an_oversized_volume_spends() -> None:
+    found = volume_price("share", "1Gi", "1Pi")
+
+    assert found.usage.items() >= nanos({"cost": "115.34336", "requests.storage": "1Gi"}).items()
+    assert found.running["cost"] == found.usage["cost"]
