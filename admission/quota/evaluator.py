@@ -46,6 +46,7 @@ from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import Dependencies, ReferenceIndex, RequiredKeys
 from admission.quota.queues import Waiter
 from admission.quota.scheduler import BatchScheduler
+from admission.quota.spending_ledgers import idle_spending_keys
 from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.binding_change import BindingChange
 from admission.quota.write_rules.change import Change, ObjectChange, check_size
@@ -59,6 +60,7 @@ from admission.quota.write_rules.request_change import RequestChange
 from apis.garden.v1beta1.correction import CORRECTION
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors, trace
+from apis.meta.request_cost import TICKET
 from apis.meta.storage.transaction import Committed, Snapshot
 from apis.meta.storage.transactor import Transactor
 
@@ -76,6 +78,17 @@ def change_of(
     if resource.plural == CORRECTION.plural and write.stored is None and write.attributes.obj:
         return CorrectionChange(write, write.attributes.obj)
     return RequestChange(write) if resource.plural == "quotarequests" else ObjectChange(write)
+
+
+def _stored_bytes(waiter: Waiter, committed: Committed) -> int:
+    """Returns how many bytes a request has added to etcd, without the other objects in its batch.
+
+    A ledger counts in full for each request that changed it.
+    """
+    if waiter.change.goes_alone:
+        return committed.stored_bytes((*committed.records, *committed.deleted))
+    ledgers = waiter.required_keys.exclusive
+    return committed.stored_bytes({waiter.change.key, *ledgers, *idle_spending_keys(ledgers)})
 
 
 class QuotaEvaluator:
@@ -163,6 +176,8 @@ class QuotaEvaluator:
             raise
         finally:
             trace.step("transaction")
+        if committed is not None:
+            TICKET.get().charge(lambda: _stored_bytes(waiter, committed))
         note_write(write, self.kinds, waiter.required_keys.exclusive, committed)
         attributes.warnings.extend(change.warnings)
         self._record_refusal(write, charged, None)

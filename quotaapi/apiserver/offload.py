@@ -39,8 +39,8 @@ MAX_ARRIVING_BYTES: Final = 48 * 1024 * 1024
 """The maximum total size of the large request bodies that are still being received."""
 
 MAX_WAITING_BYTES: Final = 16 * 1024 * 1024
-"""The maximum total size of the large request bodies being processed. Decoding makes a body ten times larger
-in memory.
+"""The maximum total size of the large request bodies being processed. Decoding makes an ordinary body ten times
+larger in memory. One that consists of empty lists grows eightyfold, so it only begins if there is room for that.
 """
 
 _THREADS: Final = 2

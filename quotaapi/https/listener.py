@@ -8,6 +8,7 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from http import HTTPStatus
+from itertools import chain
 from typing import Final
 
 from aiohttp import HttpVersion10, hdrs, web
@@ -42,6 +43,9 @@ MAX_LINE_BYTES: Final = 64 * 1024
 
 MAX_HEADER_BYTES: Final = 32 * 1024
 """The maximum size of a single header. The longest headers are the ones that carry tokens."""
+
+MAX_TOTAL_HEADER_BYTES: Final = 64 * 1024
+"""The maximum size of all headers together. A watch keeps its headers in memory for as long as it lasts."""
 
 MAX_HEADERS: Final = 512
 """The maximum number of headers in a request. The front proxy sends one header for each of the user's groups,
@@ -249,10 +253,15 @@ def _report_failed_handshakes(
     context.sslobject_class = Connection
 
 
-def _refusal(request: Request) -> errors.StatusError | None:
-    """Returns the error to send if a request uses an HTTP feature that we don't support, and None otherwise.
+def header_bytes(request: web.BaseRequest) -> int:
+    """Returns the total size of the names and values of a request's headers."""
+    return sum(map(len, chain.from_iterable(request.raw_headers)))
 
-    Go's server refuses the same requests. For example, if the Transfer-Encoding is unknown, we can't read the
+
+def _refusal(request: Request) -> errors.StatusError | None:
+    """Returns the error for a request with oversized headers or an unsupported HTTP feature, and None otherwise.
+
+    Go's server refuses such requests too. For example, if the Transfer-Encoding is unknown, we can't read the
     body or tell where the next request starts.
     """
     version = request.unsupported_version
@@ -261,6 +270,10 @@ def _refusal(request: Request) -> errors.StatusError | None:
             HTTPStatus.HTTP_VERSION_NOT_SUPPORTED,
             "HTTPVersionNotSupported",
             f"HTTP/{version.major}.{version.minor} is not supported; use HTTP/1.1",
+        )
+    if (size := header_bytes(request)) > MAX_TOTAL_HEADER_BYTES:
+        return errors.entity_too_large(
+            f"the headers have {size} bytes, but the limit is {MAX_TOTAL_HEADER_BYTES}"
         )
     headers = request.headers
     coding = headers.get(hdrs.TRANSFER_ENCODING)

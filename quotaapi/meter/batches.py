@@ -34,10 +34,10 @@ from quotaapi.kube.kube_api import BATCH, MAX_BATCH_ITEMS, TIMEOUT_SECONDS, Kube
 MAX_BATCH_DELAY_SECONDS: Final = 0.1
 """The maximum time that the next batch waits for the batch in flight."""
 
-_FULL_CHARACTERS: Final = 128 * 1024
+_FULL_CHARACTERS: Final = 96 * 1024
 """The total length of request bodies at which a batch is full.
 
-Even after JSON escaping, a full batch stays well below the server's limit of 3 MiB per request.
+Even after JSON escaping, a full batch stays below the 256 KiB that a Shoot's meter may send as a tenant.
 """
 
 

@@ -30,9 +30,10 @@ from quotaapi.apiserver.endpoints.handlers.verbs import Api
 from quotaapi.apiserver.endpoints.routes import dispatcher
 from quotaapi.apiserver.endpoints.watch.open_watches import OpenWatches
 from quotaapi.apiserver.filters.handler_chain import Filters, build_handler_chain
-from quotaapi.apiserver.filters.max_in_flight import InFlightLimit
+from quotaapi.apiserver.filters.request_limits import InFlightLimit
 from quotaapi.apiserver.filters.request_metrics import RequestMetrics
 from quotaapi.apiserver.offload import ThreadOffload
+from quotaapi.apiserver.tenants.limits import TenantLimits, Tenants
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import Listener
 from quotaapi.https.serving_context import server_context
@@ -82,6 +83,7 @@ async def http_server(
     timeout_seconds: float = 60.0,
     bookmark_seconds: float = 60.0,
     authorizer: Authorizer | None = None,
+    tenants: Tenants | None = None,
     unauthenticated: UnauthenticatedConnections | None = None,
 ) -> AsyncIterator[HttpServer]:
     material = ensure_certificates(directory, "127.0.0.1", lambda: datetime.now(UTC))
@@ -98,7 +100,7 @@ async def http_server(
     ids = count(1)
     faults = list[str]()
     async with asyncio.TaskGroup() as tasks:
-        mutations = Mutations(tasks, max_writes)
+        mutations = Mutations(tasks)
         api = Api(
             API_GROUP, {plural: rig.store for plural, rig in rigs.items()}, {}, mutations, watches
         )
@@ -123,7 +125,9 @@ async def http_server(
             group=API_GROUP,
             request_metrics=request_metrics,
             reads=reads,
-            mutations=mutations,
+            writes=InFlightLimit(max_writes),
+            tenants=tenants or Tenants(API_GROUP.group_version.group, TenantLimits()),
+            stored_size=lambda _info: 0,
             request_timeout_seconds=timeout_seconds,
             clock=lambda: NOW,
             new_id=lambda: f"audit-{next(ids)}",

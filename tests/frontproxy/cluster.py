@@ -29,6 +29,7 @@ class Cluster:
 
     tokens      token -> user of the TokenReview
     may         decides on the spec of a SubjectAccessReview
+    exempt      the users who are exempt from the tenant limits; those reviews bypass `may` and aren't recorded
     applied     path -> the applied object
     events      name -> the created event
     objects     what `put` has stored
@@ -43,6 +44,7 @@ class Cluster:
         self.port = reserved_port(self)
         self.tokens: dict[str, Object] = {}
         self.may: Callable[[Object], bool] = lambda _spec: True
+        self.exempt: set[str] = set()
         self.namespaces: dict[str, Object] = {}
         self.secrets: set[tuple[str, str]] = set()
         self.config: dict[str, str] = {}
@@ -204,9 +206,10 @@ class Cluster:
             ),
             "namespaces",
         )
-        self.asked[what] += 1
         self.credentials.add(request.headers.get("Authorization", ""))
         body = await request.read()
+        if what != ACCESS_REVIEWS or not _is_about_exemption(decode_json(body).value["spec"]):
+            self.asked[what] += 1
         while self.hold.is_set() and self._runner is not None:  # noqa: ASYNC110 -- a thread sets it
             await asyncio.sleep(0.02)
         if self.accepts is not None and request.headers.get("Authorization") not in self.accepts:
@@ -250,6 +253,8 @@ class Cluster:
 
     def _review(self, what: str, review: Object) -> web.Response:
         spec = review["spec"]
+        if _is_about_exemption(spec):
+            return _json(review | {"status": {"allowed": spec["user"] in self.exempt}}, 201)
         self.reviewed.append(spec)
         if what == TOKEN_REVIEWS:
             user = self.tokens.get(spec["token"])
@@ -333,6 +338,10 @@ class Cluster:
                     await answer.write(encode({"type": kind, "object": obj}) + b"\n")
             await change.wait()
         return answer
+
+
+def _is_about_exemption(spec: Object) -> bool:
+    return bool(spec.get("resourceAttributes", {}).get("resource") == "tenantlimits")
 
 
 def _json(obj: Mapping[str, Any], status: int = 200) -> web.Response:

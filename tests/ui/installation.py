@@ -172,6 +172,7 @@ def installed(directory: Path, **server_options: Any) -> Iterator[Installation]:
     authorities = Authorities(directory)
     cluster = AggregatingCluster(authorities.kube)
     cluster.may = _allowed
+    cluster.exempt = {ADMIN, OPERATOR}
     with running_etcd(directory / "etcd") as etcd, cluster, bound() as reserved:
         cluster.set_config(**authorities.config())
         cluster.server = BehindCluster(

@@ -32,7 +32,7 @@ from apis.meta.encoding.common import (
     shrink_to_fit,
     too_deep,
 )
-from apis.meta.encoding.yaml_codec import compose, compose_all, serialise
+from apis.meta.encoding.yaml_codec import MAX_ALIASED_BYTES, compose, compose_all, serialise
 
 __all__ = [
     "MAX_DEPTH",
@@ -140,14 +140,14 @@ def _finite(number: str) -> float:
     return max(-sys.float_info.max, min(float(number), sys.float_info.max))
 
 
-def decode_yaml(data: bytes) -> Decoded:
+def decode_yaml(data: bytes, max_aliased_bytes: int = MAX_ALIASED_BYTES) -> Decoded:
     """Decodes one YAML document. Input that is also valid JSON goes to the JSON decoder, which is faster."""
     if data.lstrip(_WHITESPACE).startswith(b"{"):
         try:
             return decode_json(data)
         except DecodeError:
             pass  # a YAML flow mapping, or an error that the YAML parser will report
-    value, duplicates = compose(data)
+    value, duplicates = compose(data, max_aliased_bytes)
     return Decoded(value, duplicates, len(_encode_bounded(value)))
 
 

@@ -44,9 +44,9 @@ _UNSET: Any = object()
 _MERGE: Any = object()
 
 
-def compose(data: bytes) -> tuple[Any, tuple[str, ...]]:
+def compose(data: bytes, max_aliased_bytes: int = MAX_ALIASED_BYTES) -> tuple[Any, tuple[str, ...]]:
     """Parses a single YAML document, and returns its value and the paths of duplicate keys. Raises DecodeError."""
-    builder = _Builder()
+    builder = _Builder(max_aliased_bytes)
     for event in _events(data):
         builder.feed(event)
     return builder.value, tuple(builder.duplicates)
@@ -54,12 +54,12 @@ def compose(data: bytes) -> tuple[Any, tuple[str, ...]]:
 
 def compose_all(data: bytes) -> Iterator[tuple[Any, tuple[str, ...]]]:
     """Parses a YAML stream. For each document, it yields the value and the paths of any duplicate keys."""
-    builder = _Builder()
+    builder = _Builder(MAX_ALIASED_BYTES)
     for event in _events(data):
         builder.feed(event)
         if isinstance(event, yaml.DocumentEndEvent):
             yield builder.value, tuple(builder.duplicates)
-            builder = _Builder()
+            builder = _Builder(MAX_ALIASED_BYTES)
 
 
 def _events(data: bytes) -> Iterator[yaml.Event]:
@@ -98,7 +98,8 @@ class _Frame:
 class _Builder:
     """Builds a JSON value from the YAML parser's events. `value` is complete once the stream has ended."""
 
-    def __init__(self) -> None:
+    def __init__(self, max_aliased_bytes: int) -> None:
+        self._max_aliased_bytes = max_aliased_bytes
         self.value: Any = None
         self.duplicates: list[str] = []
         self._stack: list[_Frame] = []
@@ -214,7 +215,7 @@ class _Builder:
             except orjson.JSONEncodeError as e:
                 raise too_deep() from e
         self._aliased += len(encoded)
-        if self._aliased > MAX_ALIASED_BYTES:
+        if self._aliased > self._max_aliased_bytes:
             raise yaml_error("document contains excessive aliasing")
         return orjson.loads(encoded)
 

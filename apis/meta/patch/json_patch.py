@@ -35,13 +35,15 @@ class _FailedError(Exception):
     """An internal error that explains why an operation failed. `apply` converts it to an OperationError."""
 
 
-def apply(document: Any, operations: list[Operation]) -> Any:
+def apply(
+    document: Any, operations: list[Operation], max_copied_bytes: int = MAX_COPIED_BYTES
+) -> Any:
     """Applies a JSON patch and returns the result. Raises OperationError if an operation fails.
 
     Pass copies, because `document` and `operations` are both modified, and parts of them end up in the
     result. In each operation, `op`, `path` and `from` must be strings if they are present.
     """
-    application = _Application(document)
+    application = _Application(document, max_copied_bytes)
     for index, operation in enumerate(operations):
         try:
             application.execute(operation)
@@ -71,9 +73,10 @@ def _shown(value: Any) -> str:
 class _Application:
     """Applies the operations of one JSON patch to one document, and tracks how much data they copy."""
 
-    def __init__(self, document: Any) -> None:
+    def __init__(self, document: Any, max_copied_bytes: int) -> None:
         self.document = document
         self._copied = 0
+        self._max_copied_bytes = max_copied_bytes
 
     def execute(self, operation: Operation) -> None:
         op = operation.get("op") or ""
@@ -112,8 +115,8 @@ class _Application:
         value = self._get(_pointer(operation, "from"))
         encoded = codec.encode(value)
         self._copied += len(encoded)
-        if self._copied > MAX_COPIED_BYTES:
-            raise _FailedError(f"the patch copies more than {MAX_COPIED_BYTES} bytes")
+        if self._copied > self._max_copied_bytes:
+            raise _FailedError(f"the patch copies more than {self._max_copied_bytes} bytes")
         self._put(_pointer(operation, "path"), codec.decode_json(encoded).value)
 
     def test(self, operation: Operation) -> None:

@@ -63,7 +63,7 @@ def merge(target: Any, patch: Any) -> Any:
     return result
 
 
-def parse_json_patch(data: bytes) -> Patch:
+def parse_json_patch(data: bytes, max_copied_bytes: int = json_patch.MAX_COPIED_BYTES) -> Patch:
     """Parses a JSON patch.
 
     Raises StatusError with code 400 if it isn't a list of operations, or with code 413 if there are too many.
@@ -83,8 +83,10 @@ def parse_json_patch(data: bytes) -> Patch:
         )
     size = decoded.size + _OPERATION_BYTES * len(operations)
     if any(operation.get("op") == "copy" for operation in operations):
-        size += json_patch.MAX_COPIED_BYTES
-    return Patch(lambda old: _apply_operations(old, data), decoded.duplicates, size)
+        size += max_copied_bytes
+    return Patch(
+        lambda old: _apply_operations(old, data, max_copied_bytes), decoded.duplicates, size
+    )
 
 
 def _check_operation(operation: Any) -> None:
@@ -99,11 +101,11 @@ def _check_operation(operation: Any) -> None:
             )
 
 
-def _apply_operations(old: Object, data: bytes) -> Any:
+def _apply_operations(old: Object, data: bytes, max_copied_bytes: int) -> Any:
     # Operations are applied in place, and later ones may change values that earlier ones added. So both the
     # object and the operations must be copies.
     try:
-        patched = json_patch.apply(detached(old), codec.decode_json(data).value)
+        patched = json_patch.apply(detached(old), codec.decode_json(data).value, max_copied_bytes)
     except json_patch.OperationError as error:
         raise errors.unprocessable(str(error)) from None
     return detached(patched)

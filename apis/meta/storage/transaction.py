@@ -7,11 +7,15 @@ When admission allows a request, the decision becomes one transaction. Its guard
 decision was based on. Its writes update the objects, and also the ledgers, which are stored sums of usage.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field
 
+from apis.meta.encoding import codec
 from apis.meta.storage.record import NO_HEADER, Header, Record
 from apis.meta.values import valueclass
+
+_REVISION_BYTES = 100
+"""Roughly what etcd stores for each revision of a key, in addition to the key, the header and the body."""
 
 
 @valueclass
@@ -77,6 +81,17 @@ class Committed:
     revision: int
     records: Mapping[str, Record]
     deleted: Mapping[str, int] = field(default_factory=dict)
+
+    def stored_bytes(self, keys: Iterable[str]) -> int:
+        """Estimates the bytes that the writes to `keys` have added to etcd. A deletion adds a tombstone."""
+        size = 0
+        for key in keys:
+            record = self.records.get(key)
+            if record is not None:
+                size += len(record.body) + len(codec.encode(record.header.to_fields()))
+            if record is not None or key in self.deleted:
+                size += len(key) + _REVISION_BYTES
+        return size
 
 
 class TransactionError(Exception):

@@ -33,6 +33,7 @@ from prometheus_client.registry import Collector
 
 from apis.meta.api_group import ApiGroup
 from apis.meta.clock import utc_now
+from apis.meta.storage.keys import object_key
 from quotaapi.apiserver.composition.collectors import (
     EtcdCollector,
     ServerCollector,
@@ -56,15 +57,17 @@ from quotaapi.apiserver.endpoints.documents.health import Health
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 from quotaapi.apiserver.endpoints.handlers.verbs import Api, Verb
 from quotaapi.apiserver.endpoints.request.exchange import Handler
+from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 from quotaapi.apiserver.endpoints.routes import dispatcher
 from quotaapi.apiserver.endpoints.watch.open_watches import OpenWatches
 from quotaapi.apiserver.filters.handler_chain import Filters, build_handler_chain
-from quotaapi.apiserver.filters.max_in_flight import InFlightLimit
+from quotaapi.apiserver.filters.request_limits import InFlightLimit
 from quotaapi.apiserver.filters.request_metrics import RequestMetrics
 from quotaapi.apiserver.observability.event_loop import EventLoopMonitor
 from quotaapi.apiserver.options.config import Config
 from quotaapi.apiserver.registry.metadata import new_uid
 from quotaapi.apiserver.registry.rest import Rest
+from quotaapi.apiserver.tenants.limits import TenantLimits, Tenants
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import WebHandler
 
@@ -88,7 +91,7 @@ class Server:
     recorders: Recorders
     mutations: Mutations
     controller_writes: Mutations
-    """Runs the changes that controllers make. They don't count towards the in-flight limit for clients."""
+    """Runs the changes that controllers make."""
     watches: OpenWatches
     etcd_health: EtcdHealthCheck
     event_loop: EventLoopMonitor = field(default_factory=EventLoopMonitor)
@@ -138,7 +141,6 @@ async def build(
         config, group.resources, storage.stack.reader, serving.delegated, cluster_tasks
     )
     registry = build_registry(config, group.resources, storage.stack, at_exit, clock)
-    max_writes = config.max_mutating_requests_inflight
     return Server(
         config=config,
         group=group,
@@ -148,8 +150,8 @@ async def build(
         sources=sources,
         registry=registry,
         recorders=recorders,
-        mutations=Mutations(tasks, max_writes, registry.webhooks.waiting),
-        controller_writes=Mutations(tasks, max_writes),
+        mutations=Mutations(tasks),
+        controller_writes=Mutations(tasks),
         watches=OpenWatches(
             random.Random(),  # noqa: S311 -- spreads times, keeps no secret
             min_request_timeout_seconds=config.min_request_timeout_seconds,
@@ -193,7 +195,11 @@ def _filters(server: Server, health: Health, request_metrics: RequestMetrics) ->
         group=server.group,
         request_metrics=request_metrics,
         reads=InFlightLimit(config.max_requests_inflight),
-        mutations=server.mutations,
+        writes=InFlightLimit(
+            config.max_mutating_requests_inflight, server.registry.webhooks.waiting
+        ),
+        tenants=Tenants(server.group.group_version.group, TenantLimits()),
+        stored_size=partial(_stored_size, server.storage),
         request_timeout_seconds=config.request_timeout_seconds,
         clock=server.clock,
         new_id=new_uid,
@@ -206,6 +212,13 @@ def _filters(server: Server, health: Health, request_metrics: RequestMetrics) ->
         # Log mutating requests to complement kube-apiserver's audit log, unless this server has its own.
         log_writes=config.delegated and recorders.audit is None,
     )
+
+
+def _stored_size(storage: Storage, info: RequestInfo) -> int:
+    known = storage.stack.transactor.known(
+        object_key(info.group, info.resource, info.namespace, info.name)
+    )
+    return len(known.record.body) if known is not None and known.record is not None else 0
 
 
 def _collectors(server: Server, health: Health) -> CollectorRegistry:

@@ -35,6 +35,7 @@ from aiohttp import web
 
 from apis.meta import errors
 from apis.meta.encoding import codec
+from apis.meta.request_cost import TICKET
 from apis.meta.unstructured import text_at
 from apis.meta.values import GroupVersion
 from quotaapi.apiserver.endpoints.request import request_info
@@ -59,6 +60,7 @@ def with_batches(inner: Handler, serve_item: Handler) -> Handler:
         if (info.subresource, info.name, info.verb) != (BATCH, "-", "create") or not info.valid:
             return await inner(exchange)
         items = [_item(exchange, *numbered) for numbered in enumerate(await _read(exchange))]
+        TICKET.get().free_seats()  # The items need them.
         response = web.StreamResponse(headers=respond.headers(exchange, "application/jsonl"))
         async with asyncio.TaskGroup() as tasks:
             running = {
@@ -116,6 +118,10 @@ async def _answer(serve_item: Handler, index: int, item: Exchange) -> bytes:
     except ConnectionError:  # The server stopped while the change was in progress.
         return b""
     body = response.body if isinstance(response, web.Response) else None
+    try:
+        TICKET.get().hold(len(body) if isinstance(body, bytes) else 0)
+    except errors.StatusError:  # The tenant's unsent responses already take all its memory.
+        return b""
     is_json = response.headers["Content-Type"] == JSON
     return b'{"index":%d,"code":%d,"warnings":%b,"body":%b}\n' % (
         index,

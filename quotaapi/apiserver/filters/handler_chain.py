@@ -10,7 +10,6 @@ from aiohttp import web
 from apis.meta.api_group import ApiGroup
 from quotaapi.apiserver.auth.interface import Authenticator, Authorizer, Identify
 from quotaapi.apiserver.endpoints.documents.health import Health
-from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 from quotaapi.apiserver.endpoints.request import request_info
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.filters.audit import Audit, with_audit, with_failed_authentication_audit
@@ -19,12 +18,18 @@ from quotaapi.apiserver.filters.authorization import with_authorization
 from quotaapi.apiserver.filters.batches import with_batches
 from quotaapi.apiserver.filters.http_logging import with_http_logging
 from quotaapi.apiserver.filters.long_responses import with_long_responses
-from quotaapi.apiserver.filters.max_in_flight import InFlightLimit, with_max_in_flight_limit
 from quotaapi.apiserver.filters.panic_recovery import with_panic_recovery
+from quotaapi.apiserver.filters.request_limits import (
+    InFlightLimit,
+    StoredSize,
+    with_authorized_request_limits,
+    with_request_limits,
+)
 from quotaapi.apiserver.filters.request_metrics import RequestMetrics, with_request_metrics
 from quotaapi.apiserver.filters.timeout import with_timeout
 from quotaapi.apiserver.filters.tracing import SpanRecorder, with_tracing
 from quotaapi.apiserver.offload import ThreadOffload
+from quotaapi.apiserver.tenants.limits import Tenants
 
 WebHandler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
@@ -41,7 +46,9 @@ class Filters:
     group: ApiGroup
     request_metrics: RequestMetrics
     reads: InFlightLimit
-    mutations: Mutations
+    writes: InFlightLimit
+    tenants: Tenants
+    stored_size: StoredSize
     request_timeout_seconds: float
     clock: Callable[[], datetime]
     new_id: Callable[[], str]
@@ -66,14 +73,22 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
     # Each item of a batch passes through the filters again, skipping authentication.
     handler = with_batches(handler, lambda item: serve_item(item))
     # This is one of the innermost filters, so that writing a long response counts towards the timeout and the
-    # in-flight limit.
+    # request limits.
     handler = with_long_responses(handler)
+    handler = with_authorized_request_limits(handler, filters.stored_size)
     # The timeout starts after authorization, because a refused request needs no timer.
     handler = with_timeout(handler, filters.request_timeout_seconds)
     handler = with_authorization(handler, filters.authorizer, resources)
-    # The limit runs after authentication, because system:masters is exempt, and before authorization, because
+    # The limits begin after authentication, because they depend on the user, and before authorization, because
     # that may need a call to kube-apiserver.
-    handler = with_max_in_flight_limit(handler, filters.reads, filters.mutations)
+    handler = with_request_limits(
+        handler,
+        filters.authorizer,
+        served,
+        reads=filters.reads,
+        writes=filters.writes,
+        tenants=filters.tenants,
+    )
     # Auditing runs after authentication, because the policy refers to users, and before the filters that
     # refuse requests.
     if filters.audit is not None:

@@ -11,6 +11,7 @@ from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.encoding.codec import json_equal
 from apis.meta.errors import StatusError
+from apis.meta.request_cost import TICKET
 from apis.meta.resource import Resource
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339
@@ -223,6 +224,7 @@ async def delete_collection(
         page = await reading.list_page(store, namespace, page_query)
         version = version or page.resource_version
         async for some in in_parts(page.records, max_records=AT_ONCE):
+            await _pace(some)
             with WarningsOnFailure(warnings):
                 deleted += await _delete_all(store, user, some, options, warnings)
         if query.limit or not page.continue_token:
@@ -232,6 +234,13 @@ async def delete_collection(
         page_query = replace(
             page_query, continue_token=page.continue_token, resource_version=None, match=""
         )
+
+
+async def _pace(records: Sequence[Record]) -> None:
+    """Waits until the user's write rate allows deleting `records`."""
+    ticket = TICKET.get()
+    ticket.charge(lambda: sum(len(record.body) for record in records))
+    await ticket.pace()
 
 
 async def _delete_all(

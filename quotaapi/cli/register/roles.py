@@ -23,6 +23,7 @@ from apis.garden.v1beta1.usagereport import SUBRESOURCE
 from apis.group import GROUP
 from apis.meta.resource import Resource, Writers
 from apis.meta.values import Object
+from quotaapi.apiserver.tenants.limits import EXEMPTING_RESOURCE, EXEMPTING_VERB
 from quotaapi.kube.kube_api import BATCH
 
 _RBAC = "rbac.authorization.k8s.io"
@@ -30,12 +31,27 @@ _READ = ("get", "list", "watch")
 _REPORT = ("get", "update", "patch")
 _WRITE = ("create", "update", "patch", "delete", "deletecollection")
 
+_CLUSTER_CONTROLLERS = (
+    # The controllers share this user if kube-controller-manager doesn't use service account credentials.
+    {"kind": "User", "name": "system:kube-controller-manager", "apiGroup": _RBAC},
+    *(
+        {"kind": "ServiceAccount", "name": name, "namespace": "kube-system"}
+        for name in (
+            "generic-garbage-collector",
+            "namespace-controller",
+            "resourcequota-controller",
+        )
+    ),
+)
+"""The controllers of Kubernetes that work on the objects of every API group."""
+
 
 def roles(name: str, namespace: str) -> Sequence[Object]:
     """Returns all RBAC objects. `name` is the server's service account, and is also the prefix of the
     objects' names.
     """
     account = {"kind": "ServiceAccount", "name": name, "namespace": namespace}
+    exemption = _rule((EXEMPTING_RESOURCE,), (EXEMPTING_VERB,))
     visible = [resource for resource in RESOURCES if resource.readers == "view"]
     return (
         _role(name, _server_rules()),
@@ -66,10 +82,13 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
             f"{name}:claim-observer",
             (_rule((f"{QUOTA_CLAIM.plural}/status",), ("update", "patch")),),
         ),
-        _role(f"{name}:meter", (*_meter_rules(), *_meter_reporter_rules())),
+        # A Shoot's meter only has this role in one namespace, so it isn't exempt.
+        _role(f"{name}:meter", (*_meter_rules(), *_meter_reporter_rules(), exemption)),
         # Meters are cluster-scoped, so a RoleBinding for the role above doesn't grant these rules.
         _role(f"{name}:meter-reporter", _meter_reporter_rules()),
         _role(f"{name}:operator", (_rule(("*",), ("*",)),)),
+        _role(f"{name}:exempt", (exemption,)),
+        _binding(f"{name}:exempt-controllers", f"{name}:exempt", *_CLUSTER_CONTROLLERS),
     )
 
 
@@ -205,13 +224,13 @@ def _role(name: str, rules: Sequence[Object], *, aggregated_to: str = "") -> Obj
     }
 
 
-def _binding(name: str, role: str, subject: Mapping[str, str]) -> Object:
+def _binding(name: str, role: str, *subjects: Mapping[str, str]) -> Object:
     return {
         "apiVersion": f"{_RBAC}/v1",
         "kind": "ClusterRoleBinding",
         "metadata": {"name": name},
         "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": role},
-        "subjects": [dict(subject)],
+        "subjects": [dict(subject) for subject in subjects],
     }
 
 

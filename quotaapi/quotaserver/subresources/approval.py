@@ -22,10 +22,10 @@ from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.apiserver.endpoints.handlers.patch import PARSERS
+from quotaapi.apiserver.endpoints.handlers.patch import MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from quotaapi.apiserver.endpoints.handlers.verbs import Api
 from quotaapi.apiserver.endpoints.request import query
-from quotaapi.apiserver.endpoints.request.body import decode
+from quotaapi.apiserver.endpoints.request.body import decode_document
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, read_body
 from quotaapi.apiserver.endpoints.request.negotiation import MEDIA_TYPES, accepted, body_type
 from quotaapi.apiserver.endpoints.response import transform
@@ -33,7 +33,7 @@ from quotaapi.apiserver.observability.audit.event import Body
 from quotaapi.apiserver.registry.request_options import Transform
 from quotaapi.apiserver.registry.rest import Rest
 
-_ACCEPTED: Final = (*MEDIA_TYPES, *(media_type for media_type in PARSERS if "merge" in media_type))
+_ACCEPTED: Final = (*MEDIA_TYPES, MERGE_PATCH, STRATEGIC_MERGE_PATCH)
 
 
 async def approval(rights: Rights, api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
@@ -87,10 +87,9 @@ async def _read(exchange: Exchange, resource: Resource, media_type: str) -> Obje
     Unknown and duplicate fields are refused. They may have been meant to limit the grant, so ignoring them
     could grant more than intended.
     """
-    decoder = codec.decode_json if media_type.endswith("json") else codec.decode_yaml
     try:
         data = await read_body(exchange)
-        decoded = await decode(exchange, decoder, data)
+        decoded = await decode_document(exchange, media_type, data)
     except codec.DecodeError as error:
         raise errors.bad_request(f"cannot decode a {quotadecision.KIND}: {error}") from None
     decision = decoded.value

@@ -5,35 +5,27 @@ transaction might already be on its way to etcd. Other requests can also depend 
 for its locks, or admission might be deciding on them and the mutation together.
 
 So the handler starts the mutation in a separate task and waits for it. A disconnect cancels the wait, but not
-the mutation.
+the mutation, which keeps counting towards the request limits.
 """
 
 import asyncio
 import inspect
-from collections.abc import Callable, Coroutine
+from collections.abc import Coroutine
 from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
 
 from apis.meta import errors, trace
+from apis.meta.request_cost import TICKET
 
 T = TypeVar("T")
 
 
 class Mutations:
-    """Owns the tasks of all running mutating requests. Once `limit` is reached, further requests get a 429."""
+    """Owns the tasks of all running mutating requests, and runs them in the `tasks` group."""
 
-    def __init__(
-        self, tasks: asyncio.TaskGroup, limit: int, exempt: Callable[[], int] = lambda: 0
-    ) -> None:
-        """Creates an instance that runs its tasks in the `tasks` group.
-
-        `exempt` is a function that returns how many requests are waiting for a webhook. Those requests don't
-        count towards `limit`.
-        """
-        self._exempt = exempt
+    def __init__(self, tasks: asyncio.TaskGroup) -> None:
         self._tasks = tasks
-        self._limit = limit
         self._running = 0
         self._writes: set[asyncio.Task[None]] = set()
         self._ended = False
@@ -43,14 +35,6 @@ class Mutations:
     @property
     def running(self) -> int:
         return self._running
-
-    @property
-    def limit(self) -> int:
-        return self._limit + self._exempt()
-
-    @property
-    def full(self) -> bool:
-        return self._running >= self.limit
 
     async def run(self, write: Coroutine[Any, Any, T]) -> T:
         """Runs a mutation in its own task and returns its result. The mutation continues even if the caller
@@ -62,6 +46,7 @@ class Mutations:
         trace.step("decoding")
         outcome: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         task = self._begin(write, outcome)
+        TICKET.get().retain()
         self._running += 1
         self._idle.clear()
         self._writes.add(task)
@@ -121,6 +106,7 @@ class Mutations:
             self._left()
 
     def _left(self) -> None:
+        TICKET.get().release()
         self._running -= 1
         if not self._running:
             self._idle.set()
@@ -143,8 +129,3 @@ class Mutations:
         except TimeoutError:
             return False
         return True
-
-
-def refuse_when_full(mutations: Mutations) -> None:
-    if mutations.full:
-        raise errors.too_many_requests("Too many requests, please try again later.")

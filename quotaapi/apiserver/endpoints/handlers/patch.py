@@ -1,6 +1,6 @@
 """Handles PATCH requests for an object or its status. The body's media type determines the type of patch."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Final
 
 from aiohttp import web
@@ -12,7 +12,7 @@ from apis.meta.patch.strategic_merge import parse_strategic_merge_patch
 from apis.meta.resource import Resource
 from quotaapi.apiserver.endpoints.handlers.verbs import Api
 from quotaapi.apiserver.endpoints.request import query
-from quotaapi.apiserver.endpoints.request.body import decode
+from quotaapi.apiserver.endpoints.request.body import decode, decode_document
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, read_body
 from quotaapi.apiserver.endpoints.request.negotiation import Representation, accepted, body_type
 from quotaapi.apiserver.endpoints.response import transform
@@ -20,15 +20,12 @@ from quotaapi.apiserver.observability.audit.event import Body
 from quotaapi.apiserver.registry.rest import Rest
 
 APPLY: Final = "application/apply-patch+yaml"
+JSON_PATCH: Final = "application/json-patch+json"
+MERGE_PATCH: Final = "application/merge-patch+json"
+STRATEGIC_MERGE_PATCH: Final = "application/strategic-merge-patch+json"
 
-PARSERS: Final[Mapping[str, Callable[[bytes, Resource], Patch]]] = {
-    "application/json-patch+json": lambda data, _resource: parse_json_patch(data),
-    "application/merge-patch+json": lambda data, _resource: parse_merge_patch(data),
-    "application/strategic-merge-patch+json": parse_strategic_merge_patch,
-}
-"""The patch parser for each media type. Error messages list the media types in this order."""
-
-MEDIA_TYPES: Final = (*PARSERS, APPLY)
+MEDIA_TYPES: Final = (JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, APPLY)
+"""Error messages list the media types in this order."""
 
 _NO_DEFAULT: Final = "none"
 
@@ -43,8 +40,8 @@ async def patch(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
         return await _apply(api, rest, exchange, representation, data)
     info = exchange.info
     options = query.patch_options(info.query, exchange.header("User-Agent"))
-    parse = PARSERS[media_type]
-    parsed = await decode(exchange, lambda data: parse(data, rest.resource), data)
+    parse = _parser(media_type, rest.resource, exchange.max_expansion_bytes)
+    parsed = await decode(exchange, parse, data)
     repeated = [f'duplicate field "{path}"' for path in parsed.duplicates]
     if repeated and options.field_validation == "Strict":
         raise _refused(data, repeated)
@@ -65,13 +62,21 @@ async def patch(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
     return await transform.write_response(exchange, rest.resource, written, representation)
 
 
+def _parser(media_type: str, resource: Resource, max_copied_bytes: int) -> Callable[[bytes], Patch]:
+    if media_type == JSON_PATCH:
+        return lambda data: parse_json_patch(data, max_copied_bytes)
+    if media_type == MERGE_PATCH:
+        return parse_merge_patch
+    return lambda data: parse_strategic_merge_patch(data, resource)
+
+
 async def _apply(
     api: Api, rest: Rest, exchange: Exchange, representation: Representation, data: bytes
 ) -> web.StreamResponse:
     info = exchange.info
     options = query.apply_options(info.query)
     try:
-        config = await decode(exchange, codec.decode_yaml, data)
+        config = await decode_document(exchange, APPLY, data)
     except codec.DecodeError as error:
         raise errors.bad_request(f"error decoding YAML: {error}") from None
     transform.check_response(exchange, representation)

@@ -1,23 +1,24 @@
 """Decodes request bodies. If a body is invalid, the client gets the same error message as from kube-apiserver."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.encoding.codec import Decoded
+from apis.meta.encoding.yaml_codec import MAX_ALIASED_BYTES
 from apis.meta.schema.structural import ABSENT
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, read_body
-from quotaapi.apiserver.endpoints.request.negotiation import JSON, MEDIA_TYPES, YAML, body_type
+from quotaapi.apiserver.endpoints.request.negotiation import MEDIA_TYPES, YAML, body_type
 from quotaapi.apiserver.observability.audit.event import Body
 from quotaapi.apiserver.offload import LARGE_BYTES
 
 T = TypeVar("T")
 
-_DECODERS: Final[Mapping[str, Callable[[bytes], Decoded]]] = {
-    JSON: codec.decode_json,
-    YAML: codec.decode_yaml,
-}
+_CONTAINER_BYTES: Final = 16
+"""A decoded list or mapping takes as much memory as this many bytes of ordinary JSON do, even if it is empty."""
+
 _SHOWN_BYTES: Final = 30
 _TYPE_META: Final = (
     'struct { APIVersion string "json:\\"apiVersion,omitempty\\""; '
@@ -33,7 +34,7 @@ async def read_object(exchange: Exchange, kind: str) -> Decoded:
     media_type = body_type(exchange.header("Content-Type"), MEDIA_TYPES)
     data = await read_body(exchange)
     try:
-        decoded = await decode(exchange, _DECODERS[media_type], data)
+        decoded = await decode_document(exchange, media_type, data)
     except codec.DecodeError as error:
         raise _unrecognized(kind, f"json parse error: {error}", data) from None
     if isinstance(decoded.value, dict):
@@ -48,17 +49,30 @@ async def read_object(exchange: Exchange, kind: str) -> Decoded:
     raise _unrecognized(kind, f"json parse error: {why}", data)
 
 
+async def decode_document(exchange: Exchange, media_type: str, data: bytes) -> Decoded:
+    """Decodes a JSON or YAML body. Raises DecodeError, or a 429 error like `decode`."""
+    if media_type.endswith("json"):
+        return await decode(exchange, codec.decode_json, data)
+    max_aliased_bytes = min(exchange.max_expansion_bytes, MAX_ALIASED_BYTES)
+    decoder = partial(codec.decode_yaml, max_aliased_bytes=max_aliased_bytes)
+    if b"&" in data:  # Aliases can make a small document large.
+        return await exchange.offload.begin(_weight(data), decoder, data)
+    return await decode(exchange, decoder, data)
+
+
 async def decode(exchange: Exchange, decoder: Callable[[bytes], T], data: bytes) -> T:
     """Decodes a body, using a thread if that could be slow.
 
     Raises a 429 error if it needs a thread and the large requests in progress already use too much memory.
     """
-    size = len(data)
-    # A few YAML aliases can expand to a megabyte.
-    is_large = size >= LARGE_BYTES or (decoder is codec.decode_yaml and b"&" in data)
-    if not is_large:
+    if len(data) < LARGE_BYTES:
         return decoder(data)
-    return await exchange.offload.begin(size, decoder, data)
+    return await exchange.offload.begin(_weight(data), decoder, data)
+
+
+def _weight(data: bytes) -> int:
+    """Returns the size of an ordinary body that takes as much memory as `data` when it is decoded."""
+    return max(len(data), _CONTAINER_BYTES * (data.count(b"[") + data.count(b"{")))
 
 
 async def read_options(exchange: Exchange) -> Any:
@@ -71,7 +85,7 @@ async def read_options(exchange: Exchange) -> Any:
         return ABSENT
     media_type = body_type(exchange.header("Content-Type"), MEDIA_TYPES)
     try:
-        options = (await decode(exchange, _DECODERS[media_type], data)).value
+        options = (await decode_document(exchange, media_type, data)).value
     except codec.DecodeError as error:
         raise errors.bad_request(f"couldn't get version/kind; json parse error: {error}") from None
     if exchange.audit is not None:

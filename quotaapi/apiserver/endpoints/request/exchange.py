@@ -45,6 +45,8 @@ class Exchange:
     * `item` is set if this API request arrived in a batch, which is a single POST that carries several API
       requests (see `filters.batches`). In that case, `request` is the POST for the whole batch. The handler must
       then return a complete response rather than write it to the connection.
+    * `body` is set if a filter has already received the body.
+    * `max_expansion_bytes` limits how much YAML aliases, or the copies in a JSON patch, may add to the body.
     """
 
     request: web.BaseRequest
@@ -56,6 +58,8 @@ class Exchange:
     audit: AuditContext | None = None
     warnings: tuple[str, ...] = ()
     item: BatchItem | None = None
+    body: bytes | None = None
+    max_expansion_bytes: int = MAX_BODY_BYTES
 
     def header(self, name: str) -> str:
         return (self.item or self.request).headers.get(name, "")
@@ -65,18 +69,20 @@ Handler = Callable[[Exchange], Awaitable[web.StreamResponse]]
 """A function that serves a request. It raises StatusError for any unsuccessful response."""
 
 
-async def read_body(exchange: Exchange) -> bytes:
+async def read_body(exchange: Exchange, max_bytes: int = MAX_BODY_BYTES) -> bytes:
     """Reads and returns the whole request body.
 
-    Raises a 413 error as soon as the body exceeds the size limit, without reading the rest. Raises a 408
+    Raises a 413 error as soon as the body exceeds `max_bytes`, without reading the rest. Raises a 408
     error if it takes longer than BODY_SECONDS to arrive. Raises a 429 error if the body is large and the
     server is already receiving too many large bodies.
     """
     if exchange.item:
         return exchange.item.body
+    if exchange.body is not None:
+        return exchange.body
     request = exchange.request
-    if (request.content_length or 0) > MAX_BODY_BYTES:
-        raise _too_large()
+    if (request.content_length or 0) > max_bytes:
+        raise _too_large(max_bytes)
     if not request.body_exists:
         return b""
     if request.version == HttpVersion11 and expects_continue(request.headers.get("Expect", "")):
@@ -87,7 +93,7 @@ async def read_body(exchange: Exchange) -> bytes:
     limit = asyncio.timeout(BODY_SECONDS)
     try:
         async with limit:
-            return await _read(exchange)
+            return await _read(exchange, max_bytes)
     except web.RequestPayloadError as error:
         raise errors.bad_request(f"malformed request body: {error}") from error
     except TimeoutError:
@@ -98,7 +104,7 @@ async def read_body(exchange: Exchange) -> bytes:
         ) from None
 
 
-async def _read(exchange: Exchange) -> bytes:
+async def _read(exchange: Exchange, max_bytes: int) -> bytes:
     offload = exchange.offload
     content = exchange.request.content
     chunks: list[bytes] = []
@@ -107,8 +113,8 @@ async def _read(exchange: Exchange) -> bytes:
     try:
         while chunk := await content.readany():
             size += len(chunk)
-            if size > MAX_BODY_BYTES:
-                raise _too_large()
+            if size > max_bytes:
+                raise _too_large(max_bytes)
             if size > LARGE_BYTES:
                 offload.count_arriving(size - counted)
                 counted = size
@@ -128,5 +134,5 @@ async def _invite(request: web.BaseRequest) -> None:
     request.writer.output_size = 0
 
 
-def _too_large() -> errors.StatusError:
-    return errors.entity_too_large(f"limit is {MAX_BODY_BYTES}")
+def _too_large(max_bytes: int) -> errors.StatusError:
+    return errors.entity_too_large(f"limit is {max_bytes}")

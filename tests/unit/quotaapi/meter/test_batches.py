@@ -95,7 +95,7 @@ async def test_a_slow_batch_does_not_keep_the_next_waiting(scene, monkeypatch) -
     assert (await scene.sent.get()).paths == ["next"]
 
 
-@pytest.mark.parametrize(("body", "size"), [("x", LIMIT), ("x" * 100_000, 2)], ids=["many", "long"])
+@pytest.mark.parametrize(("body", "size"), [("x", LIMIT), ("x" * 75_000, 2)], ids=["many", "long"])
 async def test_a_batch_is_bounded(scene, body: str, size: int) -> None:
     for _ in range(3 * LIMIT):
         scene.ask("a", body)

@@ -5,7 +5,9 @@ import asyncio
 import pytest
 
 from apis.meta.errors import StatusError, bad_request
-from quotaapi.apiserver.endpoints.handlers.mutations import Mutations, refuse_when_full
+from apis.meta.request_cost import TICKET
+from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
+from quotaapi.apiserver.filters.request_limits import InFlightLimit
 
 
 async def test_run_returns_the_result_of_the_write() -> None:
@@ -13,7 +15,7 @@ async def test_run_returns_the_result_of_the_write() -> None:
         return 7
 
     async with asyncio.TaskGroup() as tasks:
-        assert await Mutations(tasks, 1).run(write()) == 7
+        assert await Mutations(tasks).run(write()) == 7
 
 
 async def test_a_write_that_fails_fails_its_caller_and_nothing_else() -> None:
@@ -21,7 +23,7 @@ async def test_a_write_that_fails_fails_its_caller_and_nothing_else() -> None:
         raise bad_request("no")
 
     async with asyncio.TaskGroup() as tasks:
-        mutations = Mutations(tasks, 1)
+        mutations = Mutations(tasks)
         with pytest.raises(StatusError):
             await mutations.run(write())
         assert mutations.running == 0
@@ -38,7 +40,7 @@ async def test_a_cancelled_caller_does_not_cancel_its_write() -> None:
         ended.set()
 
     async with asyncio.TaskGroup() as tasks:
-        mutations = Mutations(tasks, 1)
+        mutations = Mutations(tasks)
         caller = tasks.create_task(mutations.run(write()))
         await begun.wait()
         caller.cancel()
@@ -49,21 +51,25 @@ async def test_a_cancelled_caller_does_not_cancel_its_write() -> None:
     assert ended.is_set()
 
 
-async def test_as_many_writes_as_the_limit_allows_run_at_once() -> None:
+async def test_a_write_counts_towards_the_limit_until_it_has_ended() -> None:
     go = asyncio.Event()
 
     async def write() -> None:
         await go.wait()
 
     async with asyncio.TaskGroup() as tasks:
-        mutations = Mutations(tasks, 1)
-        refuse_when_full(mutations)
+        mutations = Mutations(tasks)
+        limit = InFlightLimit(1)
+        previous = TICKET.set(ticket := limit.enter())
         running = tasks.create_task(mutations.run(write()))
+        TICKET.reset(previous)
         await asyncio.sleep(0)
+        ticket.release()
         with pytest.raises(StatusError) as refusal:
-            refuse_when_full(mutations)
+            limit.enter()
         go.set()
         await running
+    assert limit.running == 0
     assert (refusal.value.code, refusal.value.retry_after_seconds) == (429, 1)
 
 
@@ -74,7 +80,7 @@ async def test_waiting_for_writes_ends_when_the_time_is_up() -> None:
         await go.wait()
 
     async with asyncio.TaskGroup() as tasks:
-        mutations = Mutations(tasks, 1)
+        mutations = Mutations(tasks)
         running = tasks.create_task(mutations.run(write()))
         await asyncio.sleep(0)
         assert not await mutations.wait_idle(0.01)
@@ -87,7 +93,7 @@ async def test_writes_that_are_cut_off_do_not_delay_the_shutdown() -> None:
         await asyncio.Event().wait()
 
     async with asyncio.timeout(5), asyncio.TaskGroup() as tasks:
-        mutations = Mutations(tasks, 2)
+        mutations = Mutations(tasks)
         callers = [tasks.create_task(mutations.run(write())) for _ in range(2)]
         await asyncio.sleep(0)
         assert not await mutations.wait_idle(0.01)
@@ -98,7 +104,7 @@ async def test_writes_that_are_cut_off_do_not_delay_the_shutdown() -> None:
 
 async def test_a_write_after_the_shutdown_is_refused() -> None:
     async with asyncio.TaskGroup() as tasks:
-        mutations = Mutations(tasks, 1)
+        mutations = Mutations(tasks)
         mutations.cut_off()
         with pytest.raises(StatusError) as refusal:
             await mutations.run(never_begun())
@@ -109,7 +115,7 @@ async def test_a_write_after_the_shutdown_is_refused() -> None:
 async def test_a_write_is_refused_if_the_task_group_has_ended() -> None:
     """Whether the server was asked to end or one of its own tasks failed."""
     async with asyncio.TaskGroup() as tasks:
-        mutations = Mutations(tasks, 1)
+        mutations = Mutations(tasks)
     with pytest.raises(StatusError) as refusal:
         await mutations.run(never_begun())
     assert refusal.value.code == 503
@@ -118,7 +124,7 @@ async def test_a_write_is_refused_if_the_task_group_has_ended() -> None:
 
 async def test_a_write_cut_off_before_its_first_step_ends_its_callers_waiting() -> None:
     async with asyncio.timeout(5), asyncio.TaskGroup() as tasks:
-        mutations = Mutations(tasks, 1)
+        mutations = Mutations(tasks)
         caller = asyncio.ensure_future(mutations.run(never_begun()))
         await asyncio.sleep(0)
         mutations.cut_off()

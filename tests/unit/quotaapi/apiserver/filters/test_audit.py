@@ -74,7 +74,7 @@ async def test_a_write_whose_client_has_left_is_recorded_with_its_outcome(
             raise failure
 
     async with asyncio.TaskGroup() as tasks:
-        mutations = Mutations(tasks, 10)
+        mutations = Mutations(tasks)
 
         async def endpoint(_exchange: Exchange) -> web.StreamResponse:
             await mutations.run(write())

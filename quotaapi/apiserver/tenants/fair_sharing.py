@@ -1,0 +1,187 @@
+"""Two ways to share a resource among tenants: a pool that refuses the excess, and a queue in which it waits."""
+
+import asyncio
+from collections import Counter, deque
+from dataclasses import dataclass, field
+from typing import Final
+
+_FREE_PER_HELD: Final = 4
+_SWEEP_SECONDS: Final = 60.0
+_MIN_TIMER_SECONDS: Final = 0.002
+"""uvloop rounds delays to milliseconds, so a shorter timer could fire before its time."""
+
+
+class Pool:
+    """A resource of which each tenant may hold a quarter of the amount that remains free.
+
+    A single tenant can therefore take a fifth of `size`. The more tenants are greedy, the less each of them gets,
+    which leaves something for a newcomer. Network switches share their buffers like this ("dynamic thresholds").
+    """
+
+    def __init__(self, size: int) -> None:
+        self.free = size
+        self._held = Counter[str]()
+
+    def take(self, tenant: str, amount: int) -> bool:
+        """Takes `amount` if the tenant may have it, and returns whether it did."""
+        if (self._held[tenant] + amount) * _FREE_PER_HELD > self.free - amount:
+            return False
+        self._held[tenant] += amount
+        self.free -= amount
+        return True
+
+    def give_back(self, tenant: str, amount: int) -> None:
+        self.free += amount
+        self._held[tenant] -= amount
+        if not self._held[tenant]:
+            del self._held[tenant]
+
+
+@dataclass(frozen=True, slots=True)
+class Limit:
+    """The seats that running requests may occupy, and the cost that they may cause per second after a burst."""
+
+    seats: int
+    rate: float = float("inf")
+    burst: float = 0
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Waiter:
+    seats: int
+    cost: int
+    started: asyncio.Future[None]
+
+
+@dataclass(slots=True)
+class _Usage:
+    """The seats and the token bucket of one tenant, or of all tenants.
+
+    The bucket is full again at the instant `repaid_at`. It can be overdrawn, because part of a request's cost is
+    only known afterwards.
+    """
+
+    limit: Limit
+    seats: int = 0
+    repaid_at: float = 0.0
+
+    def charge(self, cost: int, instant: float) -> None:
+        self.repaid_at = max(self.repaid_at, instant) + cost / self.limit.rate
+
+    def delay(self, instant: float) -> float:
+        """Returns the seconds until the bucket is no longer overdrawn."""
+        return max(0.0, self.repaid_at - instant - self.limit.burst / self.limit.rate)
+
+    def fits(self, waiter: _Waiter) -> bool:
+        return self.seats + waiter.seats <= self.limit.seats
+
+
+@dataclass(slots=True)
+class _Flow(_Usage):
+    """One tenant's usage and waiting requests. `served` is its virtual time, which every cost advances."""
+
+    served: int = 0
+    waiters: deque[_Waiter] = field(default_factory=deque)
+
+
+class FairQueue:
+    """Starts requests as fast as the limits for each tenant and for all tenants allow.
+
+    The tenant that has caused the least cost goes first, and being idle earns no credit (start-time fair queueing).
+    So a tenant with a few small requests overtakes those that flood the server. The caller must bound the number
+    of waiting requests, and how long they wait.
+    """
+
+    def __init__(self, each: Limit, together: Limit) -> None:
+        self._each = each
+        self._total = _Usage(together)
+        self._flows: dict[str, _Flow] = {}
+        self._waiting: dict[str, _Flow] = {}
+        self._virtual_time = 0
+        self._timer: asyncio.TimerHandle | None = None
+        self._swept_at = 0.0
+
+    async def acquire(self, tenant: str, seats: int, cost: int) -> None:
+        """Waits for the tenant's turn, occupies `seats` and charges `cost`. If cancelled, it occupies nothing."""
+        loop = asyncio.get_running_loop()
+        self._forget_idle_tenants(loop.time())
+        flow = self._flows.get(tenant) or self._flows.setdefault(tenant, _Flow(self._each))
+        flow.served = max(flow.served, self._virtual_time)
+        waiter = _Waiter(seats, cost, loop.create_future())
+        flow.waiters.append(waiter)
+        self._waiting[tenant] = flow
+        self._dispatch()
+        try:
+            # The shield keeps `started` pending, so that it tells whether the seats were taken.
+            await asyncio.shield(waiter.started)
+        except asyncio.CancelledError:
+            if waiter.started.done():
+                self.release(tenant, seats)
+            else:
+                self._dequeue(tenant, waiter)
+                self._dispatch()
+            raise
+
+    def release(self, tenant: str, seats: int) -> None:
+        self._flows[tenant].seats -= seats
+        self._total.seats -= seats
+        self._dispatch()
+
+    def charge(self, tenant: str, cost: int) -> None:
+        """Adds to the cost of a request that occupies seats."""
+        instant = asyncio.get_running_loop().time()
+        flow = self._flows[tenant]
+        flow.served += cost
+        flow.charge(cost, instant)
+        self._total.charge(cost, instant)
+
+    def delay(self, tenant: str) -> float:
+        """Returns the seconds for which a request that occupies seats must pause to keep to the rates."""
+        instant = asyncio.get_running_loop().time()
+        return max(self._flows[tenant].delay(instant), self._total.delay(instant))
+
+    def _dispatch(self) -> None:
+        """Starts every request that can start, and sets a timer if others wait for a bucket to refill."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        while delays := {
+            tenant: self.delay(tenant)
+            for tenant, flow in self._waiting.items()
+            if flow.fits(flow.waiters[0])
+        }:
+            ready = [tenant for tenant, delay in delays.items() if not delay]
+            if not ready:
+                seconds = max(min(delays.values()), _MIN_TIMER_SECONDS)
+                self._timer = asyncio.get_running_loop().call_later(seconds, self._dispatch)
+                return
+            first = min(ready, key=lambda tenant: self._flows[tenant].served)
+            if not self._total.fits(self._flows[first].waiters[0]):
+                return  # If smaller requests could overtake it, a large one might never start.
+            self._start(first)
+
+    def _start(self, tenant: str) -> None:
+        flow = self._flows[tenant]
+        waiter = flow.waiters[0]
+        self._dequeue(tenant, waiter)
+        self._virtual_time = max(self._virtual_time, flow.served)
+        flow.seats += waiter.seats
+        self._total.seats += waiter.seats
+        self.charge(tenant, waiter.cost)
+        waiter.started.set_result(None)
+
+    def _dequeue(self, tenant: str, waiter: _Waiter) -> None:
+        waiters = self._flows[tenant].waiters
+        waiters.remove(waiter)
+        if not waiters:
+            del self._waiting[tenant]
+
+    def _forget_idle_tenants(self, instant: float) -> None:
+        if instant < self._swept_at + _SWEEP_SECONDS:
+            return
+        self._swept_at = instant
+        self._flows = {
+            tenant: flow
+            for tenant, flow in self._flows.items()
+            if flow.seats or flow.waiters or flow.repaid_at > instant
+        }

@@ -1,0 +1,50 @@
+"""A tenant's write keeps its seat until it has ended, and takes nothing from exempt users."""
+
+import asyncio
+
+from apis.group import GROUP
+from apis.meta.user import UserInfo
+from quotaapi.apiserver.auth.interface import AuthorizationAttributes, Decision
+from quotaapi.apiserver.tenants.fair_sharing import Limit
+from quotaapi.apiserver.tenants.limits import TenantLimits, Tenants
+from tests.builders import a_quota
+from tests.facts import mentions
+from tests.fakes.http_server import QUOTAS, http_server
+from tests.waiting import until
+
+
+class Permissive:
+    """Allows everything, but only exempts users from the tenant limits once `exempts` is set."""
+
+    exempts = False
+
+    async def authorize(self, user: UserInfo, attributes: AuthorizationAttributes) -> Decision:
+        return Decision(allowed=self.exempts or attributes.verb != "bypass")
+
+
+async def test_an_abandoned_write_only_holds_up_its_own_tenant(certificates) -> None:
+    limits = TenantLimits(writes=Limit(seats=1), wait_seconds=0.01)
+    tenants = Tenants(GROUP, limits)
+    authorizer = Permissive()
+    async with http_server(
+        certificates, max_writes=1, authorizer=authorizer, tenants=tenants
+    ) as server:
+        go = asyncio.get_running_loop().create_future()
+        server.quotas.before_write = lambda: asyncio.shield(go)
+        quota = a_quota(namespace="ns")
+
+        abandoned = await server.session.post(f"{QUOTAS}?timeout=200ms", json=quota)
+        second = await server.session.post(f"{QUOTAS}?timeout=10s", json=quota)
+        read = await server.session.get(QUOTAS)
+        authorizer.exempts = True
+        exempt = await server.session.post(QUOTAS, json=[])
+        authorizer.exempts = False
+        go.set_result(None)
+
+        assert (abandoned.status, read.status, exempt.status) == (504, 200, 400)
+        assert (second.status, second.headers["Retry-After"]) == (429, "1")
+        assert mentions(
+            (await second.json())["message"], "alice", "bypass", f"tenantlimits.{GROUP}"
+        )
+        await until(lambda: tenants.memory.free == limits.all_request_bytes)
+        assert (await server.session.post(QUOTAS, json=quota)).status == 409
