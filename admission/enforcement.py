@@ -53,7 +53,14 @@ from apis.garden.v1beta1.meter_status import (
     ready_condition,
     shoot_of_cluster,
 )
-from apis.garden.v1beta1.metric_names import COST, DEVICES_OF_CLASS, canonical_metric, is_fixed_name
+from apis.garden.v1beta1.metric_names import (
+    ACCELERATORS,
+    COST,
+    DEVICE_CLASS_RESOURCE,
+    DEVICES_OF_CLASS,
+    canonical_metric,
+    is_fixed_name,
+)
 from apis.garden.v1beta1.quota import QUOTA, Scope, selector_of
 from apis.meta.encoding import codec
 from apis.meta.types.selectors import LabelSelector
@@ -66,12 +73,6 @@ UNREADY_GRACE_PERIOD: Final = timedelta(minutes=2)
 _NEVER_METERED: Final = "kube-system"
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _DEVICE_VENDORS: Final = ("nvidia.com/", "amd.com/", "gpu.intel.com/")
-_DEVICE_CLASS_RESOURCE: Final = "deviceclass.resource.kubernetes.io/"
-"""The prefix of the resource name with which a container requests a device of a DeviceClass.
-
-The pod can only get the device through a ResourceClaim that the scheduler creates. The meter counts the
-device in that ResourceClaim, and not in the pod, so that it isn't charged twice.
-"""
 _OBJECT_COUNTS: Final = ("configmaps", "replicationcontrollers", "resourcequotas", "secrets")
 _MAX_NAMED: Final = 10
 """The maximum number of problems that a message lists. It also limits the namespaces in a suggested command."""
@@ -234,14 +235,15 @@ def correction_of(metric: str, metering: Metering) -> str:
     or Shoots can use the metric, because the limit may then be intentional.
     """
     resource = metric.removeprefix("limits.")
-    prefix, _, device_class = metric.partition(_DEVICE_CLASS_RESOURCE)
+    prefix, _, device_class = metric.partition(DEVICE_CLASS_RESOURCE)
     if device_class and prefix in ("", "requests.", "limits."):
         return f"to limit these devices, use {device_class}{DEVICES_OF_CLASS}"
     if metric.startswith(("requests.", "limits.")) and "kubernetes.io/" in metric:
         return "remove this limit, because resources in the domain kubernetes.io are not counted"
     if metric in _OBJECT_COUNTS:
         return f"to limit their number, use count/{metric} and create the Meter {metric}"
-    if resource.startswith(_DEVICE_VENDORS) or (resource != metric and "/" in resource):
+    is_device = resource.startswith(_DEVICE_VENDORS) or f"requests.{resource}" in ACCELERATORS
+    if is_device or (resource != metric and "/" in resource):
         return f"to limit pods, use requests.{resource}"
     if metering.has_profiles:
         return ""

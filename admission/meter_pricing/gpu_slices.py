@@ -1,25 +1,47 @@
-"""Counts slices of NVIDIA GPUs as fractions of a whole GPU.
+"""Counts slices of GPUs and other accelerators as fractions of a whole device.
 
-The device plugin offers MIG instances and time slices under their own resource names, such as
-`nvidia.com/mig-3g.40gb` and `nvidia.com/gpu.shared`. A ResourceQuota treats those as unrelated to
-`nvidia.com/gpu`, so a limit or price for GPUs wouldn't apply to them. Here, a pod is charged for its slices
-under their own names, and also for the equivalent amount of `requests.nvidia.com/gpu`.
+Device plugins offer slices under their own resource names, such as `nvidia.com/mig-3g.40gb` and
+`amd.com/cpx_nps1`. A ResourceQuota treats those as unrelated to `nvidia.com/gpu` and `amd.com/gpu`, so a limit or
+price for GPUs wouldn't apply to them. Here, a pod is charged for its slices under their own names, and also for the
+equivalent amount of their vendor's metric.
 """
 
 import re
+from collections import defaultdict
 from collections.abc import Iterable
 from fractions import Fraction
 from math import floor
 from typing import Final
 
 from admission.quota.usage import Usage
+from apis.garden.v1beta1.metric_names import GAUDI, NEURON, TPU
 from apis.meta.types.quantity import NANOS, coerce, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import ReadOnlyObject
 
 GPU: Final = "requests.nvidia.com/gpu"
 
-_TIME_SLICE: Final = "requests.nvidia.com/gpu.shared"
+_VENDORS: Final = {
+    "amd.com": "requests.amd.com/gpu",
+    "gpu.intel.com": "requests.gpu.intel.com/i915",
+    "google.com": TPU,
+    "aws.amazon.com": NEURON,
+    "habana.ai": GAUDI,
+}
+"""Maps a vendor's domain to the metric for its whole devices.
+
+Any other domain counts as NVIDIA's, because those are the GPUs that third-party sharing tools usually offer.
+"""
+
+_DEFAULTS: Final[dict[str, Fraction | int]] = {
+    "requests.nvidia.com/gpu.shared": 1,
+    "requests.aws.amazon.com/neurondevice": 1,
+    "requests.aws.amazon.com/neuroncore": Fraction(1, 2),
+}
+"""Where the size of a slice depends on the hardware, these are the largest possible sizes."""
+
+_AMD_PARTITION: Final = re.compile(r"requests\.amd\.com/([sdtqc]px)_nps[0-9]")
+_AMD_PARTITIONS_PER_GPU: Final = {"spx": 1, "dpx": 2, "tpx": 3, "qpx": 4, "cpx": 8}
 _MIG_INSTANCE: Final = re.compile(r"requests\.nvidia\.com/mig-(?:[0-9]c\.)?([0-9])g\..+")
 _MIG_SLICES_PER_GPU: Final = 7
 
@@ -51,26 +73,33 @@ class GpuWeights:
             return self._chosen[metric]
         if mig := _MIG_INSTANCE.fullmatch(metric):
             return Fraction(int(mig[1]), _MIG_SLICES_PER_GPU)
-        return 1 if metric == _TIME_SLICE else 0
+        if partition := _AMD_PARTITION.fullmatch(metric):
+            return Fraction(1, _AMD_PARTITIONS_PER_GPU[partition[1]])
+        return _DEFAULTS.get(metric, 0)
 
-    def gpus(self, usage: Usage, metrics: Iterable[str]) -> int:
-        """Converts the GPU slices in `usage` to a number of GPUs, in nanos (10^-9). Only the given `metrics`
-        are included.
+    def gpus(self, usage: Usage, metrics: Iterable[str]) -> Usage:
+        """Converts the slices in `usage` to amounts of their vendors' metrics. Only the given `metrics` are included.
 
-        The sum is rounded down, so that seven pods with a seventh of a GPU each fit into a limit of one.
+        Each sum is rounded down, so that seven pods with a seventh of a GPU each fit into a limit of one.
         """
-        shares = (
-            self.weight(metric) * min(usage.get(metric, 0), _MAX_SLICES) for metric in metrics
-        )
-        return floor(sum(shares))
+        sums: defaultdict[str, Fraction] = defaultdict(Fraction)
+        for metric in metrics:
+            if usage.get(metric) and (weight := self.weight(metric)):
+                sums[whole_metric(metric)] += weight * min(usage[metric], _MAX_SLICES)
+        return {whole: floor(nanos) for whole, nanos in sums.items()}
 
     def with_slices(self, usage: Usage) -> Usage:
-        """Converts the GPU slices in `usage` to GPUs, and adds them to `requests.nvidia.com/gpu`.
-
-        Returns the resulting usage.
-        """
+        """Returns `usage` with its slices added to their vendors' metrics, such as `requests.nvidia.com/gpu`."""
         gpus = self.gpus(usage, (metric for metric in usage if "/" in metric))
-        return usage | {GPU: usage.get(GPU, 0) + gpus} if gpus else usage
+        return usage | {whole: usage.get(whole, 0) + nanos for whole, nanos in gpus.items()}
+
+
+def whole_metric(metric: str) -> str:
+    """Returns the vendor's metric that a slice counts toward, such as `requests.amd.com/gpu`."""
+    name = metric.partition("/")[0]
+    return next(
+        (whole for domain, whole in _VENDORS.items() if f".{name}".endswith(f".{domain}")), GPU
+    )
 
 
 DEFAULT_WEIGHTS: Final = GpuWeights({})

@@ -13,7 +13,7 @@ from fractions import Fraction
 from functools import lru_cache
 from typing import NamedTuple
 
-from admission.meter_pricing.gpu_slices import GPU, GpuWeights
+from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.volume_claims import broader_metrics
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter_prices import nanos_in
@@ -119,7 +119,8 @@ class MeterPrices:
         billable = dict(usage)
         for metric, broader in self._overlaps:
             billable[broader] = billable.get(broader, 0) - usage.get(metric, 0)
-        billable[GPU] = billable.get(GPU, 0) - self._weights.gpus(usage, self._priced_slices)
+        for whole, nanos in self._weights.gpus(usage, self._priced_slices).items():
+            billable[whole] = billable.get(whole, 0) - nanos
         return billable
 
     def _find_highest(self, required: tuple[tuple[str, str], ...]) -> Rates:

@@ -21,6 +21,7 @@ from apis.garden.v1beta1.meter_status import (
     shoot_index,
 )
 from apis.garden.v1beta1.metered_resources import name_errors, name_warnings
+from apis.garden.v1beta1.metric_names import ACCELERATORS
 from apis.garden.v1beta1.quotaclaim_fields import MAX_LABELS
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
@@ -110,9 +111,10 @@ _SPEC = Struct(
         ),
         "prices": PRICES,
         "gpuWeights": MapOf(
-            doc="For pods, the number of GPUs that one unit of an extended resource counts as in "
-            "`requests.nvidia.com/gpu`. By default, `nvidia.com/mig-Ng.*` counts as N/7, and "
-            "`nvidia.com/gpu.shared` as 1.",
+            doc="For pods, the number of whole GPUs that one unit of an extended resource counts as. The "
+            "resource's domain selects the vendor's metric, such as `requests.amd.com/gpu`, and unknown "
+            "domains count as `requests.nvidia.com/gpu`. The vendors' usual slices have default weights. "
+            "For example, `nvidia.com/mig-Ng.*` counts as N/7, and `amd.com/cpx_nps1` as 1/8.",
             values=QuantityText(
                 doc="The weight, such as `0.25`.",
                 minimum="0",
@@ -170,8 +172,10 @@ def _gpu_weight_errors(weights: Mapping[str, object], *, of_pods: bool) -> Itera
         yield field_errors.forbidden("spec.gpuWeights", "may only be set in the Meter named pods")
     for name in weights:
         is_extended = "/" in name and not name.startswith("requests.") and not label_key(name)
-        if not is_extended or name == "nvidia.com/gpu":
-            detail = "must be an extended resource other than nvidia.com/gpu, such as nvidia.com/gpu.shared"
+        if not is_extended or f"requests.{name}" in ACCELERATORS:
+            detail = (
+                "must be an extended resource other than a whole GPU, such as nvidia.com/gpu.shared"
+            )
             yield field_errors.invalid("spec.gpuWeights", name, detail)
 
 

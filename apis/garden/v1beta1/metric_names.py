@@ -35,6 +35,22 @@ COST: Final = "cost"
 DEVICES_OF_CLASS: Final = ".deviceclass.resource.k8s.io/devices"
 """The suffix that turns the name of a DeviceClass into the metric that counts its devices."""
 
+DEVICE_CLASS_RESOURCE: Final = "deviceclass.resource.kubernetes.io/"
+"""The prefix that turns the name of a DeviceClass into a resource name, with which a container can request a device."""
+
+GPUS: Final = (
+    "requests.nvidia.com/gpu",
+    "requests.amd.com/gpu",
+    "requests.gpu.intel.com/i915",
+    "requests.gpu.intel.com/xe",
+)
+TPU: Final = "requests.google.com/tpu"
+NEURON: Final = "requests.aws.amazon.com/neuron"
+GAUDI: Final = "requests.habana.ai/gaudi"
+OTHER_ACCELERATORS: Final = (TPU, NEURON, GAUDI)
+ACCELERATORS: Final = (*GPUS, *OTHER_ACCELERATORS)
+"""The built-in metrics that count whole GPUs and similar devices."""
+
 _PLACEHOLDER = "<class>"
 _CLASS = re.compile(CLASS_PATTERN)
 _LABEL = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
@@ -110,10 +126,7 @@ _BUILT_IN_QUALIFIED = frozenset(
         "count/pods",
         "count/resourceclaims.resource.k8s.io",
         "count/services",
-        "requests.amd.com/gpu",
-        "requests.gpu.intel.com/i915",
-        "requests.gpu.intel.com/xe",
-        "requests.nvidia.com/gpu",
+        *ACCELERATORS,
         *(f"gpu.{vendor}.com{DEVICES_OF_CLASS}" for vendor in ("amd", "intel", "nvidia")),
     }
 )

@@ -161,6 +161,7 @@ async def test_invalid_prices_are_refused(api: Api, name: str, prices, field: st
         ("pods", {"nvidia.com/gpu.shared": "-1"}),
         ("pods", {"nvidia.com/gpu": "2"}),
         ("pods", {"requests.nvidia.com/gpu.shared": "1"}),
+        ("pods", {"amd.com/gpu": "2"}),
         ("pods", {"cpu": "1"}),
         ("services", {"nvidia.com/gpu.shared": "1"}),
     ],
