@@ -4,6 +4,7 @@ It only looks at the Meter's name and spec, and evaluates no expressions.
 """
 
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from functools import lru_cache
 from typing import Final
 
@@ -13,6 +14,7 @@ from apis.meta.encoding import codec
 from apis.meta.values import Object
 
 _POD_LIMITS: Final = ("limits.cpu", "limits.memory", "limits.ephemeral-storage")
+_INSIDE_SHOOTS: Final = {SERVICES: "loadbalancer", VOLUME_CLAIMS: "pvc.*"}
 
 
 def meter_for(metric: str) -> str:
@@ -53,6 +55,7 @@ class ChargedMetrics:
     meter: str
     named: frozenset[str]
     calls_pod_resources: bool
+    name_patterns: frozenset[str]
 
     def __contains__(self, metric: str) -> bool:
         return (
@@ -60,6 +63,11 @@ class ChargedMetrics:
             or meter_for(metric) == self.meter
             or (self.calls_pod_resources and _is_pod_resource(metric))
         )
+
+    def might_include(self, metric: str) -> bool:
+        """Like `in`, but is also true for names that are built at run time or only charged inside a Shoot."""
+        patterns = (*self.name_patterns, _INSIDE_SHOOTS.get(self.meter, ""))
+        return metric in self or any(fnmatchcase(metric, pattern) for pattern in patterns)
 
 
 def charged_metrics(meter: Object) -> ChargedMetrics:
@@ -79,4 +87,6 @@ def _compile(name: str, encoded_spec: bytes) -> ChargedMetrics:
     }
     has_cost = name in priced or (priced and spec.get("charges"))
     named = program.written_metrics | ({COST} if has_cost else set())
-    return ChargedMetrics(name, frozenset(named), program.calls_pod_resources)
+    return ChargedMetrics(
+        name, frozenset(named), program.calls_pod_resources, frozenset(program.name_patterns)
+    )

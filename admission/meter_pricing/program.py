@@ -40,6 +40,8 @@ class Program:
     * `resources` contains the Kubernetes resources whose objects `spec.references` looks up.
     * `written_metrics` contains the metric names that appear as literals in the Meter. Tenants can't have
       invented these names.
+    * `name_patterns` covers all names that the charges can yield, apart from those of `podResources`. In a pattern,
+      `*` stands for text that is computed at run time.
     * `calls_pod_resources` is true if an expression uses the whole result of `podResources`, rather than
       looking up a single metric in it.
     * `paths` contains the fields of the object that the expressions read. A path also covers all
@@ -50,6 +52,7 @@ class Program:
         self.errors: list[FieldError] = []
         self.resources: set[ReferencedResource] = set()
         self.written_metrics: set[str] = set()
+        self.name_patterns: set[str] = set()
         self.calls_pod_resources = False
         self.paths: set[FieldPath] = set()
         self._scope: dict[str, Evaluate] = {"object": lambda frame: frame.inputs["object"]}
@@ -136,6 +139,7 @@ class Program:
                 self.written_metrics.update(filter(None, [canonical_metric(node.value)]))
             self.calls_pod_resources |= _is_pod_resources(node)
         if key == "metrics":
+            self.name_patterns.update(_name_patterns(tree))
             self.errors += [invalid(field, text, problem) for problem in _metrics_problems(tree)]
         return FieldExpression(field, text, program)
 
@@ -205,8 +209,29 @@ def _metrics_problems(node: Expr) -> Iterator[str]:
     elif node.kind == "list_of" or (node.kind == "literal" and node.value is not None):
         yield "must be a map from metrics to amounts, such as {'example.com/instances': 1}"
     elif node.kind == "map_of":
-        for entry in node.operands:
-            key = entry.operands[0]
-            key = key.operands[0] if key.kind == "optional_item" else key
+        for key in _keys(node):
             if key.kind == "literal" and (problem := name_problem(key.value)):
                 yield problem
+
+
+def _keys(map_literal: Expr) -> Iterator[Expr]:
+    for entry in map_literal.operands:
+        key = entry.operands[0]
+        yield key.operands[0] if key.kind == "optional_item" else key
+
+
+def _name_patterns(node: Expr) -> Iterator[str]:
+    """Yields patterns for the keys in the result of a `metrics` expression, such as `example.com/gpu.*`."""
+    if node.kind == "conditional":
+        for branch in node.operands[1:]:
+            yield from _name_patterns(branch)
+    elif node.kind == "map_of":
+        yield from map(_text_pattern, _keys(node))
+    elif node.kind != "literal" and not _is_pod_resources(node):
+        yield "*"
+
+
+def _text_pattern(node: Expr) -> str:
+    if node.kind == "call" and node.value == "_+_":
+        return "".join(map(_text_pattern, node.operands))
+    return str(node.value) if node.kind == "literal" else "*"

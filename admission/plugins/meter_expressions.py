@@ -49,18 +49,17 @@ class MeterExpressions:
 def unused_prices(meter: Object) -> Iterator[str]:
     """Yields a warning for each price that has no effect.
 
-    A price is reported if the Meter doesn't seem to charge the priced metric.
+    A price is reported if the Meter can't possibly charge the priced metric.
 
     The Meter must be valid.
     """
     charged = charged_metrics(meter)
     for index, price in enumerate(list_at(meter, "spec", "prices")):
-        if (metric := canonical_metric(price["metric"]) or "") not in charged:
+        metric = canonical_metric(price["metric"]) or ""
+        if not any(map(charged.might_include, (metric, price["metric"]))):
             text = (
                 f"spec.prices[{index}]: has no effect, because this Meter does not count {metric}"
             )
-            if list_at(meter, "spec", "charges"):
-                text += ", unless an expression computes that name"
             yield text + _advice(metric, charged)
 
 

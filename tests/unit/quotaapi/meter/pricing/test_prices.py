@@ -2,6 +2,7 @@
 
 import pytest
 
+from admission.plugins.meter_expressions import unused_prices
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from tests.builders import a_meter, a_pod, a_shoot
@@ -202,3 +203,27 @@ def test_a_limit_on_cost_counts_what_an_oversized_volume_spends() -> None:
 
     assert found.usage.items() >= nanos({"cost": "115.34336", "requests.storage": "1Gi"}).items()
     assert found.running["cost"] == found.usage["cost"]
+
+
+@pytest.mark.parametrize(
+    ("name", "metrics", "priced", "warns"),
+    [
+        ("pods", "{'example.com/gpu.' + object.spec.type: 1}", "example.com/gpu.T4", False),
+        ("pods", "{'example.com/gpu.' + object.spec.type: 1}", "nvidia.com/gpu", True),
+        ("pods", "true ? null : {object.a + '.io/' + object.b: 1}", "gold.io/storage", False),
+        ("pods", "true ? null : {object.a + '.io/' + object.b: 1}", "cpu", True),
+        ("pods", "object.spec.amounts", "example.com/seats", False),
+        ("pods", "{'example.com/seat': 1}", "example.com/seats", True),
+        ("jobs.batch", "podResources(object.spec)", "cpu", True),
+        ("services", "{}", "loadbalancer", False),
+        ("persistentvolumeclaims", "{}", "pvc.fast", False),
+    ],
+)
+def test_a_price_is_only_called_unused_if_nothing_can_charge_its_metric(
+    name, metrics, priced, warns
+) -> None:
+    meter = a_meter(
+        name, charges=[{"metrics": metrics}], prices=[{"metric": priced, "perHour": "1"}]
+    )
+
+    assert bool(list(unused_prices(meter))) == warns
