@@ -38,7 +38,7 @@ EMERGENCY_SWITCH: Final = "EmergencySwitch"
 """The `Ready` reason for a cluster that is not ready because an administrator has turned on its emergency switch."""
 
 EMERGENCY_ANNOTATION: Final = "quota.garden.sapcloud.io/emergency"
-"""The emergency switch. It is on while the meter's webhook configuration has this annotation, with any value."""
+"""The emergency switch. It is an annotation of the meter's webhook configuration (see `is_emergency`)."""
 
 MAX_UNPRICED: Final = 10
 """The maximum number of unpriced objects that are listed in a cluster's status entry."""
@@ -266,3 +266,11 @@ def _complaint(cluster: object) -> str:
 def _generation(cluster: object) -> int:
     found = at(cluster, "observedGeneration")
     return max(found, 0) if type(found) is int else 0
+
+
+def is_emergency(configuration: object) -> bool:
+    """Reports whether the emergency switch is on in the meter's webhook configuration, which may be None.
+
+    Only the value `true` turns it on, so that no other value can disable quotas by accident.
+    """
+    return text_at(configuration, "metadata", "annotations", EMERGENCY_ANNOTATION).lower() == "true"

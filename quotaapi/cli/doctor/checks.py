@@ -12,6 +12,7 @@ from apis.garden.v1beta1.meter_status import (
     EMERGENCY_ANNOTATION,
     clusters_of,
     excluded_namespaces,
+    is_emergency,
     ready_condition,
 )
 from apis.meta.types.selectors import LabelSelector
@@ -86,7 +87,7 @@ def check_registration(state: ClusterState) -> Iterator[Finding]:
 
 def check_webhook(state: ClusterState) -> Iterator[Finding]:
     service = state.meter_service
-    if EMERGENCY_ANNOTATION in dict_at(state.webhook_configuration, "metadata", "annotations"):
+    if is_emergency(state.webhook_configuration):
         problem = "The emergency switch is on, so pods are admitted regardless of any quota."
         remedy = f"Turn it off with `kubectl annotate validatingwebhookconfiguration {WEBHOOK_NAME} {EMERGENCY_ANNOTATION}-`."
         yield Finding(Severity.ERROR, "EmergencySwitch", problem, remedy)

@@ -14,10 +14,9 @@ from functools import partial
 from typing import Final, NoReturn
 
 from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION
+from apis.garden.v1beta1.meter_status import is_emergency
 from apis.meta import metrics
 from apis.meta.types.times import format_rfc3339
-from apis.meta.unstructured import dict_at
 from quotaapi.kube.errors import KubeError, KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.kube.objects import find
@@ -184,7 +183,7 @@ class Evictor:
         if (pod := await spenders.confirm(target)) is None:
             return
         switch = await find(context.cluster, self._switch_path)
-        if EMERGENCY_ANNOTATION in dict_at(switch, "metadata", "annotations"):
+        if is_emergency(switch):
             return
         spent = await read_spent_in(context, target.cause.quota, target.pod.namespace)
         if target.cause not in spent or spent[target.cause] > notice.grace_seconds:

@@ -18,8 +18,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
-from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION
-from apis.meta.unstructured import dict_at
+from apis.garden.v1beta1.meter_status import is_emergency
 from apis.meta.values import Object
 from quotaapi.kube.api_client import APPLY, MERGE_PATCH, KubeClient
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
@@ -158,8 +157,7 @@ class WebhookReconciler:
 
     async def _sync(self) -> float:
         stored = await find(self._client, self._installation.configuration_path)
-        has_switch = EMERGENCY_ANNOTATION in dict_at(stored, "metadata", "annotations")
-        is_emergency = self._service.set_emergency(has_switch)
+        is_switched_on = self._service.set_emergency(is_emergency(stored))
         owners = await owner_references(self._client, self._installation.owner)
         if owners is None:
             raise InstallationError(
@@ -171,7 +169,7 @@ class WebhookReconciler:
             self._replaced_token = self._installed_token
             self._installed_token = token
             self._replaced_until = time.monotonic() + configuration.TIMEOUT_SECONDS
-        if stored and is_emergency:
+        if stored and is_switched_on:
             await self._remove_webhooks(stored)
             return _CHECK_SECONDS
         if not self._service.is_current:

@@ -110,7 +110,7 @@ async def test_the_emergency_switch_admits_pods_while_the_server_is_down(
     meter = await metered.start_meter()
     await metered.enforce()
 
-    async def switch(value: str | None) -> None:
+    async def switch(value: str) -> None:
         patch = {"metadata": {"annotations": {"quota.garden.sapcloud.io/emergency": value}}}
         assert (await metered.kube.request("PATCH", path, patch, headers=MERGE)).status == 200
 
@@ -133,7 +133,7 @@ async def test_the_emergency_switch_admits_pods_while_the_server_is_down(
     _, metrics = await asyncio.to_thread(meter.request, "GET", "/metrics")
     assert "\nquotaapi_meter_emergency_switch 1" in metrics
 
-    await switch(None)
+    await switch("false")
     await metered.until_reason("EarlierWrites")
     assert (await metered.create_pod("c", team)).status == 403
 

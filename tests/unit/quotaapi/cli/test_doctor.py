@@ -2,14 +2,19 @@
 
 from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
 from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS
 from apis.garden.v1beta1.meter_status import EARLIER_WRITES, EMERGENCY_ANNOTATION
 from apis.meta.values import Object
+from quotaapi.__main__ import main
+from quotaapi.cli.doctor import command
 from quotaapi.cli.doctor.checks import CHECKS, Severity, check_dependencies, check_quotas
 from quotaapi.cli.doctor.state import ClusterState
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeUnavailable
 from tests.builders import a_meter, a_quota
 
 LABEL = {"quota.garden.sapcloud.io/metered": "true"}
@@ -84,7 +89,11 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
         ({"namespaces": {"vision": LABEL}}, ["NamespaceDeleted", "WebhookLeftBehind"]),
         ({"webhook_configuration": None, "ready_meters": 0}, ["NoWebhook"]),
         (
-            {"webhook_configuration": {"metadata": {"annotations": {EMERGENCY_ANNOTATION: ""}}}},
+            {
+                "webhook_configuration": {
+                    "metadata": {"annotations": {EMERGENCY_ANNOTATION: "true"}}
+                }
+            },
             ["EmergencySwitch"],
         ),
         ({"register_binding": {}}, ["BindingLeftBehind"]),
@@ -140,6 +149,34 @@ def test_each_problem_is_found(change: dict[str, Any], reasons: list[str]) -> No
     state = replace(SOUND, **change)
 
     assert [finding.reason for check in CHECKS.values() for finding in check(state)] == reasons
+
+
+@pytest.mark.parametrize("value", ["false", "False", "0", "off", ""])
+def test_only_true_turns_on_the_emergency_switch(value: str) -> None:
+    metadata = {"annotations": {EMERGENCY_ANNOTATION: value}}
+    configuration = {**(SOUND.webhook_configuration or {}), "metadata": metadata}
+    state = replace(SOUND, webhook_configuration=configuration)
+
+    assert [finding for check in CHECKS.values() for finding in check(state)] == []
+
+
+@pytest.mark.parametrize(
+    ("found", "code"),
+    [
+        (SOUND, 0),
+        (replace(SOUND, daemon_sets=[CRITICAL]), 0),
+        (replace(SOUND, ready_meters=0), 1),
+        (replace(SOUND, ready_meters=0, daemon_sets=[CRITICAL]), 1),
+        (KubeUnavailable("connection refused"), 2),
+    ],
+    ids=["sound", "warning", "error", "error and warning", "unreadable"],
+)
+def test_the_exit_code_tells_errors_from_warnings(found: object, code: int) -> None:
+    with (
+        patch.object(KubeClient, "connect"),
+        patch.object(command, "read_state", side_effect=[found]),
+    ):
+        assert main(["doctor"]) == code
 
 
 def test_a_tenants_daemon_set_cannot_cause_an_error() -> None:
