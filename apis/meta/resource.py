@@ -7,6 +7,7 @@ from typing import Any, Final, Literal
 
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.schema import Schema
+from apis.meta.schema.structural import Struct
 from apis.meta.values import GroupVersion, Object
 
 Readers = Literal["authenticated", "view"]
@@ -124,6 +125,20 @@ class Resource:
     def group_resource(self) -> str:
         """The qualified resource name that is used in messages, such as `deployments.apps`."""
         return f"{self.plural}.{self.group}"
+
+    @property
+    def status_verbs(self) -> tuple[str, ...]:
+        """The verbs of the /status subresource. It is read-only if the server writes all fields of the status."""
+        if not self.has_status:
+            return ()
+        status = self.schema.declaration.fields.get("status")
+        is_read_only = (
+            isinstance(status, Struct)
+            and not status.preserve_unknown
+            and status.fields.keys() <= self.server_status
+        )
+        offered = ("get",) if is_read_only else ("get", "patch", "update")
+        return tuple(verb for verb in offered if verb in self.verbs)
 
     @property
     def is_stored(self) -> bool:

@@ -97,8 +97,8 @@ def operations_of(resource: Resource, patch_types: Sequence[str]) -> Iterator[Op
         if _ACTIONS[action].verb in resource.verbs:
             path = f"{root}/{collection}/{{name}}"
             yield _operation(resource, action, path, id_suffix=f"{scope}{{}}", patches=patches)
-    for action in ("get", "put", "patch") if resource.has_status else ():
-        if _ACTIONS[action].verb in resource.verbs:
+    for action in ("get", "put", "patch"):
+        if _ACTIONS[action].verb in resource.status_verbs:
             path = f"{root}/{collection}/{{name}}/status"
             yield _operation(
                 resource, action, path, id_suffix=f"{scope}{{}}Status", patches=patches

@@ -97,7 +97,7 @@ def _verb(api: Api, resource: Resource, info: RequestInfo) -> Verb:
 
 def _subresource_verbs(api: Api, resource: Resource, info: RequestInfo) -> Mapping[str, Verb]:
     if info.subresource == "status" and resource.has_status:
-        return STATUS_VERBS
+        return {verb: STATUS_VERBS[verb] for verb in resource.status_verbs}
     declared = {sub.name: sub for sub in api.group.subresources_of(resource)}
     if info.subresource not in declared:
         known = ["status", *declared] if resource.has_status else list(declared)

@@ -93,7 +93,9 @@ async def test_a_correction_names_its_author_and_can_be_neither_changed_nor_dele
 
     changed = stored | {"spec": stored["spec"] | {"metrics": {"cost": "-2"}}}
     assert fields_of(await api.update(changed)) == ["spec"]
-    await api.request("PUT", "corrections/final/status", stored | {"status": {"createdBy": "x"}})
+    assert (await api.request("PUT", "corrections/final/status", stored)).status == 405
+    assert (await api.request("GET", "corrections/final/status")).body == stored
+    await api.update(stored | {"status": {"createdBy": "x"}})
     assert (await api.delete_object(stored)).status == 405
     assert (await api.request("DELETE", "corrections")).status == 405
     assert (await api.request("GET", "corrections/final")).body["status"]["createdBy"] == author

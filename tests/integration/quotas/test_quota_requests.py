@@ -79,15 +79,15 @@ async def test_nobody_can_forge_who_has_asked(api: Api) -> None:
     answers = [
         await api.create(a_request(name="more", quota="share", metrics={"cpu": "4"}) | forged),
         await api.patch("QuotaRequest", NAMESPACE, "more", forged),
-        await api.patch("QuotaRequest", NAMESPACE, "more/status", forged),
         await decide(api, "more", decision="Deny"),
     ]
 
-    assert [answer.status for answer in answers] == [201, 200, 200, 200], answers
+    assert [answer.status for answer in answers] == [201, 200, 200], answers
+    assert (await api.patch("QuotaRequest", NAMESPACE, "more/status", forged)).status == 405
     statuses = [answer.body["status"] for answer in answers]
-    assert [status["requestedBy"] for status in statuses] == ["admin"] * 4
+    assert [status["requestedBy"] for status in statuses] == ["admin"] * 3
     granted = [status["conditions"][0]["status"] for status in statuses]
-    assert granted == ["Unknown", "Unknown", "Unknown", "False"]
+    assert granted == ["Unknown", "Unknown", "False"]
 
 
 async def test_a_deleted_request_takes_its_grant_with_it(api: Api) -> None:
@@ -189,8 +189,8 @@ async def test_a_client_cannot_grant_itself_anything(api: Api) -> None:
     path = f"namespaces/{NAMESPACE}/quotarequests/request"
     for where in (path, f"{path}/status"):
         merge = {"Content-Type": "application/merge-patch+json"}
-        answer = await api.request("PATCH", where, {"status": own}, headers=merge)
-        assert answer.body["status"] == made.body["status"]
+        await api.request("PATCH", where, {"status": own}, headers=merge)
+        assert (await api.request("GET", path)).body["status"] == made.body["status"]
     assert await hard(api) == {}
 
 

@@ -23,8 +23,6 @@ _GROUP: Final = "apidiscovery.k8s.io"
 _KIND: Final = "APIGroupDiscoveryList"
 _VERSIONS: Final = ("v2", "v2beta1")
 
-_STATUS_VERBS: Final = ("get", "patch", "update")
-
 
 def wrap(pages: Mapping[str, Handler], group: ApiGroup) -> Mapping[str, Handler]:
     """Adds aggregated discovery to the /api and /apis handlers in `pages`.
@@ -100,7 +98,7 @@ def _resource(resource: Resource, subresources: Sequence[Subresource]) -> Object
         said["categories"] = list(resource.categories)
     below: list[Object] = []
     if resource.has_status:
-        verbs = [verb for verb in _STATUS_VERBS if verb in resource.verbs]
+        verbs = list(resource.status_verbs)
         below.append({"subresource": "status", "responseKind": kind, "verbs": verbs})
     for sub in subresources:
         answer = {**kind, "kind": sub.kind}

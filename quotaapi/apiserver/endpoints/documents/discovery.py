@@ -80,9 +80,7 @@ def _resource_list(group: ApiGroup) -> Object:
                     "singularName": "",
                     "namespaced": resource.namespaced,
                     "kind": resource.kind,
-                    "verbs": [
-                        verb for verb in ("get", "patch", "update") if verb in resource.verbs
-                    ],
+                    "verbs": list(resource.status_verbs),
                 }
             )
         listed += [

@@ -128,7 +128,9 @@ def test_a_status_is_read_and_written_where_there_is_one() -> None:
         f"{GROUP_PATH}/namespaces/{{namespace}}/{plural}/{{name}}/status"
         for plural in (QUOTA.plural, "quotaclaims", QUOTA_REQUEST.plural, SHOOT.plural)
     } | {f"{GROUP_PATH}/{plural}/{{name}}/status" for plural in ("corrections", "meters")}
-    assert set(V3["paths"][min(with_status)]) == {"get", "put", "patch"}
+    for path in with_status:
+        is_read_only = path.split("/")[-3] in ("corrections", "quotarequests")
+        assert set(V3["paths"][path]) == ({"get"} if is_read_only else {"get", "put", "patch"})
 
 
 @both
