@@ -16,7 +16,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Struct
 
 MAX_CHECKED: Final = 500
-"""The maximum number of quotas that one list request considers. Each of them needs a permission check."""
+"""The maximum number of quotas that one page of a list considers. Each of them needs a permission check."""
 
 DIVISIBLE_QUOTA: Final = Resource(
     GARDEN_V1BETA1,
@@ -28,7 +28,7 @@ DIVISIBLE_QUOTA: Final = Resource(
             doc="A quota of scope `shared` on which you have the `divide` verb. The list shows "
             "only names, and is empty in namespaces in which you may not create quotas. "
             "The server checks at most "
-            f"{MAX_CHECKED} quotas, beginning with the top-level ones.",
+            f"{MAX_CHECKED} quotas for each page, so follow `metadata.continue` even if a page is empty.",
             fields={"quotaRef": quota_reference("The namespace and name of the quota.")},
         )
     ),

@@ -4,6 +4,9 @@ The handler asks kube-apiserver about the user's permission on each quota that c
 take hundreds of access reviews, and the web UI requests the list for every user. To avoid most of these
 reviews, the handler first checks whether the user is allowed to create quotas in the request's namespace at
 all. If not, the list is empty.
+
+One page checks at most `MAX_CHECKED` quotas, so it can be empty although more pages follow. The continue token has
+a number instead of the usual key, because the user may not be allowed to know the last quota that was checked.
 """
 
 import asyncio
@@ -17,13 +20,13 @@ from admission.quota.views import QuotaView
 from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.divisiblequota import DIVISIBLE_QUOTA, MAX_CHECKED
 from apis.garden.v1beta1.quota import DIVIDE, MAX_DEPTH, QUOTA, Scope
-from apis.meta import errors
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery
 from quotaapi.quotaserver.computed.computed_rest import ComputedRest
-from storage.interface import ListOptions, Page, Reader
+from storage.cache.continuation import Continuation, read_token, write_token
+from storage.interface import BadContinueToken, ListOptions, Page, Reader
 from storage.versioner import position_of, revision_of
 
 _CONCURRENT_CHECKS: Final = 10
@@ -37,10 +40,9 @@ class DivisibleQuotaRest(ComputedRest):
         self._rights = rights
 
     async def list(self, namespace: str, query: ListQuery) -> Page:
-        if query.continue_token:
-            raise errors.bad_request("invalid continue token: this list has only one page")
         try:
-            quotas = await self._reader.list(resource_prefix(QUOTA.plural), ListOptions())
+            options, start = _position(query.continue_token)
+            quotas = await self._reader.list(resource_prefix(QUOTA.plural), options)
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
         version = quotas.resource_version
@@ -52,8 +54,11 @@ class DivisibleQuotaRest(ComputedRest):
             query.user, "create", QUOTA.group, QUOTA.plural, namespace, ""
         ):
             return Page([], version)
+        candidates = _possible_parents([self._views.quota(record) for record in quotas.records])
+        end = start + min(query.limit if query.limit > 0 else MAX_CHECKED, MAX_CHECKED)
+        token = write_token("", Continuation(version, str(end))) if end < len(candidates) else ""
         records = []
-        for quota in await self._divisible(query.user, quotas.records):
+        for quota in await self._divisible(query.user, candidates[start:end]):
             place = namespace or quota.namespace
             name = usage_name(quota.namespace, quota.name)
             item = {
@@ -66,12 +71,11 @@ class DivisibleQuotaRest(ComputedRest):
             if query.fields.matches(selection.extract(DIVISIBLE_QUOTA)(key, item).fields):
                 body = encode_body(item)
                 records.append(Record(key, revision_of(version), position_of(version), body))
-        return Page(sorted(records, key=lambda record: record.key), version)
+        return Page(sorted(records, key=lambda record: record.key), version, token)
 
-    async def _divisible(self, user: UserInfo, records: Sequence[Record]) -> Sequence[QuotaView]:
-        candidates = _possible_parents([self._views.quota(record) for record in records])[
-            :MAX_CHECKED
-        ]
+    async def _divisible(
+        self, user: UserInfo, candidates: Sequence[QuotaView]
+    ) -> Sequence[QuotaView]:
         found = []
         for start in range(0, len(candidates), _CONCURRENT_CHECKS):
             some = candidates[start : start + _CONCURRENT_CHECKS]
@@ -85,11 +89,20 @@ class DivisibleQuotaRest(ComputedRest):
         )
 
 
+def _position(token: str) -> tuple[ListOptions, int]:
+    """Returns how to list the quotas, and how many of them earlier pages have checked. Raises BadContinueToken."""
+    if not token:
+        return ListOptions(), 0
+    continuation = read_token("", token)
+    if not continuation.start_after.isdecimal():
+        raise BadContinueToken("continue key is not valid")
+    return ListOptions(continuation.version, "Exact"), int(continuation.start_after)
+
+
 def _possible_parents(quotas: Sequence[QuotaView]) -> list[QuotaView]:
     """Returns the quotas that can have children, with the top-level quotas first.
 
-    The order matters because the caller truncates the list. Department admins can create many quotas at the
-    lower levels, and these must not displace the higher ones.
+    Department admins can create many quotas at the lower levels, and these must not delay the higher ones.
     """
     shared = [quota for quota in quotas if quota.scope is Scope.SHARED]
     found: list[QuotaView] = []

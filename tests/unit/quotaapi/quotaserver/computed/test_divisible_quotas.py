@@ -1,11 +1,13 @@
 """A list of DivisibleQuotas names the shared quotas that the caller may divide, and nothing else."""
 
+from base64 import urlsafe_b64decode
 from dataclasses import replace
 
 from admission.quota.view_cache import ViewCache
 from apis.garden.v1beta1.register import DIVISIBLE_QUOTA
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.endpoints.request.list_options import list_query
+from quotaapi.quotaserver.computed import divisible_quota_rest
 from quotaapi.quotaserver.computed.divisible_quota_rest import DivisibleQuotaRest
 from tests.builders import a_quota
 from tests.unit.quotaapi.quotaserver.computed.world import a_world
@@ -71,3 +73,21 @@ async def test_quotas_of_the_lowest_level_are_neither_checked_nor_listed() -> No
     owners = [record.object()["quotaRef"]["namespace"] for record in page.records]
     assert owners == ["platform", "research"]
     assert rights.reviews == 1 + 2
+
+
+async def test_a_long_list_continues_without_naming_the_quotas_of_others(monkeypatch) -> None:
+    monkeypatch.setattr(divisible_quota_rest, "MAX_CHECKED", 2)
+    async with a_world() as world:
+        for name in ("hidden-1", "hidden-2", "research"):
+            await world.have(a_quota(name=name, namespace="platform", scope="shared", selects={}))
+        rest = DivisibleQuotaRest(world.registry.reader, ViewCache(), DividesOwnName())
+        query = replace(list_query(DIVISIBLE_QUOTA, ""), user=UserInfo("research"))
+
+        first = await rest.list("leads", query)
+        await world.delete("quotas", "platform", "hidden-1")
+        second = await rest.list("leads", replace(query, continue_token=first.continue_token))
+
+    assert first.records == []
+    assert b"hidden" not in urlsafe_b64decode(first.continue_token + "==")
+    assert [record.object()["quotaRef"]["name"] for record in second.records] == ["research"]
+    assert not second.continue_token
