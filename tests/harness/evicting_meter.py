@@ -34,7 +34,8 @@ class Connection:
 
     Requests fail while `is_down` is true, and watches deliver no events while `watches_flow` is cleared.
     `before` maps a path fragment to an action, which runs once before the next request whose path contains
-    that fragment. `paths` records the path of every request.
+    that fragment. `paths` records the path of every request. If `report_rows` is set, usage reports come in pages
+    of that size.
     """
 
     def __init__(self, client: KubeClient) -> None:
@@ -44,6 +45,7 @@ class Connection:
         self.watches_flow.set()
         self.before: dict[str, Callable[[], Awaitable[object]]] = {}
         self.paths: list[str] = []
+        self.report_rows = 0
 
     async def request(
         self, method: str, path: str, body: Any = None, **options: Any
@@ -53,6 +55,8 @@ class Connection:
             await self.before.pop(part)()
         if self.is_down:
             raise KubeUnavailable("the test has cut the connection")
+        if self.report_rows and path.endswith("/usage"):
+            options["query"] = {**options.get("query", {}), "limit": str(self.report_rows)}
         return await self._answer(method, path, body, **options)
 
     async def _answer(self, method: str, path: str, body: Any, **options: Any) -> KubeResponse:

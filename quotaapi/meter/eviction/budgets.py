@@ -6,9 +6,8 @@ is spent, taking grants and corrections into account.
 """
 
 from collections.abc import Mapping
-from typing import Final, cast
+from typing import Final
 
-from admission.quota.charge_targets import usage_name
 from apis.garden.v1beta1.budget import WhenSpent, grace_seconds_of, when_spent_of
 from apis.garden.v1beta1.common import EXHAUSTED
 from apis.garden.v1beta1.metric_names import canonical_metric
@@ -17,7 +16,6 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.usagereport import RawUsageReport
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.kube.keys import Key
-from quotaapi.kube.objects import find
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.eviction.notices import Cause
 from quotaapi.meter.keys import APPLIED_QUOTAS, QUOTAS
@@ -62,10 +60,12 @@ async def read_spent_in(context: MeterContext, quota: Key, namespace: str) -> Sp
     The result reflects every write that has completed. In contrast, a usage report can lag behind, because it
     comes from the server's watch cache.
     """
-    applied = await find(context.server, f"{APPLIED_QUOTAS.path(namespace)}/{usage_name(*quota)}")
-    if not applied:
-        return {}
-    return _spent(quota, cast("RawAppliedQuota", applied), context.settings.unix_time())
+    query = {
+        "fieldSelector": f"spec.quotaRef.namespace={quota.namespace},spec.quotaRef.name={quota.name}"
+    }
+    response = await context.server.request("GET", APPLIED_QUOTAS.path(namespace), query=query)
+    applied: list[RawAppliedQuota] = response.body["items"]
+    return _spent(quota, applied[0], context.settings.unix_time()) if applied else {}
 
 
 def _spent(quota: Key, applied: RawAppliedQuota, now_seconds: float) -> Spent:

@@ -11,7 +11,7 @@ from quotaapi.console.plugin.view import View
 from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.eviction import pod_api
-from tests.builders import a_correction
+from tests.builders import a_claim, a_correction
 from tests.harness.server import ServerProcess
 from tests.integration.meter.eviction.scene import CPU, GRACE, Relief, Scene, grant, replace_pod
 from tests.waiting import until
@@ -143,4 +143,15 @@ async def test_a_second_notice_does_not_promise_more_time_than_the_first(scene: 
     listed = await scene.metered.kube.request("GET", f"/api/v1/namespaces/{scene.team}/events")
     notices = [event for event in listed.body["items"] if event["reason"] == pod_api.NOTICE]
     assert [end in notice["message"] for notice in notices] == [True, True]
+    await scene.assert_evicted_after_full_notice()
+
+
+async def test_a_namespace_on_a_later_page_of_the_report_gets_a_notice(scene: Scene) -> None:
+    first = "a-first-page"
+    names = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": [first, scene.team]}
+    await scene.api.have(a_claim(metrics={"pods": "1"}, namespace=first, binding=None))
+    await scene.change_quota(namespaceSelector={"matchLabels": None, "matchExpressions": [names]})
+    await until(lambda: scene.api.items("QuotaUsage", first))
+    scene.meter.server.report_rows = 1
+
     await scene.assert_evicted_after_full_notice()
