@@ -67,7 +67,7 @@ def test_an_open_page_shows_a_quota_that_is_created_bound_and_raised(site, brows
     browser.sees("0 of 4,000")
     browser.sees("0 of 186.26")  # GiB
     (applied,) = site.api("GET", "namespaces/newcomer/appliedquotas").json()["items"]
-    assert applied["status"]["hard"] == {"cpu": "4k", "memory": "200G"}
+    assert applied["status"]["hard"] == {"cpu": "4000", "memory": "200G"}
 
 
 def test_a_user_sees_others_use_a_shared_quota_and_keeps_typing(

@@ -1,6 +1,6 @@
 """Formats amounts for display. The server, the web UI and the kubectl plugin all use this module.
 
-Stored objects and API responses contain canonical quantities, such as 1500m. People see one of these forms
+Stored objects and API responses contain quantities, such as 1500m. People see one of these forms
 instead:
 
     a single amount           `readable`, `shown_amount`    3000, 46.14, 12.1Gi, 1.50

@@ -200,7 +200,7 @@ _PRESENT = {
 
 
 def _quantities(doc: str) -> MapOf:
-    return MapOf(doc=doc, values=QuantityText(doc="The amount of the metric.", canonical=False))
+    return MapOf(doc=doc, values=QuantityText(doc="The amount of the metric."))
 
 
 _OBJECT_SUMS = {

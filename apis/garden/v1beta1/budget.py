@@ -25,7 +25,6 @@ from apis.garden.v1beta1.period import Period
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import Format, MapOf, QuantityText, String, Struct
-from apis.meta.types.quantity import coerce
 from apis.meta.types.times import parse_duration
 from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -53,13 +52,9 @@ UNITS_DOC: Final = (
 
 
 def budget_amounts(doc: str) -> MapOf:
-    """Returns the schema for a map from metrics to budget amounts.
-
-    The amounts are stored as written rather than in canonical form, which would turn 99.50 euros into 99500m.
-    """
+    """Returns the schema for a map from metrics to budget amounts."""
     amount = QuantityText(
         doc="The amount of the metric, multiplied by hours.",
-        canonical=False,
         instead_of_null="null is not a valid amount: omit the metric instead",
     )
     return MapOf(doc=f"{doc} {UNITS_DOC}", values=amount, max_properties=MAX_METRICS)
@@ -106,7 +101,7 @@ def additional_budget(doc: str) -> Struct:
 
 
 def _amount(doc: str) -> QuantityText:
-    return QuantityText(doc=doc, canonical=False)
+    return QuantityText(doc=doc)
 
 
 _METRIC_STATUS = Struct(
@@ -263,16 +258,6 @@ def spending_text(metric: str, amount: str, currency: str = "") -> str:
 def unit_suffix(metric: str, currency: str = "") -> str:
     """Returns the unit to display after a budget amount, with a leading space."""
     return f" {PlainUnit(metric == COST, False, currency).name_over_time}".rstrip()
-
-
-def quote_numbers(obj: object, *path: str) -> None:
-    """Converts the JSON numbers in a budget's `metrics` to strings, in place.
-
-    `path` says where the budget is, for example `"spec"` for `spec.budget`. Values of other types are left
-    for validation to check.
-    """
-    if type(amounts := at(obj, *path, "budget", "metrics")) is dict:
-        amounts.update({name: coerce(value) or value for name, value in amounts.items()})
 
 
 def budget_errors(path: str, amounts: Mapping[str, Any], *, instead: str) -> Iterator[FieldError]:

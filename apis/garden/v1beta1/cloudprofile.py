@@ -42,17 +42,19 @@ _PRICE_DOC = (
 
 _MACHINE_TYPE: dict[str, SchemaNode] = {
     "name": String(doc="The name by which worker groups refer to the machine type.", min_length=1),
-    "cpu": QuantityText(doc="The number of CPUs per machine.", minimum="0", canonical=False),
+    "cpu": QuantityText(doc="The number of CPUs per machine.", minimum="0", keeps_numbers=True),
     "gpu": QuantityText(
-        doc="The number of GPUs per machine. Defaults to 0.", minimum="0", canonical=False
+        doc="The number of GPUs per machine. Defaults to 0.", minimum="0", keeps_numbers=True
     ),
-    "memory": QuantityText(doc="The amount of memory per machine.", minimum="0", canonical=False),
+    "memory": QuantityText(
+        doc="The amount of memory per machine.", minimum="0", keeps_numbers=True
+    ),
     "usable": Boolean(doc="Whether clusters may use this machine type."),
     MACHINE_PRICE: QuantityText(
         doc="The price of one machine for one hour, including any volume that the type comes "
         f"with. {_PRICE_DOC}",
         minimum="0",
-        canonical=False,
+        keeps_numbers=True,
     ),
 }
 
@@ -64,7 +66,7 @@ _OWN_VOLUME: dict[str, SchemaNode] = {
     "volumeSize": QuantityText(
         doc="The size of the volume that every machine of this type comes with.",
         minimum="0",
-        canonical=False,
+        keeps_numbers=True,
     ),
 }
 
@@ -95,7 +97,7 @@ _VOLUME_TYPES = ListOf(
                 doc="The price of 1Gi for one hour. To convert a monthly price, divide it by 730. "
                 f"{_PRICE_DOC}",
                 minimum="0",
-                canonical=False,
+                keeps_numbers=True,
             ),
         },
         required=("name", "class"),

@@ -23,7 +23,7 @@ from apis.meta.schema.common_fields import namespace_name
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import MapOf, QuantityText, String, Struct
 from apis.meta.storage.record import Header
-from apis.meta.types.quantity import coerce, nanos_of
+from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object
 
@@ -46,7 +46,6 @@ _SPEC = Struct(
             doc=f"The amounts to add, by metric. A negative amount is a credit. {UNITS_DOC}",
             values=QuantityText(
                 doc="The amount of the metric, multiplied by hours.",
-                canonical=False,
                 instead_of_null="null is not a valid amount: omit the metric instead",
             ),
             max_properties=MAX_METRICS,
@@ -79,11 +78,6 @@ def amounts_of(correction: Object) -> dict[str, int]:
     """
     metrics = correction["spec"]["metrics"]
     return {canonical_metric(name) or name: nanos_of(amount) for name, amount in metrics.items()}
-
-
-def _quote_numbers(correction: Object) -> None:
-    if type(amounts := at(correction, "spec", "metrics")) is dict:
-        amounts.update({name: coerce(value) or value for name, value in amounts.items()})
 
 
 def _rules(correction: Object, _old: Object | None) -> Iterator[FieldError]:
@@ -146,7 +140,6 @@ CORRECTION = Resource(
     verbs=("create", "get", "list", "patch", "update", "watch"),
     server_status=frozenset(_STATUS.fields),
     initial_status=lambda creator, _created: {"createdBy": creator},
-    defaults=_quote_numbers,
     rules=bounded(_rules),
     selectable_fields={
         "spec.namespace": lambda obj: text_at(obj, "spec", "namespace"),

@@ -7,7 +7,7 @@ from apis.meta.schema.structural import ListOf, QuantityText, String, Struct
 
 
 def _amount(doc: str) -> QuantityText:
-    return QuantityText(doc=doc, canonical=False)
+    return QuantityText(doc=doc)
 
 
 SUMS: Final = ListOf(

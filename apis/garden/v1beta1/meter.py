@@ -118,7 +118,7 @@ _SPEC = Struct(
             values=QuantityText(
                 doc="The weight, such as `0.25`.",
                 minimum="0",
-                canonical=False,
+                keeps_numbers=True,
                 instead_of_null="null is not a valid weight: omit the resource to use its default",
             ),
             max_properties=_MAX_GPU_WEIGHTS,

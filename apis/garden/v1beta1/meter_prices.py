@@ -33,12 +33,12 @@ _PRICE = Struct(
         "perHour": QuantityText(
             doc=f"The price of the amount in `per` for one hour, such as `0.04`. {CONFIRMATION_DOC}",
             minimum="0",
-            canonical=False,
+            keeps_numbers=True,
         ),
         "per": QuantityText(
             doc="The amount of the metric that costs `perHour`, such as `1Gi`. It is required for sizes, "
             "such as memory and storage. For other metrics, the default is 1.",
-            canonical=False,
+            keeps_numbers=True,
         ),
         "nodeLabels": MapOf(
             doc="For pods, the labels that a node must have for this price to apply. The last "

@@ -19,7 +19,6 @@ from apis.garden.v1beta1.budget import (
     budget_metrics,
     budget_status,
     eviction_errors,
-    quote_numbers,
     unlimited_budgets,
 )
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
@@ -284,7 +283,6 @@ def _selector_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 def _defaults(quota: Object) -> None:
     if type(at(quota, "spec", "budget")) is dict:
         quota["spec"].setdefault("metrics", {})
-        quote_numbers(quota, "spec")
 
 
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:

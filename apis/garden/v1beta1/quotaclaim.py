@@ -29,7 +29,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Struct
 from apis.meta.storage.record import Header
 from apis.meta.types import names
-from apis.meta.types.quantity import NANOS
+from apis.meta.types.quantity import NANOS, canonical_quantity
 from apis.meta.unstructured import at, dict_at, own_namespace, text_at
 from apis.meta.values import Object
 
@@ -101,7 +101,7 @@ def _largest(claim: Object, *paths: tuple[str, str]) -> dict[str, str]:
             nanos = parsed_nanos(amount)
             if metric and nanos and largest.get(metric, (0, ""))[0] < nanos <= MAX_AMOUNT * NANOS:
                 largest[metric] = nanos, amount
-    return {metric: largest[metric][1] for metric in sorted(largest)}
+    return {metric: canonical_quantity(largest[metric][1]) for metric in sorted(largest)}
 
 
 def binding_of(claim: Object) -> tuple[str, str] | None:

@@ -11,7 +11,6 @@ from apis.garden.v1beta1.budget import (
     additional_budget,
     budget_errors,
     budget_metrics,
-    quote_numbers,
     spending_text,
 )
 from apis.garden.v1beta1.common import (
@@ -273,7 +272,6 @@ QUOTA_REQUEST = Resource(
     writers="edit",
     server_status=frozenset(_STATUS.fields),
     initial_status=_initial_status,
-    defaults=lambda request: quote_numbers(request, "spec"),
     rules=bounded(_rules),
     warnings=_warnings,
     selectable_fields={

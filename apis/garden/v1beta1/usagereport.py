@@ -166,7 +166,7 @@ def _field(resource: Resource, *path: str) -> SchemaNode:
 
 
 def _amounts(doc: str) -> MapOf:
-    return MapOf(doc=doc, values=QuantityText(doc="The amount of the metric.", canonical=False))
+    return MapOf(doc=doc, values=QuantityText(doc="The amount of the metric."))
 
 
 _NAMESPACE_USAGE = Struct(

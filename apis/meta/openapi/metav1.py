@@ -291,8 +291,8 @@ _OWNER_REFERENCES_LIST_TYPE: Final = {
 _TIME = {"type": "string", "format": "date-time", "description": "A time in RFC 3339 format."}
 _QUANTITY_DOC = (
     "A fixed-point number with an optional suffix: decimal (n, u, m, k, M, G, T, P, E), binary (Ki, Mi, "
-    "Gi, Ti, Pi, Ei) or an exponent (1e3). JSON numbers are accepted too. The server stores exact "
-    "values in canonical form."
+    "Gi, Ti, Pi, Ei) or an exponent (1e3). JSON numbers are accepted too. The server keeps the "
+    "notation that you use."
 )
 _INT_OR_STRING_DOC = "An integer, or a string such as a percentage."
 

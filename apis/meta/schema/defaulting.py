@@ -1,4 +1,4 @@
-"""Fills in declared defaults, and converts quantities and integers to their canonical form.
+"""Fills in declared defaults, and converts numbers to the types in which they are stored.
 
 Defaulting accepts any JSON. It skips values of the wrong type, and leaves them for validation to report.
 """
@@ -28,7 +28,7 @@ LARGEST_EXACT_FLOAT = 2**53
 def _compile_defaulter(node: SchemaNode) -> Defaulter | None:
     """Builds the function that applies defaults to a node's values.
 
-    Returns None if nothing within the node has a default or a canonical form.
+    Returns None if nothing within the node has a default or needs converting.
     """
     match node:
         case Struct():
@@ -37,8 +37,8 @@ def _compile_defaulter(node: SchemaNode) -> Defaulter | None:
             return _default_items(node.items)
         case MapOf():
             return _default_values(node.values)
-        case QuantityText(canonical=True):
-            return canonical_quantity
+        case QuantityText(keeps_numbers=False):
+            return quote_quantity
         case Integer():
             return coerce_integer
         case _:
@@ -108,15 +108,9 @@ def _default_values(values: SchemaNode) -> Defaulter | None:
     return apply
 
 
-def canonical_quantity(value: Any) -> Any:
-    """Returns the canonical form of a quantity. Any other value is returned unchanged."""
-    text = quantity.coerce(value)
-    if text is None:
-        return value
-    try:
-        return quantity.canonical_quantity(text)
-    except ValueError:
-        return value
+def quote_quantity(value: Any) -> Any:
+    """Converts a JSON number to a string. Any other value is returned unchanged."""
+    return quantity.coerce(value) or value
 
 
 def coerce_integer(value: Any) -> Any:

@@ -3,7 +3,7 @@
 The passes run in this order:
 
 1. `prune` drops unknown fields.
-2. `default` fills in defaults, handles nulls, and converts quantities to their canonical form.
+2. `default` fills in defaults, handles nulls, and converts quantities to strings.
 3. After admission, `validate` checks the result. For an update, so does `validate_update`.
 
 The schema is compiled once. Each pass skips any part of an object for which the schema has no rules. So
@@ -82,7 +82,7 @@ class Schema:
         return _found(self._find_by_case, obj)
 
     def default(self, obj: Object) -> None:
-        """Fills in declared defaults and converts valid quantities to their canonical form, modifying `obj`
+        """Fills in declared defaults and converts valid quantities to strings, modifying `obj`
         in place.
         """
         self._default(obj)

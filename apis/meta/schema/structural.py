@@ -146,14 +146,16 @@ class Boolean(SchemaNode):
 class QuantityText(SchemaNode):
     """The schema of a resource quantity, which can be given as a string or as a JSON number.
 
-    It is stored as a string in canonical form, or exactly as it was written if `canonical` is false.
+    It is stored as it was written, because deployment tools would report `12500m` as a drift from `12.50`. A
+    number is stored as a string, unless `keeps_numbers` is set.
+
     `minimum` is itself a quantity. A quantity in a list or map can't be null, and `instead_of_null` is the
     error message that tells the user what to write instead.
     """
 
     minimum: str | None = None
     instead_of_null: str = ""
-    canonical: bool = True
+    keeps_numbers: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

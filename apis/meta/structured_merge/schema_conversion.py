@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from apis.meta.resource import Resource
-from apis.meta.schema.defaulting import canonical_quantity, coerce_integer
+from apis.meta.schema.defaulting import coerce_integer, quote_quantity
 from apis.meta.schema.object_meta import OBJECT_META, SYSTEM_FIELDS
 from apis.meta.schema.structural import (
     ABSENT,
@@ -69,7 +69,7 @@ def compile_type(node: SchemaNode) -> MergeType:
             return _INTEGER
         case Boolean():
             return _BOOLEAN
-        case QuantityText(canonical=True):
+        case QuantityText(keeps_numbers=False):
             return _QUANTITY
         case Anything():
             return DEDUCED
@@ -114,7 +114,7 @@ _TEXT: Final = LeafType(text_error)
 _INTEGER: Final = LeafType(number_error, coerce_integer)
 _BOOLEAN: Final = LeafType(boolean_error)
 _SCALAR: Final = LeafType(scalar_error)
-_QUANTITY: Final = LeafType(scalar_error, canonical_quantity)
+_QUANTITY: Final = LeafType(scalar_error, quote_quantity)
 
 METADATA: Final = ObjectType(
     {

@@ -14,7 +14,6 @@ from aiohttp import web
 
 from admission.cluster_lookups import Rights
 from apis.garden.v1beta1 import quotadecision
-from apis.garden.v1beta1.budget import quote_numbers
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import QUOTA
 from apis.meta import errors, field_errors
@@ -104,7 +103,6 @@ async def _read(exchange: Exchange, resource: Resource, media_type: str) -> Obje
         fields = ", ".join(f'"{path}"' for path in decoded.duplicates)
         raise errors.bad_request(f"a {quotadecision.KIND} can have each field only once: {fields}")
     quotadecision.DECISION.default(decision)
-    quote_numbers(decision)
     _refuse(resource, exchange.info.name, quotadecision.DECISION.validate(decision))
     return decision
 

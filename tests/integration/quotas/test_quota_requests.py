@@ -9,7 +9,7 @@ import pytest
 from admission.quota.write_rules.quota_change import REFRESHED_USAGES
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot, a_worker
+from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
 from tests.facts import mentions
 from tests.harness.api import Answer, Api, Object
 from tests.harness.etcd import assert_exact
@@ -275,3 +275,15 @@ async def test_all_of_many_namespaces_show_a_lowered_limit_without_a_resync(api:
         return limits == ["3"] * len(namespaces)
 
     await until(all_show_it)
+
+
+async def test_amounts_come_back_as_they_were_written(api: Api) -> None:
+    metrics = {"cost": "12.50", "memory": "1024Gi", "cpu": "2000"}
+    await api.have(a_quota(scope="shared", metrics=metrics, selects={}))
+    claim = await api.create(a_claim(metrics=metrics, binding=None))
+    request = await api.create(a_request(metrics=metrics))
+    quota = await api.get("Quota", "garden-trial", "quota")
+
+    assert [answer.body["spec"]["metrics"] for answer in (quota, claim, request)] == [metrics] * 3
+    assert quota.body["status"]["hard"] == metrics
+    assert claim.body["status"]["charged"] == {"cost": "12500m", "memory": "1Ti", "cpu": "2k"}

@@ -84,7 +84,17 @@ def quota_spec(form: Form, stored: ReadOnlyObject) -> Object:
     spec = with_budget(spec, form)
     _check_amounts(spec["metrics"], "spec.metrics")
     _check_amounts(budget_metrics(spec), "spec.budget.metrics")
+    _keep_notation(spec["metrics"], stored.get("metrics", {}))
+    if "budget" in spec:
+        _keep_notation(spec["budget"]["metrics"], budget_metrics(stored))
     return spec
+
+
+def _keep_notation(amounts: dict[str, str], stored: Mapping[str, str]) -> None:
+    """Restores the stored text of each amount that hasn't changed, such as `1Ti` where the form shows `1024Gi`."""
+    for name in amounts.keys() & stored.keys():
+        if parsed_nanos(amounts[name]) == parsed_nanos(stored[name]):
+            amounts[name] = stored[name]
 
 
 def parent_in(form: Form) -> tuple[str, str] | None:

@@ -122,7 +122,7 @@ def warnings(new: Object, old: Object | None = None) -> list[str]:
 )
 def test_countable_metrics_have_no_fractions(metric: str) -> None:
     assert faults(quota(**{metric: 1.5})) == [
-        f'spec.metrics[{metric}]: Invalid value: "1500m": must be an integer'
+        f'spec.metrics[{metric}]: Invalid value: "1.5": must be an integer'
     ]
     assert faults(quota(**{metric: "1e3"})) == []
 
@@ -216,7 +216,7 @@ def test_the_volume_of_a_machine_type_with_an_implausible_size_causes_a_warning(
 
 def test_amounts_of_limit_ranges_are_validated_like_those_of_quotas() -> None:
     assert faults(limit_range(max={"machines": "1.5"})) == [
-        'spec.limits[0].max[machines]: Invalid value: "1500m": must be an integer'
+        'spec.limits[0].max[machines]: Invalid value: "1.5": must be an integer'
     ]
     assert faults(limit_range(maxLimitRequestRatio={"machines": "1.5"})) == []
     [warning] = warnings(limit_range(max={"memory": "64"}))

@@ -67,7 +67,7 @@ def test_a_metric_has_one_of_its_two_names(first: str, second: str) -> None:
 def test_numbers_are_quantities() -> None:
     quota = settle(with_spec(metrics={"cpu": 1.5, "gpu": 0, "memory": "1024Gi"}))
 
-    assert quota["spec"]["metrics"] == {"cpu": "1500m", "gpu": "0", "memory": "1Ti"}
+    assert quota["spec"]["metrics"] == {"cpu": "1.5", "gpu": "0", "memory": "1024Gi"}
 
 
 def test_null_is_not_an_amount() -> None:

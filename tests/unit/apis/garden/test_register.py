@@ -81,7 +81,7 @@ def test_nothing_is_filled_in_or_rewritten_in_a_struct_that_preserves_unknown_fi
         for start, struct in walk(resource.schema.declaration, resource.kind)
         if isinstance(struct, Struct) and struct.preserve_unknown
         for path, node in walk(struct, start)
-        if node.default is not ABSENT or (isinstance(node, QuantityText) and node.canonical)
+        if node.default is not ABSENT or (isinstance(node, QuantityText) and not node.keeps_numbers)
     }
 
     assert changed == set()

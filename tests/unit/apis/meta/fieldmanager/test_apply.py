@@ -110,9 +110,9 @@ def test_an_atomic_list_is_replaced() -> None:
     assert live["spec"]["dns"]["providers"] == [3]
 
 
-def test_a_quantity_in_another_notation_is_no_change() -> None:
+def test_a_quantity_as_a_number_is_no_change() -> None:
     live = applied(None, a_config(scope="secret", metrics={"cpu": "1"})).obj
-    again = applied(live, a_config(scope="secret", metrics={"cpu": "1000m"}), "bob")
+    again = applied(live, a_config(scope="secret", metrics={"cpu": 1}), "bob")
     assert again.obj["spec"] == live["spec"]
 
 

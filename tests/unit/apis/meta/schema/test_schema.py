@@ -102,9 +102,9 @@ def test_a_default_is_a_copy_of_its_own() -> None:
 
 
 def test_a_default_is_itself_defaulted() -> None:
-    inner = Struct(fields={"b": QuantityText(default="1024Mi")}, default={})
+    inner = Struct(fields={"b": QuantityText(default=1024)}, default={})
 
-    assert defaulted({}, a=inner) == {"a": {"b": "1Gi"}}
+    assert defaulted({}, a=inner) == {"a": {"b": "1024"}}
 
 
 def test_fields_of_an_absent_struct_are_not_defaulted() -> None:
@@ -113,9 +113,16 @@ def test_fields_of_an_absent_struct_are_not_defaulted() -> None:
 
 @pytest.mark.parametrize(
     ("given", "kept"),
-    [("1024Gi", "1Ti"), ("0.5", "500m"), (3, "3"), (0.5, "500m"), ("many", "many"), (True, True)],
+    [
+        ("1024Gi", "1024Gi"),
+        ("12.50", "12.50"),
+        (3, "3"),
+        (0.5, "0.5"),
+        ("many", "many"),
+        (True, True),
+    ],
 )
-def test_quantities_become_canonical(given: object, kept: object) -> None:
+def test_quantities_keep_their_notation(given: object, kept: object) -> None:
     assert defaulted({"q": given}, q=QuantityText()) == {"q": kept}
 
 
@@ -182,5 +189,5 @@ def test_a_declaration_is_frozen() -> None:
         struct.doc = "x"  # type: ignore[misc]
 
 
-def test_items_of_a_list_are_made_canonical_one_by_one() -> None:
-    assert defaulted({"q": [1, "1024Ki"]}, q=ListOf(items=QuantityText())) == {"q": ["1", "1Mi"]}
+def test_items_of_a_list_are_converted_one_by_one() -> None:
+    assert defaulted({"q": [1, "1024Ki"]}, q=ListOf(items=QuantityText())) == {"q": ["1", "1024Ki"]}

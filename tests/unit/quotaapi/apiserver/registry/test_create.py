@@ -102,18 +102,18 @@ async def test_the_chain_sees_the_object_in_its_order() -> None:
     assert all(isinstance(attributes, CreateAttributes) for _, attributes in seen)
 
 
-async def test_values_set_by_a_plugin_are_canonicalised() -> None:
+async def test_values_set_by_a_plugin_are_defaulted() -> None:
     rig = Rig()
 
     def fill(attributes: Attributes) -> None:
         assert attributes.obj is not None
-        attributes.obj["spec"]["metrics"]["memory"] = "1024Mi"
+        attributes.obj["spec"]["metrics"]["gpu"] = 4
 
     rig.mutating.append(fill)
 
     await rig.create(quota())
 
-    assert (rig.stored("a") or {})["spec"]["metrics"]["memory"] == "1Gi"
+    assert (rig.stored("a") or {})["spec"]["metrics"]["gpu"] == "4"
 
 
 async def test_empty_metadata_fields_are_the_same_as_none() -> None:
