@@ -1,7 +1,7 @@
 """Limits the number and size of a quota's children, which are the quotas that name it in `spec.parentRef`.
 
-The plugin also warns if a child's parent is missing, or if the children's limits add up to more
-than the parent's.
+The plugin also warns if a child's parent is missing, if the children's limits add up to more than the parent's,
+or if a new parent changes the namespaces that a quota applies to.
 
 These messages reveal information about the parent and its other children. So a child is only checked against
 its parent if the user has the RBAC verb `divide` on the parent. Users without that verb can neither create a
@@ -28,8 +28,16 @@ from admission.quota.grants import grant_of
 from admission.quota.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.amounts import shown_amount
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.quota import DIVIDE, MAX_CHILDREN, QUOTA, Scope, parent_of, selector_of
+from apis.garden.v1beta1.common import quota_of, some_names
+from apis.garden.v1beta1.quota import (
+    DIVIDE,
+    MAX_CHILDREN,
+    QUOTA,
+    Scope,
+    changes_selection,
+    is_moved,
+    parent_of,
+)
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
 from apis.garden.v1beta1.usagereport import SUBRESOURCE
 from apis.meta.resource import Resource
@@ -70,12 +78,32 @@ class ChildQuotas:
         parent = parent_of(obj)
         if parent and await self._may_divide(attributes.user, parent):
             await self._check_child(attributes, obj, quota, parent)
+        if attributes.old is not None and is_moved(obj, attributes.old):
+            attributes.warnings.extend(await self._effects_of_move(obj, attributes.old))
         if quota.scope is Scope.SHARED:
             children = await self._tree.children(quota.namespace, quota.name)
             sums = division_sums(
                 self._tree.share(quota), [await self._share(child) for child in children]
             )
             attributes.warnings.extend(_warnings(quota, sums))
+
+    async def _effects_of_move(self, new: Object, old: Object) -> list[str]:
+        """Returns warnings that name the namespaces which a quota loses and gains by changing its parent."""
+        if (parent := parent_of(new)) and await self._parent(parent) is None:
+            return []  # Quota admission refuses this move.
+        before = await self._clusters.selected_by(old)
+        after = await self._clusters.selected_by(new)
+        if before is None or after is None:
+            return []
+        warnings = []
+        if lost := sorted(before.keys() - after.keys()):
+            warnings.append(
+                f"spec.parentRef: the quota no longer applies to {some_names(lost)}, because a "
+                "namespace must match the selectors of the quota and of all its ancestors"
+            )
+        if gained := sorted(after.keys() - before.keys()):
+            warnings.append(f"spec.parentRef: the quota now also applies to {some_names(gained)}")
+        return warnings
 
     async def _check_child(
         self, attributes: Attributes, obj: Object, child: QuotaView, parent_name: tuple[str, str]
@@ -88,8 +116,8 @@ class ChildQuotas:
                 "project for several namespaces"
             )
         if (parent := await self._parent(parent_name)) is not None:
-            keeps_selector = selector_of(obj) == selector_of(attributes.old)
-            share = await self._share(child, None if keeps_selector else obj)
+            unsettled = obj if changes_selection(obj, attributes.old) else None
+            share = await self._share(child, unsettled)
             sums = division_sums(parent, [*siblings, share])
             attributes.warnings.extend(_warnings(parent.quota, sums))
         elif attributes.old is None:

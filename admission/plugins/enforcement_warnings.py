@@ -22,7 +22,7 @@ from apis.garden.v1beta1.budget import declared_when_spent, limited_metrics
 from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, action_of
 from apis.garden.v1beta1.meter import METER, NODES, PODS, count_metric
 from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.quota import QUOTA, selector_of
+from apis.garden.v1beta1.quota import QUOTA, parent_of, selector_of
 from apis.meta.resource import Resource
 from apis.meta.unstructured import at
 from apis.meta.values import Object
@@ -107,7 +107,13 @@ def _needs_selector(metrics: Sequence[str], metering: Metering) -> bool:
 
 def _reach(quota: Object) -> object:
     metrics = limited_metrics(quota["spec"])
-    return selector_of(quota), metrics, action_of(quota), declared_when_spent(quota)
+    return (
+        selector_of(quota),
+        parent_of(quota),
+        metrics,
+        action_of(quota),
+        declared_when_spent(quota),
+    )
 
 
 def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:

@@ -6,7 +6,7 @@ harmless edits would have to be revisited for every new field. So any change to 
 new spec has `Evict`. Removing `Evict` or deleting the quota doesn't need it.
 
 Changing a parent quota can also cause evictions, because its descendants only apply to namespaces that it
-selects too. So a user who sets or changes a quota's selector needs the verb on every descendant that has
+selects too. So a user who sets or changes a quota's selector or parent needs the verb on every descendant that has
 `Evict`. That includes creating a parent that was missing.
 
 Descendants with `action: Warn` count too. Otherwise, a user could widen the parent's selector, and an
@@ -20,7 +20,7 @@ from admission.cluster_lookups import Rights
 from admission.plugins.lookups import QuotaTree
 from admission.quota.views import QuotaView
 from apis.garden.v1beta1.budget import EVICT, WhenSpent, declared_when_spent
-from apis.garden.v1beta1.quota import MAX_DEPTH, QUOTA, selector_of
+from apis.garden.v1beta1.quota import MAX_DEPTH, QUOTA, changes_selection, is_moved
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 from apis.meta.unstructured import at
@@ -29,7 +29,7 @@ from apis.meta.unstructured import at
 class EvictionRights:
     """Requires the verb `evict` to change a quota that has `whenSpent: Evict`.
 
-    The verb is also required to change the selector of any of that quota's ancestors.
+    The verb is also required to change the selector or the parent of any of that quota's ancestors.
     """
 
     def __init__(self, tree: QuotaTree, rights: Rights) -> None:
@@ -52,12 +52,13 @@ class EvictionRights:
                 f"this requires the {EVICT} verb on the quota. Ask an administrator to make the "
                 "change, or set whenSpent to Deny"
             )
-        if selector_of(quota) == selector_of(attributes.old):
+        if not changes_selection(quota, attributes.old):
             return
+        field = "parentRef" if is_moved(quota, attributes.old) else "namespaceSelector"
         async for descendant in self._evicting_descendants(*own):
             if not await self._may_evict(attributes, descendant.namespace, descendant.name):
                 raise attributes.forbidden(
-                    f"User {user} cannot set spec.namespaceSelector: it also applies to a "
+                    f"User {user} cannot set spec.{field}: it also applies to a "
                     f"descendant with whenSpent: Evict, so this requires the {EVICT} verb on that "
                     "quota. Ask an administrator to make the change"
                 )

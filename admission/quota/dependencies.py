@@ -10,7 +10,7 @@ from typing import Protocol
 
 from admission.attributes import Attributes
 from admission.quota.refusal_records import Excess
-from admission.quota.selection import Resolution
+from admission.quota.selection import Resolution, Selectors
 from apis.meta.values import valueclass
 
 
@@ -56,6 +56,9 @@ class NamespaceResolver(Protocol):
 
         Raises StatusError or Unavailable if the lookup fails.
         """
+
+    async def selectors(self) -> Selectors:
+        """Returns the newest selectors and parents that this replica knows. Raises Unavailable."""
 
 
 @valueclass

@@ -5,7 +5,7 @@ too. The ancestors still apply to that namespace, and each of them counts its ow
 know about the tree. It treats a child as one more quota that selects the namespace (`selection.py`), which
 means that a child can only add restrictions. `division_sums.py` adds up the children's limits.
 
-A child refers to its parent by name. The reference is not checked when a quota is written, because deployment
+A child refers to its parent by name. The reference is not checked when a quota is created, because deployment
 tools create and delete objects in any order. Instead, the tree is derived from all quotas whenever a selector
 changes. A child that is not attached to a top-level quota selects no namespaces.
 """

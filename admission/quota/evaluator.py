@@ -56,6 +56,7 @@ from admission.quota.write_rules.correction_change import CorrectionChange
 from admission.quota.write_rules.object_counts import COUNT_LIMITS, CountedCreate, CountLimits
 from admission.quota.write_rules.protection import ends_protection
 from admission.quota.write_rules.quota_change import QuotaChange
+from admission.quota.write_rules.quota_move import QuotaMove
 from admission.quota.write_rules.request_change import RequestChange
 from apis.garden.v1beta1.correction import CORRECTION
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
@@ -161,6 +162,7 @@ class QuotaEvaluator:
         change = change_of(write, self.kinds, self.views, self._dependencies.references)
         charged = change if isinstance(change, ChargedChange) else None
         path = charged.path if charged is not None and charged.uses_ledgers else None
+        move = change.move if isinstance(change, QuotaChange) else None
         if isinstance(limits := attributes.relied_on.get(COUNT_LIMITS), CountLimits):
             change = CountedCreate(change, attributes, limits)
         # The store would also refuse an oversized object, but only after other requests had waited for it.
@@ -169,7 +171,7 @@ class QuotaEvaluator:
         waiter.dry_run = attributes.dry_run
         waiter.trace = trace.current()
         try:
-            committed = await self._resolved(waiter, path)
+            committed = await self._resolved(waiter, path or move)
         except errors.StatusError as refusal:
             note_refusal(refusal)
             self._record_refusal(write, charged, refusal)
@@ -227,18 +229,23 @@ class QuotaEvaluator:
             fencing_token=fencing_token,
         )
 
-    async def _resolved(self, waiter: Waiter, path: ChargePath | None) -> Committed | None:
+    async def _resolved(
+        self, waiter: Waiter, subject: ChargePath | QuotaMove | None
+    ) -> Committed | None:
         """Admits or refuses a request. If necessary, it first looks up the quotas that select the request's
-        namespace.
+        namespace, or the tree in which a quota moves.
         """
-        if path is None:
+        if subject is None:
             return await self._decided(waiter)
         loop = asyncio.get_running_loop()
         attempt = waiter
         while True:
-            path.resolution = await self._dependencies.namespaces.for_write(
-                path.namespace, creates=path.creates, again=attempt is not waiter
-            )
+            if isinstance(subject, QuotaMove):
+                subject.selectors = await self._dependencies.namespaces.selectors()
+            else:
+                subject.resolution = await self._dependencies.namespaces.for_write(
+                    subject.namespace, creates=subject.creates, again=attempt is not waiter
+                )
             try:
                 return await self._decided(attempt)
             except UnresolvedError:

@@ -36,8 +36,8 @@ does the QuotaUsage. An entry in a selection is *void* if its quota is gone or h
 skip a void entry. A new quota with the same name treats the old QuotaUsage as empty. The next change of the
 selection removes both the entry and the old QuotaUsage.
 
-**A child quota** only selects namespaces that all its ancestors select (`division.py`). Its parent reference
-cannot change, and both quotas have a selector, so every change to the tree also writes `SELECTORS`.
+**A child quota** only selects namespaces that all its ancestors select (`division.py`). Every change to the
+tree also writes `SELECTORS`, including a move to another parent (`write_rules/quota_move.py`).
 
 **Too many quotas** would not fit into a transaction. In that case only the first `MAX_QUOTAS` are charged,
 ordered by depth and then by age, and the rest are left out. Usage in the namespace may not increase as long
@@ -52,7 +52,7 @@ from typing import Final
 
 from admission.quota.books import Owners, OwningQuota
 from admission.quota.charge_targets import ChargeTarget, usage_key
-from admission.quota.division import arrange
+from admission.quota.division import Detachment, arrange
 from apis.garden.storage_keys import (
     namespace_ledger_key,
     namespace_of_ledger,
@@ -81,6 +81,11 @@ class SelectingQuota:
     uid: str
     scope: Scope
     parent: str = ""
+
+    @property
+    def identity(self) -> tuple[str, str]:
+        """The key and the uid, which stay the same when the quota moves to another parent."""
+        return self.key, self.uid
 
 
 @dataclass(frozen=True)
@@ -122,6 +127,10 @@ class Selection:
         return codec.encode(
             {"uid": self.uid, "quotas": quotas, "excess": self.excess, "labels": dict(self.labels)}
         )
+
+    @property
+    def identities(self) -> set[tuple[str, str]]:
+        return {quota.identity for quota in self.quotas}
 
     @cached_property
     def owners(self) -> Owners:
@@ -187,19 +196,31 @@ class Selectors:
         stored = [(record.key, record.object()) for record in quotas]
         stored.sort(key=lambda pair: (pair[1]["metadata"].get("creationTimestamp", ""), pair[0]))
         objects = {key: obj for key, obj in stored if "namespaceSelector" in obj["spec"]}
-        parents = {key: _parent_key(obj) for key, obj in objects.items()}
-        shared = {key for key, obj in objects.items() if obj["spec"]["scope"] == Scope.SHARED}
-        attached, self.detached = arrange(parents, shared)
+        self._parents = {key: _quota_key(parent_of(obj)) for key, obj in objects.items()}
+        self._shared = {key for key, obj in objects.items() if obj["spec"]["scope"] == Scope.SHARED}
+        attached, self.detached = arrange(self._parents, self._shared)
         self.quotas: dict[SelectingQuota, LabelSelector] = {}
         by_key: dict[str, LabelSelector] = {}
         for key in attached:
             uid = objects[key]["metadata"]["uid"]
             spec = objects[key]["spec"]
             selector = LabelSelector.of_object(spec["namespaceSelector"])
-            if (parent := parents[key]) is not None:
+            if (parent := self._parents[key]) is not None:
                 selector = by_key[parent].intersection(selector)
             by_key[key] = selector
             self.quotas[SelectingQuota(key, uid, Scope(spec["scope"]), parent or "")] = selector
+
+    def detached_by_move(self, key: str, parent: tuple[str, str] | None) -> dict[str, Detachment]:
+        """Returns the quotas that would select nothing if the quota `key` had this parent, each with the reason.
+
+        Other quotas that are already detached are left out.
+        """
+        _, detached = arrange(self._parents | {key: _quota_key(parent)}, self._shared)
+        return {
+            other: reason
+            for other, reason in detached.items()
+            if other == key or other not in self.detached
+        }
 
     def matching(self, namespace: Object) -> Sequence[SelectingQuota]:
         """Returns all quotas that select a Namespace, sorted by their depth in the quota tree and then by age."""
@@ -210,13 +231,15 @@ class Selectors:
         """Computes which quotas select a namespace, and which billing labels it has.
 
         `namespace` is None if the Namespace no longer exists. The result is then a copy of `stored`, the
-        previous selection. Quotas that have since been deleted are left out.
+        previous selection. Quotas that have since been deleted are left out, and those that have moved keep their
+        old parent.
         """
         if namespace is None:
             stored = stored or Selection(name)
+            attached = {quota.identity for quota in self.quotas}
             kept: dict[str, SelectingQuota] = {}
             for quota in stored.quotas:
-                if quota in self.quotas and quota.parent in ("", *kept):
+                if quota.identity in attached and quota.parent in ("", *kept):
                     kept[quota.key] = quota
             return Selection(name, stored.uid, tuple(kept.values()), labels=stored.labels)
         quotas = self.matching(namespace)
@@ -230,9 +253,9 @@ class Selectors:
         )
 
     def changed_since(self, earlier: "Selectors") -> "SelectorChanges":
-        """Returns the changes since `earlier`: quotas that were created or deleted, or whose selector changed."""
+        """Returns the changes since `earlier`: quotas that were created, deleted or moved, or whose selector changed."""
         outdated = {
-            quota
+            quota.identity
             for quota, selector in earlier.quotas.items()
             if self.quotas.get(quota) != selector
         }
@@ -248,11 +271,11 @@ class Selectors:
 class SelectorChanges:
     """The difference between two `Selectors`.
 
-    `outdated` contains the quotas that were changed or deleted, and `new` contains the selectors that were
+    `outdated` identifies the quotas that were changed or deleted, and `new` contains the selectors that were
     changed or added.
     """
 
-    outdated: Collection[SelectingQuota]
+    outdated: Collection[tuple[str, str]]
     new: Sequence[LabelSelector]
 
     def affect(self, selection: Selection, namespace: Object | None) -> bool:
@@ -260,7 +283,7 @@ class SelectorChanges:
 
         `selection` is the namespace's selection from before the changes.
         """
-        if selection.excess or any(quota in self.outdated for quota in selection.quotas):
+        if selection.excess or any(quota.identity in self.outdated for quota in selection.quotas):
             return True
         if namespace is None:
             return False
@@ -268,9 +291,8 @@ class SelectorChanges:
         return any(selector.matches(labels) for selector in self.new)
 
 
-def _parent_key(quota: Object) -> str | None:
-    parent = parent_of(quota)
-    return None if parent is None else object_key(QUOTA.plural, *parent)
+def _quota_key(quota: tuple[str, str] | None) -> str | None:
+    return None if quota is None else object_key(QUOTA.plural, *quota)
 
 
 @dataclass(frozen=True, slots=True)

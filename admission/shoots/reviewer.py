@@ -77,7 +77,7 @@ class ShootReviewer:
             )
             with suppress(UnresolvedError):
                 return self._judge(change, *await self._read(change, write))
-        raise UnresolvedError(path.namespace)
+        raise UnresolvedError(f"the quotas that select namespace {path.namespace}")
 
     def _judge(
         self, change: ChargedChange, revision: int, snapshots: dict[str, Snapshot]

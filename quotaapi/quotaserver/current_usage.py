@@ -21,7 +21,7 @@ from apis.garden.storage_keys import (
     namespace_of_ledger,
     object_key,
 )
-from apis.garden.v1beta1.quota import QUOTA, selector_of
+from apis.garden.v1beta1.quota import QUOTA, changes_selection
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import NO_HEADER, Header
 from apis.meta.storage.transactor import Transactor
@@ -58,7 +58,7 @@ class CurrentUsageReader:
             name: decode(self._header(namespace_ledger_key(name)).charge) for name in selected
         }
         kept = selected
-        if selector_of(obj) != selector_of(old):
+        if changes_selection(obj, old):
             kept = () if old is None else await self._selected(quota, old)
         joining = {name: used for name, used in charges.items() if name not in kept}
         if quota.scope.has_total:

@@ -157,6 +157,49 @@ def test_a_department_admin_divides_her_quota_and_reaches_nothing_beyond_it(
     assert not re.search("shop|sales", plugin() + plugin("top") + plugin("report"))
 
 
+def test_a_suggested_quota_is_handed_to_a_department_as_in_the_guide(company: Company) -> None:
+    cluster = company.cluster
+    home = company.named("students")
+    suggested = a_quota(
+        name="vision",
+        namespace=home,
+        scope="shared",
+        metrics={GPU: "4"},
+        selects={"team": "vision"},
+    )
+    cluster.apply(suggested)
+    command = example("docs/tasks/quotas.md", "move").replace("\\\n", "")
+    command = command.replace("-n quotas", f"-n {home}").replace("platform", company.platform)
+    move = shlex.split(command)[1:]
+    role = decode_yaml(example("docs/tasks/quotas.md", "moved-role").encode()).value
+    role["metadata"]["namespace"] = home
+    cluster.apply(role)
+    cluster.kubectl(
+        "create",
+        "rolebinding",
+        "teams",
+        "-n",
+        home,
+        "--role=research-teams",
+        f"--group={company.home}",
+    )
+    wait_allowed(cluster, company.admin, "approve", f"{QUOTAS}/vision", "-n", home)
+    assert "in all namespaces" in refusal(company.tries(*move))
+
+    for options in (["--dry-run=server"], []):
+        assert mentions(
+            cluster.kubectl(*move, *options).stderr.decode(), "no longer", "permissions"
+        )
+    cluster.kubectl("wait", "--for=condition=Ready", "-n", home, QUOTAS, "vision")
+
+    assert company.claims("shop", 5) == ""
+    assert "exceeded quota: vision" in company.claims("vision", 5)
+    company.asks("vision", home, "vision", 1)
+    approve = ["approve", f"{company.named('vision')}/request", "--yes", "-n", company.home]
+    assert kubectl_quota([*approve, f"--kubeconfig={company.admin}"]) == 0
+    assert company.claims("vision", 5) == ""
+
+
 def test_a_department_admin_finds_no_other_department_in_any_bill(company: Company) -> None:
     cluster = company.cluster
     shop = company.named("shop")
@@ -220,8 +263,8 @@ def assert_she_cannot_raise_or_leave_her_quota(company: Company) -> None:
         )
 
     assert "Forbidden" in patch(company.platform, "research", {"metrics": {GPU: "99"}})
-    assert "immutable" in patch(company.home, "vision", {"parentRef": None})
-    assert "immutable" in patch(company.home, "vision", {"parentRef": {"name": "sales"}})
+    assert "in all namespaces" in patch(company.home, "vision", {"parentRef": None})
+    assert "in all namespaces" in patch(company.home, "vision", {"parentRef": {"name": "sales"}})
     assert "Forbidden" in refusal(
         company.tries("delete", "-n", company.platform, QUOTAS, "research")
     )

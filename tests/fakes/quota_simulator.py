@@ -20,6 +20,7 @@ from admission.quota.write_rules.change import Change
 from admission.quota.write_rules.charged_change import ChargedChange
 from admission.quota.write_rules.day_recording import DayRecording, has_ended_days
 from admission.quota.write_rules.namespace_change import NamespaceChange
+from admission.quota.write_rules.quota_change import QuotaChange
 from apis.garden.storage_keys import (
     DAYS,
     IDLE_SPENDING,
@@ -89,14 +90,18 @@ class QuotaSimulator:
         del creates, again
         return self.resolution(namespace)
 
+    async def selectors(self) -> Selectors:
+        return self._selectors()
+
+    def _selectors(self) -> Selectors:
+        quotas = [r for key, r in self.records.items() if key.startswith(resource_prefix("quotas"))]
+        return Selectors(self.records.get(SELECTORS), quotas, ("team",))
+
     def resolution(self, name: str) -> Resolution:
         ledger = self.records.get(namespace_ledger_key(name))
         marker = self.records.get(SELECTORS)
         stored = Selection.of_record(ledger) if ledger is not None else None
-        quotas = [r for key, r in self.records.items() if key.startswith(resource_prefix("quotas"))]
-        selection = Selectors(marker, quotas, ("team",)).select(
-            name, self.namespaces.cluster.get(name), stored
-        )
+        selection = self._selectors().select(name, self.namespaces.cluster.get(name), stored)
         return Resolution(selection, stored, marker)
 
     def follow(self, namespace: str) -> None:
@@ -153,6 +158,8 @@ class QuotaSimulator:
             resolution = self.resolution(change.path.namespace)
             if change.path.creates or resolution.replaces is None:
                 change.path.resolution = resolution
+        if isinstance(change, QuotaChange) and change.move is not None:
+            change.move.selectors = self._selectors()
         return change
 
     def put(self, obj: Object, *, dry_run: bool = False) -> None:

@@ -395,3 +395,22 @@ def test_a_wrong_address_gets_a_page_with_a_way_back(site, path) -> None:
 
     assert (page.status, RAW.search(page.text())) == (404, None)
     page.press("Go to the overview")
+
+
+def test_an_operator_gives_a_quota_a_parent_and_removes_it(site, home, team) -> None:
+    metrics = {"cost": "12.5", "requests.memory": "1Ti"}
+    selects = {"team": team}
+    site.have(
+        a_quota(name="department", namespace=home, scope="shared", selects=selects),
+        a_quota(name="moved", namespace=team, scope="shared", metrics=metrics, selects=selects),
+    )
+
+    for parent in ({"namespace": home, "name": "department"}, {}):
+        page = Reader(site.url, site.user(OPERATOR), f"/quotas/{team}/moved/edit")
+        page.fill({"Parent quota": "/".join(parent.values())})
+        page.press("Save")
+        page.shows(EFFECT, "permissions")
+        page.press("Save anyway")
+
+        (quota,) = items(site, team, "quotas")
+        assert (quota["spec"].get("parentRef", {}), quota["spec"]["metrics"]) == (parent, metrics)

@@ -20,14 +20,14 @@ from apis.meta.storage.transaction import Snapshot
 
 
 class UnresolvedError(errors.StatusError):
-    """Raised when the list of quotas that select a namespace is outdated, and must be looked up again.
+    """Raised when the tree of quotas or a namespace's list of quotas is outdated, and must be looked up again.
 
     The evaluator catches it and retries the request. It only reaches the client, as a 504 error, if the
     retries keep failing.
     """
 
-    def __init__(self, namespace: str) -> None:
-        why = f"the quotas that select namespace {namespace} kept changing; nothing was stored"
+    def __init__(self, subject: str) -> None:
+        why = f"{subject} kept changing; nothing was stored"
         timeout = errors.timeout(why, 1)
         super().__init__(timeout.code, timeout.reason, timeout.message, details=timeout.details)
 
@@ -142,5 +142,5 @@ class ChargePath:
         if ledger.selection is not None and uid in ("", ledger.selection.uid):
             return ledger
         if resolution is None or not resolve(balances, resolution):
-            raise UnresolvedError(self.namespace)
+            raise UnresolvedError(f"the quotas that select namespace {self.namespace}")
         return ledger

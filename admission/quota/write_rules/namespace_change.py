@@ -18,11 +18,11 @@ def resolution_keys(resolution: Resolution) -> RequiredKeys:
     """Returns the storage keys that must be locked to call `resolve` with this resolution."""
     new = resolution.selection
     old = resolution.replaces or new
-    staying = resolution.replaces.quotas if resolution.replaces is not None else ()
+    staying = resolution.replaces.identities if resolution.replaces is not None else ()
     retired = {
         retired_spending_key(target.usage)
         for quota, target in new.targets.items()
-        if quota not in staying and not target.has_total
+        if quota.identity not in staying and not target.has_total
     }
     exclusive = old.exclusive | new.exclusive | retired
     return RequiredKeys(exclusive, old.shared | new.shared | {SELECTORS})
@@ -45,12 +45,12 @@ def resolve(balances: Balances, resolution: Resolution) -> bool:
 
 def _move(balances: Balances, ledger: NamespaceLedger, new: Selection) -> None:
     old = ledger.selection or Selection(new.namespace)
-    for selection, other, delta in (
-        (old, new, difference({}, ledger.used)),
-        (new, old, ledger.used),
+    for selection, staying, delta in (
+        (old, new.identities, difference({}, ledger.used)),
+        (new, old.identities, ledger.used),
     ):
         for quota in selection.quotas:
-            if quota in other.quotas:
+            if quota.identity in staying:
                 continue
             account = balances.selected_account(selection, quota)
             if account is None:

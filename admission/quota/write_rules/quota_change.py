@@ -9,7 +9,7 @@ added, renamed and removed freely. Lowering a limit below the current usage evic
 If `clusterLifetimeDays` is added or lowered, it also applies to existing Shoots. The transaction stores a
 work item, which tells the leader to update them (`quotaapi.controllers.lifetime_shortening`).
 
-A request that sets, changes or deletes a selector also writes the key `SELECTORS`
+A request that sets, changes or deletes a selector or a parent also writes the key `SELECTORS`
 (`admission.quota.selection`). This keeps anyone from storing a namespace's list of quotas that was computed
 from the old selectors.
 """
@@ -31,10 +31,11 @@ from admission.quota.write_rules.protection import (
     describe_users,
     ends_protection,
 )
+from admission.quota.write_rules.quota_move import QuotaMove
 from admission.quota.write_rules.readiness import NOT_JUDGED, PROGRESSING, set_conditions
 from apis.garden.storage_keys import SELECTORS, pending_lifetime_key
 from apis.garden.v1beta1.common import enforced_condition
-from apis.garden.v1beta1.quota import ready_condition, selector_of
+from apis.garden.v1beta1.quota import changes_selection, is_moved, ready_condition, selector_of
 from apis.meta.encoding import codec
 from apis.meta.storage.record import NO_HEADER, encode_body
 from apis.meta.storage.transaction import Snapshot
@@ -59,7 +60,8 @@ class QuotaChange(ObjectChange):
         self._must_be_unused = ends_protection(write.attributes)
         self._usages = self._to_refresh()
         self._pending_lifetime = pending_lifetime_key(write.key)
-        self._changes_selector = selector_of(self._obj) != selector_of(self._old)
+        self._changes_selection = changes_selection(self._obj, self._old)
+        self.move = QuotaMove(write) if is_moved(self._obj, self._old) else None
 
     def _to_refresh(self) -> frozenset[str]:
         if self._obj is None or self._old is None:
@@ -80,7 +82,7 @@ class QuotaChange(ObjectChange):
         return is_shortened(lifetime_of(self._obj), lifetime_of(self._old))
 
     def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
-        exclusive = self._usages | {SELECTORS} if self._changes_selector else self._usages
+        exclusive = self._usages | {SELECTORS} if self._changes_selection else self._usages
         if self._obj is None:
             return RequiredKeys(exclusive | {self._references_key, self._pending_lifetime})
         if self._shortens_lives:
@@ -92,9 +94,12 @@ class QuotaChange(ObjectChange):
         balances.read(self.key)
         if self._must_be_unused:
             self._refuse_if_used(balances)
+        if self.move is not None:
+            self.move.check(balances)
+            self.warnings = (self.move.warning,)
         if not enter:
             return
-        if self._changes_selector:
+        if self._changes_selection:
             balances.read(SELECTORS)
             change = {"quota": self.key, "id": balances.dependencies.new_uid()}
             balances.put(SELECTORS, codec.encode(change), NO_HEADER)
@@ -137,7 +142,7 @@ class QuotaChange(ObjectChange):
             fill_status(obj, stored, view, grants, spending, balances.dependencies.clock)
             header = total_header(spending, view, grants)
         if view.selects:
-            stored = None if self._changes_selector else self._old
+            stored = None if self._changes_selection else self._old
             ready = ready_condition(stored) or PROGRESSING
             is_same = stored is not None and stored["spec"] == obj["spec"]
             enforced = enforced_condition(stored if is_same else None) or NOT_JUDGED

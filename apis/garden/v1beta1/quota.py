@@ -134,7 +134,10 @@ _SPEC = Struct(
             "be in a different namespace; it doesn't have to exist yet. A child quota needs a "
             "`namespaceSelector`, and applies only to namespaces that all of its ancestors also "
             f"select. The ancestors' limits still apply. A quota can have up to {MAX_CHILDREN} "
-            f"children, and a tree of quotas up to {MAX_DEPTH} levels."
+            f"children, and a tree of quotas up to {MAX_DEPTH} levels. To add, change or remove "
+            "the parent later, you need permission to update quotas in all namespaces, and the new "
+            "parent must exist. The quota keeps its spending and its grants.",
+            immutable=False,
         ),
         "metrics": metric_quantities(
             "The maximum usage at any one time, by metric. A metric that is not listed is "
@@ -220,6 +223,16 @@ def parent_of(quota: ReadOnlyObject | None) -> tuple[str, str] | None:
     if (reference := at(quota, "spec", "parentRef")) is None:
         return None
     return text_at(reference, "namespace"), text_at(reference, "name")
+
+
+def is_moved(new: ReadOnlyObject | None, old: ReadOnlyObject | None) -> bool:
+    """Reports whether an update gives a quota a parent, changes its parent or removes it."""
+    return new is not None and old is not None and parent_of(new) != parent_of(old)
+
+
+def changes_selection(new: ReadOnlyObject | None, old: ReadOnlyObject | None) -> bool:
+    """Reports whether a create, update or delete can change which namespaces a quota selects."""
+    return selector_of(new) != selector_of(old) or is_moved(new, old)
 
 
 def ready_condition(quota: Object | None) -> Object | None:

@@ -1,6 +1,7 @@
 """The machine of `balances_machine`, with namespaces whose labels change and trees of quotas that select them."""
 
 from collections.abc import Mapping
+from copy import deepcopy
 from itertools import count
 
 from hypothesis import settings
@@ -12,6 +13,7 @@ from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import Record
+from apis.meta.unstructured import at
 from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
 from tests import builders
@@ -28,6 +30,17 @@ from tests.property.quota.balances_machine import (
 
 SELECTING = st.sampled_from(("n1", "n2", "n3", "n4"))
 LABELS = st.dictionaries(st.just("team"), st.sampled_from(("blue", "red")))
+
+
+def attached(quotas: Mapping[str, Object]) -> set[str]:
+    """Returns the names of the quotas that are at most two shared quotas away from the top."""
+    found: set[str] = set()
+    for _ in range(3):
+        parents = {None, *(name for name in found if quotas[name]["spec"]["scope"] == "shared")}
+        found = {
+            name for name in quotas if at(quotas[name], "spec", "parentRef", "name") in parents
+        }
+    return found
 
 
 class SelectionMachine(BalancesMachine):
@@ -76,6 +89,19 @@ class SelectionMachine(BalancesMachine):
         quota["spec"]["metrics"] = metrics
         quota["metadata"]["uid"] = old["metadata"]["uid"] if old else next(self.uids)
         assert self.attempt(quota)
+
+    @rule(name=SELECTING, parent=st.none() | SELECTING)
+    def move_quota(self, name: str, parent: str | None) -> None:
+        quotas = {quota["metadata"]["name"]: quota for quota in self.objects("quotas").values()}
+        if name not in quotas or parent == at(quotas[name], "spec", "parentRef", "name"):
+            return
+        moved = deepcopy(quotas[name])
+        moved["spec"].pop("parentRef", None)
+        if parent:
+            moved["spec"]["parentRef"] = {"namespace": "garden-trial", "name": parent}
+        assert self.attempt(moved) == (
+            attached(quotas) | {name} <= attached(quotas | {name: moved})
+        )
 
     @rule(name=SELECTING)
     def delete_selecting_quota(self, name: str) -> None:

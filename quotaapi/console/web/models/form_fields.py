@@ -16,6 +16,7 @@ from apis.garden.v1beta1.amounts import decimal_text, parsed_nanos, readable
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.metric_names import COST, METRICS, canonical_name
+from apis.garden.v1beta1.quota import parent_of
 from apis.meta.types.names import MAX_SUBDOMAIN, dns1123_subdomain
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.selectors import LabelSelector, label_selector_object
@@ -62,10 +63,8 @@ def quota_spec(form: Form, stored: ReadOnlyObject) -> Object:
     spec |= {"scope": form.get("spec.scope", ""), "metrics": _quota_metrics(form)}
     if _SELECTOR in form and form[_SELECTOR] != (selector_text(stored) or None):
         spec["namespaceSelector"] = _selector(form[_SELECTOR])
-    if form.get(PARENT):
-        if (parent := parent_in(form)) is None:
-            raise ConsoleError.at(PARENT, "Enter a quota as namespace/name")
-        spec["parentRef"] = {"namespace": parent[0], "name": parent[1]}
+    if PARENT in form:
+        _set_parent(spec, form)
     for name in _QUOTA_NUMBERS:
         if text := form.get(f"spec.{name}"):
             spec[name] = _whole_number(f"spec.{name}", text)
@@ -88,6 +87,15 @@ def quota_spec(form: Form, stored: ReadOnlyObject) -> Object:
     if "budget" in spec:
         _keep_notation(spec["budget"]["metrics"], budget_metrics(stored))
     return spec
+
+
+def _set_parent(spec: Object, form: Form) -> None:
+    if not form[PARENT]:
+        spec.pop("parentRef", None)
+    elif parent := parent_in(form):
+        spec["parentRef"] = {"namespace": parent[0], "name": parent[1]}
+    else:
+        raise ConsoleError.at(PARENT, "Enter a quota as namespace/name")
 
 
 def _keep_notation(amounts: dict[str, str], stored: Mapping[str, str]) -> None:
@@ -152,6 +160,7 @@ def quota_form(spec: ReadOnlyObject, offered: Container[str] = ()) -> dict[str, 
         )
     if "namespaceSelector" in spec:
         form[_SELECTOR] = selector_text(spec)
+        form[PARENT] = "/".join(parent_of({"spec": spec}) or ())
     return form | _metric_fields(spec.get("metrics", {}), "spec.") | budget_form(spec)
 
 

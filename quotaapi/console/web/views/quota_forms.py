@@ -160,7 +160,7 @@ async def _screen(
     namespaces = await pickers.namespaces(visit) or {}
     classes = {volume["class"] for offer in offers.values() for volume in offer["volumeTypes"]}
     hints = metric_hints(stored.get("metrics", ()), classes or {"standard", "premium"})
-    parent = parent_of({"spec": stored}) or parent_in(visit.form)
+    parent = parent_in(visit.form) if PARENT in visit.form else parent_of({"spec": stored})
     tree = await read_tree(visit, parent) if parent else None
     parent_limits = tree.root.limits if tree else ()
     if selects:
@@ -192,7 +192,7 @@ async def _screen(
         machine_types=_machine_types(offers),
         namespaces=sorted(namespaces),
         labels=selections.common_labels(namespaces),
-        parents=sorted(map("/".join, parents)),
+        parents=sorted(map("/".join, parents - {(visit.namespace, visit.name)})),
         parent_limits=parent_limits,
         accounts=await binding_forms.accounts(visit, namespace) if may_bind else None,
         may_select=await visit.may("update", "quotas"),

@@ -117,6 +117,9 @@ async def test_a_department_admin_cannot_widen_what_a_descendant_with_evict_sele
 
     assert await server.needs_evict(widened, top)
     assert await server.needs_evict(top)
+    assert await server.needs_evict(
+        top, edited(top, {"parentRef": {"namespace": "a", "name": "b"}})
+    )
     assert not await server.needs_evict(edited(top, {"metrics": {"cpu": "1"}}), top)
     assert not await Server(middle).needs_evict(widened, top)
 

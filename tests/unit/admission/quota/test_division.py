@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from admission.quota.selection import MAX_QUOTAS, Selectors
 from apis.garden.storage_keys import object_key, split_object_key
-from apis.garden.v1beta1.quota import MAX_CHILDREN, QUOTA
+from apis.garden.v1beta1.quota import MAX_CHILDREN
 from apis.meta.storage.record import NO_HEADER, Record, encode_body
 from apis.meta.values import Object
 from tests.builders import a_quota
@@ -103,14 +103,3 @@ def test_what_a_deleted_namespace_has_left_behind_leaves_a_child_with_its_parent
 
     assert before.select("lab", None, stored) == stored
     assert after.select("lab", None, stored).quotas == ()
-
-
-def test_a_parent_can_be_neither_added_nor_changed_nor_removed() -> None:
-    root = quota("q")
-    one = quota("q", "one")
-    two = quota("q", "two")
-
-    for new, old in ((one, root), (two, one), (root, one)):
-        assert [error.field for error in QUOTA.schema.validate_update(new, old)] == [
-            "spec.parentRef"
-        ]
