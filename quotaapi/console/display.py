@@ -11,6 +11,7 @@ from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
+from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -92,6 +93,11 @@ def amounts_words(amounts: Mapping[str, str], currency: str = "") -> str:
         for name, text in amounts.items()
     )
     return ", ".join(sorted(parts, key=str.casefold))
+
+
+def estimate_text(nanos: int, unit: int = NANOS) -> str:
+    """Formats a forecast as a whole number, because it is no more precise than that. `unit` is in nanos too."""
+    return "<1" if 0 < nanos < unit else f"{(nanos + unit // 2) // unit:,}"
 
 
 def terms_words(terms: ReadOnlyObject, currency: str = "") -> str:

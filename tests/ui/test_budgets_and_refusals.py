@@ -113,7 +113,7 @@ def test_spending_climbs_through_the_period_and_the_forecast_leaves_out_pending_
     page = Reader(site.url, ADMIN, path)
 
     assert spending_by_day(page) == ["96.00", "192.00", "240.00"]
-    assert budget_figures(page) == ["240.00", f"{4 * 24 * 7}.00", "4.00 per hour"]
+    assert budget_figures(page) == ["240.00", str(4 * 24 * 7), "4.00 per hour"]
 
 
 def test_a_team_member_sees_the_whole_budget_but_only_their_own_days(site) -> None:

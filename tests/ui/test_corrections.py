@@ -53,7 +53,8 @@ def reviewed(site: Installation, day: int, reason: str, **fields: str) -> Reader
 def test_three_clicks_credit_a_team_after_showing_the_spending_of_the_day(site, reason) -> None:
     page = Reader(site.url, ADMIN)
 
-    page.press("Bill")
+    page.press("Credit a team")
+    page.fill({"Day to correct": "2090-12-10"})
     page.fill({"Namespace to correct": "vision", "Amount": "20.50", "Reason": reason})
     page.press(REVIEW)
     amounts = [str(number_in(text_of(number))) for number in page.page.iter("strong")]

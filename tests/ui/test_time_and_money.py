@@ -208,13 +208,6 @@ def test_a_metric_whose_limit_is_a_size_is_charted_in_gib(site) -> None:
     assert "Limit: 1,024" in page.text("history")
 
 
-@pytest.mark.parametrize("path", [TOTAL, "/namespaces/blue"])
-def test_each_bar_has_a_sparkline(site, path) -> None:
-    shapes = [chart.get("class") for chart in Reader(site.url, ADMIN, path).page.iter("svg")]
-
-    assert shapes.count("spark") == shapes.count("bar") > 0
-
-
 @pytest.mark.slow
 def test_of_very_many_namespaces_the_web_ui_reads_little_and_says_what_it_leaves_out(site) -> None:
     month, year = (

@@ -27,6 +27,7 @@ from quotaapi.console.bills import PRESENT, BillQuery, read_bill
 from quotaapi.console.calls import ConsoleError, WriteUnconfirmed, if_allowed, if_readable
 from quotaapi.console.display import (
     amounts_words,
+    estimate_text,
     relative_time,
     visible,
     why_not_enforced,
@@ -178,6 +179,7 @@ _TEMPLATES.filters.update(
     canonical_name=canonical_name,
     declared_budgets=declared_budgets,
     approver_command=approver_command,
+    estimate=estimate_text,
     highest_usage=highest_usage,
     machine_facts=machine_facts,
     minute=lambda text: f"{parse_rfc3339(text).astimezone(UTC):%Y-%m-%d %H:%M} UTC",

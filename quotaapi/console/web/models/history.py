@@ -1,4 +1,4 @@
-"""Converts a daily bill into the data for charts and sparklines.
+"""Converts a daily bill into the data for charts.
 
 The API reports each day's spending, which is usage multiplied by hours. Dividing it by the hours in that day
 gives the average usage, which can be compared with a limit. The results are only used for display, so they
@@ -25,7 +25,6 @@ from quotaapi.console.web.models.plot import (
     level_line,
     period_plot,
     period_points,
-    sparkline,
 )
 
 RANGES: Final = {"week": 7, "month": 30, "year": 364}
@@ -97,11 +96,6 @@ class History:
             strict=True,
         )
         return [sum(day) if shared else max(day) for day in days]
-
-    def sparkline(self, metric: str, group: str = "", *, shared: bool = True) -> str:
-        """Draws a sparkline of the average usage on each day, for one group or, by default, for all of them."""
-        spent = self.combined(metric, [group] if group else self.groups, shared=shared)
-        return sparkline([amount / hours for amount, hours in zip(spent, self.hours, strict=True)])
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,7 @@ from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.bill_values import Bill
+from quotaapi.console.display import estimate_text
 from quotaapi.console.outlook_values import Outlook
 from quotaapi.console.periods import HOURS_PER_MONTH, DayRange
 from quotaapi.console.web.models.plot import Plot, Shape, period_plot, period_points
@@ -93,7 +94,7 @@ class MonthChart:
         if day.spent or not day.to_come:
             lines.append(f"Spent: {self._money(day.spent)}")
         if day.to_come:
-            lines.append(f"Still to come: {self._money(day.to_come)}")
+            lines.append(f"Still to come: {estimate_text(day.to_come)} {self.currency}".rstrip())
         if self.outlook.previous_total and day.previous is not None:
             lines.append(f"{day.date.day} {self.previous_month:%B}: {self._money(day.previous)}")
         return lines

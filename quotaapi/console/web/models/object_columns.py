@@ -17,7 +17,7 @@ from quotaapi.console.web.models.tables import Cell, TableColumn
 
 _PHASE_LEVELS: Final = {"Pending": "near", "Granted": "ok", "Denied": "over"}
 _ENFORCEMENT: Final = {
-    "True": Cell("Enforced", level="ok"),
+    "True": Cell(),
     "False": Cell("Not enforced", level="over"),
     "Unknown": Cell("May not be enforced", level="near"),
 }
@@ -52,10 +52,7 @@ def _exported(title: str, *path: str) -> TableColumn[Any]:
 
 
 def enforcement(quota: RawAnyQuota) -> Cell:
-    """Returns a badge that says whether a quota is enforced, based on its `Enforced` condition.
-
-    A quota without a namespace selector has no such condition, and gets an empty cell.
-    """
+    """Returns a badge for a quota that is not enforced, or may not be. Any other quota gets an empty cell."""
     condition = enforced_condition(quota)
     if condition and condition.get("reason") == NO_LIMITS:
         return Cell("Only counts")

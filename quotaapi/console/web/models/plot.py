@@ -126,13 +126,3 @@ def period_points(amounts: Sequence[float], below: Sequence[Point] = ()) -> list
 def level_line(style: str, amount: float, name: str) -> Shape:
     """Returns a horizontal line across the whole chart, for example for a limit."""
     return Shape("line", style, (Point(0, amount), Point(1, amount)), name)
-
-
-def sparkline(amounts: Sequence[float]) -> str:
-    """Returns the points of an SVG polyline, with 0 at the bottom and the highest amount at the top.
-
-    There must be at least two amounts.
-    """
-    axis = YAxis([Decimal(0), Decimal(max(amounts) or 1)], is_money=False)
-    last = len(amounts) - 1
-    return axis.path(Point(index / last, amount) for index, amount in enumerate(amounts))

@@ -1,4 +1,4 @@
-"""Reads the usage history for the web UI's charts and sparklines.
+"""Reads the usage history for the web UI's charts.
 
 All data comes from daily bills. These query parameters control the chart:
 
@@ -10,7 +10,7 @@ All data comes from daily bills. These query parameters control the chart:
 * `export=history` returns the chart's daily values as CSV.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
 from typing import Final
@@ -48,9 +48,6 @@ MAX_NAMESPACE_DAYS: Final = 40_000
 The server needs about two seconds to read the data for a chart of this size.
 """
 
-Trend = Callable[[str], str]
-"""A function that returns the sparkline for a metric, or "" if there is none."""
-
 
 @dataclass(frozen=True, slots=True)
 class HistoryPanel:
@@ -58,7 +55,6 @@ class HistoryPanel:
 
     * `choices` are the bills that the user may read, and `bill` is the selected one. The chart covers the
       same quota or namespace as that bill.
-    * `recent` is the history of the last 30 days, which is used for sparklines.
     * `left_out` is the number of namespaces that were omitted to keep the chart small.
     * `costs` contains a namespace's cost in the previous and the current month.
     """
@@ -68,16 +64,12 @@ class HistoryPanel:
     metrics: Sequence[str]
     bill: Bill
     choices: Sequence[Bill]
-    recent: History
     left_out: int = 0
     costs: Mapping[date, int] = field(default_factory=dict)
 
     @property
     def presets(self) -> dict[str, DayRange]:
         return presets(self.bill.today)
-
-    def trend(self, namespace: str = "", *, shared: bool = True) -> Trend:
-        return _trend(self.recent, namespace, shared=shared)
 
 
 async def of_quota(visit: Visit, quota: RawQuota) -> HistoryPanel | None:
@@ -96,7 +88,7 @@ async def of_quota(visit: Visit, quota: RawQuota) -> HistoryPanel | None:
     levels = _levels(metric, spec, hard_limits(quota), budgets or budget_metrics(spec), whose)
     shown = chart(history, metric, levels, shared=shared)
     days = _chosen_days(visit, recent.today)
-    return HistoryPanel(shown, days, metrics, bill, [bill], recent, left_out)
+    return HistoryPanel(shown, days, metrics, bill, [bill], left_out)
 
 
 async def of_namespace(
@@ -121,13 +113,7 @@ async def of_namespace(
     history, _ = await _in_range(visit, scope_of(bill), metric, recent)
     shown = chart(history, metric, _lowest_levels(metric, _covering(bill, applied)), shared=True)
     days = _chosen_days(visit, recent.today)
-    return HistoryPanel(shown, days, metrics, bill, bills, recent, costs=await _costs(visit, bill))
-
-
-def _trend(history: History | None, group: str, *, shared: bool = True) -> Trend:
-    return lambda name: (
-        history.sparkline(canonical_name(name), group, shared=shared) if history else ""
-    )
+    return HistoryPanel(shown, days, metrics, bill, bills, costs=await _costs(visit, bill))
 
 
 async def _pages(visit: Visit, query: BillQuery, days: DayRange) -> list[Bill]:

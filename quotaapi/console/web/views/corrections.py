@@ -80,11 +80,12 @@ async def create(visit: Visit) -> Screen:
 async def _bill_of_day(visit: Visit) -> Bill | None:
     """Returns the bill for the namespace and the day that were entered in the form.
 
+    Until a namespace is entered, the bill covers all of them, so that the form can suggest their names.
     Returns None if either value is invalid, or if the user may not read the bill.
     """
     namespace = visit.form.get("spec.namespace", "")
     day = _day(visit.form)
-    if day is None or dns1123_label(namespace):
+    if day is None or (namespace and dns1123_label(namespace)):
         return None
     return await if_allowed(read_bill(visit, BillQuery(DayRange(day, day), namespace=namespace)))
 

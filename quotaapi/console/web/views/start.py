@@ -69,6 +69,7 @@ async def _overview(
         quotas=await quota_table(visit, quotas) if quotas and not has_teams else None,
         departments=await read_departments(visit, quotas),
         may_create=may_create,
+        may_correct=await visit.may("create", "corrections"),
         may_price=await _may_price(visit),
     )
 
