@@ -19,6 +19,7 @@ from apis.garden.v1beta1.budget import (
     budget_metrics,
     budget_status,
     eviction_errors,
+    period_of,
     quote_numbers,
     unlimited_budgets,
 )
@@ -51,6 +52,7 @@ from apis.meta.schema.common_fields import conditions
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
 from apis.meta.storage.record import Header
+from apis.meta.types.quantity import nanos_of
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import at, dict_at, find_condition, own_namespace, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -305,9 +307,28 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 def _warnings(new: Object, old: Object | None) -> list[str]:
     budgets = (budget_metrics(quota, "spec") for quota in (new, old))
     found = chain(
-        _limit_warnings(new, old), _changed_amounts(_BUDGET, *budgets), _unlimited_budgets(new, old)
+        _limit_warnings(new, old),
+        _changed_amounts(_BUDGET, *budgets),
+        _unlimited_budgets(new, old),
+        _changed_period(new, old),
     )
     return list(islice(found, MAX_ERRORS))
+
+
+def _changed_period(new: Object, old: Object | None) -> Iterator[str]:
+    """Yields a warning for each budget that keeps its amount although its period changes."""
+    if old is None or period_of(old, "spec") is period_of(new, "spec"):
+        return
+    before, after = (period_of(quota, "spec").phrase for quota in (old, new))
+    amounts = {
+        canonical_metric(name): nanos_of(text) for name, text in budget_metrics(old, "spec").items()
+    }
+    for name, text in budget_metrics(new, "spec").items():
+        if amounts.get(canonical_metric(name)) == nanos_of(text):
+            yield (
+                f"{_BUDGET}[{name}]: changes from {text} {before} to {text} {after}, because the "
+                "period has changed and the amount has not"
+            )
 
 
 def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:

@@ -70,6 +70,17 @@ def test_a_size_without_a_suffix_and_a_removed_metric_cause_warnings() -> None:
     assert mentions(small, "spec.budget.metrics[memory]", 500, "1Mi")
 
 
+def test_a_new_period_causes_a_warning_for_each_amount_that_stays_the_same() -> None:
+    old = settle(with_budget({"cost": "14k", "gpu": "400"}))
+    new = settle(with_budget({"cost": "14000", "gpu": "100"}))
+    assert QUOTA.warnings(new, old) == []
+    new["spec"]["budget"]["period"] = "Week"
+
+    [warning] = QUOTA.warnings(new, old)
+
+    assert mentions(warning, "spec.budget.metrics[cost]", "14000 a month", "14000 a week")
+
+
 def test_a_budget_without_a_limit_causes_a_warning_when_it_comes_about() -> None:
     limited, unlimited = (settle(with_budget({"gpus": "500"})) for _ in range(2))
     limited["spec"]["metrics"] = {"gpu": "8"}
