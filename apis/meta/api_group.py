@@ -10,16 +10,16 @@ from apis.meta.values import GroupVersion
 
 @dataclass(frozen=True, slots=True)
 class Subresource:
-    """Declares a subresource other than /status. It has its own kind, in the same API group as its resource.
+    """Declares a subresource other than /status. Its kind is in the same API group as its resource.
 
     The `get` verb returns an object of this kind. The `update` and `patch` verbs take one as their body, and
     return the parent resource. `query` declares the subresource's own query parameters. It maps each name to
-    an OpenAPI type and a description.
+    an OpenAPI type and a description. `declaration` is the kind's schema, unless a resource already declares it.
     """
 
     name: str
     kind: str
-    declaration: Struct
+    declaration: Struct | None = None
     verbs: tuple[str, ...] = ("get",)
     query: Mapping[str, tuple[str, str]] = field(default_factory=dict)
 

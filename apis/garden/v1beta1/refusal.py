@@ -10,9 +10,9 @@ in the permission that they require and in the refusals that they cover:
 
 from typing import Final
 
-from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, BY_TEAM
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal_causes import BUDGET_SPENT, BUDGET_TOO_SMALL, QUOTA_EXCEEDED
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import text_cell
 from apis.meta.resource import Column, Resource
@@ -42,14 +42,9 @@ PARAMETERS: Final = {
         "may have been deleted.",
     ),
     "namespace": ("string", "Only the refusals in this namespace. It may have been deleted."),
-    "team": (
-        "string",
-        "Only the refusals of this team, whichever quota caused them. The teams are the same as in a bill "
-        f"with `groupBy={BY_TEAM}`.",
-    ),
     "groupBy": (
         "string",
-        f"Add up the rows of all days by `{BY_NAMESPACE}`, `{BY_QUOTA}` or `{BY_TEAM}`, with one item for each action. "
+        f"Add up the rows of all days by `{BY_NAMESPACE}` or `{BY_QUOTA}`, with one item for each action. "
         "The sum of a quota includes its descendants.",
     ),
 }
@@ -70,7 +65,6 @@ REFUSAL_FIELDS: Final = {
         doc="The controller of the objects, such as `Deployment/web`, or else the object itself. It is empty "
         f"in the remainder, which counts the requests beyond a namespace's first {MAX_WORKLOAD_ROWS} rows of the day."
     ),
-    "team": String(doc=f"The team that a sum belongs to. It is only set with `groupBy={BY_TEAM}`."),
     **_CAUSE,
     "alsoExceeded": ListOf(
         doc="Other limits and budgets that the same requests exceeded.",

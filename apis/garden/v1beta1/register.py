@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from apis.garden.v1beta1 import quotadecision, usagereport
+from apis.garden.v1beta1 import bill, quotadecision, usagereport
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA as APPLIED_QUOTA
 from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.bill import BILL as BILL
@@ -16,11 +16,13 @@ from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST as QUOTA_REQUEST
 from apis.garden.v1beta1.quotareview import QUOTA_REVIEW as QUOTA_REVIEW
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE as QUOTA_USAGE
 from apis.garden.v1beta1.refusal import REFUSAL as REFUSAL
+from apis.garden.v1beta1.reports import CONTINUE_PARAMETER, LIMIT_PARAMETER, NAMESPACE_PARAMETER
 from apis.garden.v1beta1.secretbindings import CROSS_SECRET_BINDING as CROSS_SECRET_BINDING
 from apis.garden.v1beta1.secretbindings import PRIVATE_SECRET_BINDING as PRIVATE_SECRET_BINDING
 from apis.garden.v1beta1.secretbindings import SECRET_BINDING as SECRET_BINDING
 from apis.garden.v1beta1.shoot import SHOOT as SHOOT
 from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE as SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.usagereport import USAGE_REPORT as USAGE_REPORT
 from apis.meta.api_group import ApiGroup, Subresource
 from apis.meta.resource import Column, Resource
 
@@ -42,17 +44,22 @@ RESOURCES: tuple[Resource, ...] = (
     SECRET_BINDING,
     SHOOT,
     SHOOT_LIMIT_RANGE,
+    USAGE_REPORT,
 )
 """All kinds in alphabetical order, which is their order in discovery."""
 
 BY_PLURAL: dict[str, Resource] = {resource.plural: resource for resource in RESOURCES}
 BY_KIND: dict[str, Resource] = {resource.kind: resource for resource in RESOURCES}
 
-_USAGE = Subresource(
-    usagereport.SUBRESOURCE,
-    usagereport.KIND,
-    usagereport.USAGE_REPORT,
-    query=usagereport.PARAMETERS,
+USAGE_OF_QUOTA = Subresource(
+    usagereport.SUBRESOURCE, USAGE_REPORT.kind, query=USAGE_REPORT.list_parameters
+)
+BILL_OF_QUOTA = Subresource(bill.SUBRESOURCE, BILL.kind, query=BILL.list_parameters)
+REFUSALS_OF_QUOTA = Subresource(REFUSAL.plural, REFUSAL.list_kind, query=REFUSAL.list_parameters)
+REQUESTS_OF_QUOTA = Subresource(
+    "requests",
+    QUOTA_REQUEST.list_kind,
+    query=NAMESPACE_PARAMETER | LIMIT_PARAMETER | CONTINUE_PARAMETER,
 )
 _APPROVAL = Subresource(
     "approval", quotadecision.KIND, quotadecision.DECISION.declaration, ("update", "patch")
@@ -60,7 +67,10 @@ _APPROVAL = Subresource(
 
 API_GROUP = ApiGroup(
     RESOURCES,
-    {APPLIED_QUOTA.plural: (_USAGE,), QUOTA.plural: (_USAGE,), QUOTA_REQUEST.plural: (_APPROVAL,)},
+    {
+        QUOTA.plural: (BILL_OF_QUOTA, REFUSALS_OF_QUOTA, REQUESTS_OF_QUOTA, USAGE_OF_QUOTA),
+        QUOTA_REQUEST.plural: (_APPROVAL,),
+    },
 )
 
 

@@ -1,79 +1,61 @@
-"""The UsageReport kind, which shows who is currently using a quota. It is returned by
-the `usage` subresource.
+"""The UsageReport kind, which reports what is in use now. `reports.py` describes its scopes."""
 
-`quotas/NAME/usage` reports on all namespaces, and `appliedquotas/NAME/usage` only on the namespace
-of the request.
-
-`quotas/NAME/usage` can also include the quota's bill or its refusals. This helps people who are allowed
-to read the quota's usage, but have no access to the namespaces under the quota.
-"""
-
+from dataclasses import replace
 from typing import Final
 
+from apis.garden.v1beta1.amounts import PlainUnit, money_text
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
-from apis.garden.v1beta1.bill import (
-    BILL_FIELDS,
+from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT, quota_reference
+from apis.garden.v1beta1.metric_names import COST, measured
+from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC
+from apis.garden.v1beta1.reports import (
     BY_NAMESPACE,
     BY_QUOTA,
-    BY_TEAM,
-    GROUP_SUMMARY,
-    GROUPS,
+    COMMON_PARAMETERS,
+    HEADING_FIELDS,
+    LABEL_PARAMETER,
     LABEL_PREFIX,
-    OBJECT_GROUP,
-    WITHIN_DOC,
+    LIMIT_PARAMETER,
+    WATCH_INSTEAD,
+    decimal_amounts,
 )
-from apis.garden.v1beta1.bill import PARAMETERS as BILL_PARAMETERS
-from apis.garden.v1beta1.common import quota_reference
-from apis.garden.v1beta1.division_sums import SUMS
-from apis.garden.v1beta1.quota import QUOTA, SCOPES
-from apis.garden.v1beta1.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC
-from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
-from apis.garden.v1beta1.refusal import DEFAULT_DAYS, REFUSAL_FIELDS
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, CROSS_SECRET_BINDING
-from apis.meta.resource import Resource
+from apis.group import GARDEN_V1BETA1
+from apis.meta.resource import Column, Resource
 from apis.meta.schema.common_fields import namespace_name, object_name
+from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import (
-    Boolean,
     Format,
     Integer,
     ListOf,
     MapOf,
-    QuantityText,
     SchemaNode,
     String,
     Struct,
 )
+from apis.meta.storage.record import Header
 from apis.meta.types.names import label_key
+from apis.meta.types.quantity import nanos_of
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
-KIND: Final = "UsageReport"
 SUBRESOURCE: Final = "usage"
 
-DESCENDANTS: Final = "descendants"
+BY_WORKLOAD: Final = "workload"
+BY_CREATOR: Final = "creator"
+BY_OBJECT: Final = "object"
+OBJECT_LABEL_PREFIX: Final = "object-label:"
+"""The values of `groupBy` that add up objects. `OBJECT_LABEL_PREFIX` is followed by the key of a label."""
 
-APPLIED_QUOTAS: Final = "appliedQuotas"
-
-LISTS: Final = (GROUPS, "projects", APPLIED_QUOTAS, "requests", "bindings", DESCENDANTS, "objects")
-"""The list fields of a UsageReport, in the order in which they are paginated."""
-
-OWN_QUOTA: Final = "quota"
-"""The value of the `include` parameter that adds the `quota` field to the first page of results."""
-
-BILL: Final = "bill"
-"""The value of the `include` parameter that adds the `bill` field. In paginated results, it comes after the lists."""
-
-REFUSALS: Final = "refusals"
-"""The value of the `include` parameter that returns the `refusals` field instead of the rest of the report."""
-
-WORKLOAD: Final = "workload"
-CREATOR: Final = "creator"
-"""The values of the `groupBy` parameter. As in a bill, `LABEL_PREFIX` followed by a key groups by that label."""
-
-DEFAULT_LIMIT: Final = 500
-MAX_LIMIT: Final = 5000
+GROUPINGS: Final = (
+    BY_NAMESPACE, BY_QUOTA, f"{LABEL_PREFIX}KEY", f"{OBJECT_LABEL_PREFIX}KEY", BY_WORKLOAD, BY_CREATOR, BY_OBJECT,
+)  # fmt: skip
 
 OBJECT_FIELDS: Final = (
     "eviction.quota",
+    "expirationTime",
     "kind",
     "metadata.name",
     "objectRef.cluster",
@@ -82,59 +64,32 @@ OBJECT_FIELDS: Final = (
     "objectRef.workload",
     "shootRef.name",
 )
-"""The fields that a field selector can use to filter a report's `objects`."""
+"""The fields of a row's `object` that `objectFieldSelector` can use."""
 
 PARAMETERS: Final = {
-    "project": ("string", "Report only on this namespace."),
-    "expiresBefore": (
-        "string",
-        "Return only the objects that expire before this time, given in RFC 3339 format.",
-    ),
-    "fieldSelector": (
-        "string",
-        "Return only the objects that match this selector. The supported fields are "
-        f"{', '.join(OBJECT_FIELDS)}.",
-    ),
+    **COMMON_PARAMETERS,
+    **LABEL_PARAMETER,
     "groupBy": (
         "string",
-        f"Add up the objects in `{GROUPS}`, by `{WORKLOAD}`, `{CREATOR}` or `{LABEL_PREFIX}KEY`. "
-        f"With `include={BILL}`, group the bill instead: by `{BY_NAMESPACE}`, `{LABEL_PREFIX}KEY`, `{BY_QUOTA}` or `{BY_TEAM}`. "
-        f"With `include={REFUSALS}`, add up the refusals by `{BY_NAMESPACE}`, `{BY_QUOTA}` or `{BY_TEAM}`.",
+        f"What a row stands for: {', '.join(GROUPINGS)}. Defaults to {BY_NAMESPACE}.",
     ),
-    "team": ("string", f"Only for `include={REFUSALS}`. Return only the refusals of this team."),
-    "within": ("string", WITHIN_DOC),
+    "within": (
+        "string",
+        "Include only the objects of one row, given as a grouping and the row's name: "
+        f"`workload=shop/Deployment/web`, `creator=ada` or `{OBJECT_LABEL_PREFIX}KEY=VALUE`.",
+    ),
+    "objectFieldSelector": (
+        "string",
+        f"Include only the objects that match this selector. It supports the fields {', '.join(OBJECT_FIELDS)}.",
+    ),
     "sortBy": (
         "string",
-        "Sort the objects or groups by their running amount of this metric, highest first. `cpu` includes `requests.cpu`, "
+        "Sort the rows by their running amount of this metric, highest first. `cpu` includes `requests.cpu`, "
         "and so on; `gpu` includes `requests.*/gpu`.",
     ),
-    "include": (
-        "string",
-        f"The parts of the report to return, separated by commas: {', '.join((*LISTS, OWN_QUOTA, BILL))}. By "
-        f"default, all lists except `{APPLIED_QUOTAS}` are returned. If `groupBy` is set, the default is the groups. If only "
-        "`sortBy` is set, it is the objects. "
-        f"`{REFUSALS}` cannot be combined with other parts.",
-    ),
-    "limit": (
-        "integer",
-        f"The maximum number of items in all lists together. Defaults to {DEFAULT_LIMIT}, and can "
-        f"be at most {MAX_LIMIT}. A page has fewer items if they have a very large number of "
-        "metrics.",
-    ),
-    "continue": ("string", "The `continue` token from the previous page."),
-    **{
-        name: (kind, f"Only for `include={BILL}`. {description}")
-        for name, (kind, description) in BILL_PARAMETERS.items()
-        if name in ("label", "interval", "metrics", "outlook")
-    },
-    "from": (
-        "string",
-        f"The first day of the bill or of the refusals, in UTC. By default, a bill covers the month of `to`, "
-        f"and refusals cover {DEFAULT_DAYS} days.",
-    ),
-    "to": ("string", "The last day of the bill or of the refusals, in UTC. Defaults to today."),
+    **LIMIT_PARAMETER,
 }
-"""The query parameters of the `usage` subresource, each with its type and description."""
+"""The query parameters of a usage report, each with its type and description."""
 
 METADATA_FIELDS: Final = ("namespace", "name", "uid", "creationTimestamp", "deletionTimestamp")
 """The only metadata fields of an object that a report reveals. Labels and annotations are private to the namespace."""
@@ -165,32 +120,20 @@ def _field(resource: Resource, *path: str) -> SchemaNode:
     return node
 
 
-def _amounts(doc: str) -> MapOf:
-    return MapOf(doc=doc, values=QuantityText(doc="The amount of the metric.", canonical=False))
-
-
-_NAMESPACE_USAGE = Struct(
-    doc="A namespace to which the quota applies.",
-    fields={
-        "name": namespace_name("The name of the namespace."),
-        "charged": _amounts(
-            "The amounts that the namespace has in use, including metrics that have no limit."
-        ),
-        "rate": _amounts(
-            "The amounts that are running, and so are spending. Unlike `charged`, this excludes "
-            "pending pods."
-        ),
-        "applied": _field(APPLIED_QUOTA, "status"),
-    },
-)
+def _without_immutability(node: SchemaNode) -> SchemaNode:
+    """Returns a schema that can be used inside a list, where fields can't be immutable."""
+    if isinstance(node, Struct):
+        fields = {name: _without_immutability(field) for name, field in node.fields.items()}
+        node = replace(node, fields=fields)
+    elif isinstance(node, ListOf):
+        node = replace(node, items=_without_immutability(node.items))
+    return replace(node, immutable=False)
 
 
 def _partial(resource: Resource, doc: str) -> Struct:
     fields = {name: _field(resource, name) for name in ("spec", "status")}
     return Struct(doc=doc, fields={"metadata": _METADATA, **fields})
 
-
-_REQUEST = _partial(QUOTA_REQUEST, "A QuotaRequest.")
 
 _BINDING = Struct(
     doc="A secret binding.",
@@ -202,22 +145,44 @@ _BINDING = Struct(
     },
 )
 
-_DESCENDANT = Struct(
-    doc="A child quota, or one of its descendants.",
+_LIMIT = Struct(
+    doc="One limit or budget. The amounts have no suffix, and those of a budget are multiplied by hours.",
     fields={
-        "metadata": _METADATA,
-        "spec": _field(QUOTA, "spec"),
-        "status": _field(QUOTA, "status"),
-        "namespaces": Integer(doc="The number of namespaces to which it applies.", minimum=0),
-        "charged": _amounts(
-            "The total in use in those namespaces. It also counts against the parent."
+        "metric": String(doc="The name of the metric, as it is written in the quota."),
+        "period": String(
+            doc="The period of a budget. It is absent for a limit.",
+            enum=tuple(period.value for period in Period),
         ),
-        "sums": SUMS,
+        "hard": String(
+            doc="The maximum for all of the quota's namespaces together, including grants."
+        ),
+        "hardPerNamespace": String(
+            doc="For scope `project`: the maximum for each namespace, without grants."
+        ),
+        "granted": String(doc="The part of `hard` that comes from grants, if any."),
+        "used": String(
+            doc="The amount in use, or for a budget the amount spent. Absent for a budget with scope `project`."
+        ),
+        "state": String(
+            doc="How `used` compares with `hard`. With scope `project`, a single namespace can be fuller.",
+            enum=(BELOW_THRESHOLD, NEAR_LIMIT, EXHAUSTED),
+        ),
+        "exhaustionTime": String(
+            doc="When a budget runs out at the current rate. Absent if it renews before that.",
+            format=Format.DATE_TIME,
+        ),
+        "givenToChildren": String(
+            doc="The sum of the child quotas' `hard` for the same metric and period. Absent without children."
+        ),
+        "overcommittedBy": String(
+            doc="The amount by which `givenToChildren` exceeds `hard`, if it does."
+        ),
     },
+    required=("metric", "hard"),
 )
 
 _OBJECT = Struct(
-    doc="A Shoot or a QuotaClaim.",
+    doc="By object: the Shoot or QuotaClaim.",
     fields={
         "kind": String(doc="The kind of the object.", enum=("QuotaClaim", "Shoot")),
         "metadata": _METADATA,
@@ -225,10 +190,8 @@ _OBJECT = Struct(
             doc="The user who created the object. Absent for the claims of metered objects."
         ),
         "binding": String(doc="The name of the binding that the object uses, if any."),
-        "charged": _amounts("The amounts that the object has in use, by metric."),
-        "running": _amounts("The amounts that are being billed. Absent if they equal `charged`."),
         "state": String(doc=STATE_DOC, enum=(INACTIVE, PENDING, RUNNING)),
-        "expires": String(
+        "expirationTime": String(
             doc="The time at which the object expires and is deleted.", format=Format.DATE_TIME
         ),
         "eviction": _field(QUOTA_CLAIM, "status", "eviction"),
@@ -237,59 +200,115 @@ _OBJECT = Struct(
     },
 )
 
-USAGE_REPORT: Final = Struct(
-    doc="A UsageReport shows who is currently using a quota. It is computed on demand.",
+_AMOUNTS = {
+    "used": decimal_amounts("The amounts that are in use, whether running or pending."),
+    "running": decimal_amounts("The amounts that are running. These are being billed."),
+    "pending": decimal_amounts("The part of `used` that is waiting to run. It is not billed yet."),
+    "count": Integer(
+        doc="If objects are grouped: their number, including finished and gated pods.", minimum=0
+    ),
+    "runningCount": Integer(doc="The number of those objects that are running.", minimum=0),
+    "pendingCount": Integer(doc="The number of those objects that are waiting to run.", minimum=0),
+}
+
+_SUM_OF_ROWS = {"rowCount": Integer(doc="The number of rows.", minimum=0), **_AMOUNTS}
+
+_ROW = Struct(
+    doc="The usage of one group. A namespace's own report has no `bindings`, `quota`, `namespaceCount` or `limits`.",
     fields={
-        "quotaRef": quota_reference("The quota."),
-        "scope": String(doc="The scope of the quota.", enum=SCOPES),
-        "selectsNamespaces": Boolean(doc="Whether the quota has a namespaceSelector."),
-        "spec": _field(APPLIED_QUOTA, "spec"),
-        "asOf": String(doc="The time that this report describes.", format=Format.DATE_TIME),
-        "projects": ListOf(
-            doc="The namespaces that the quota applies to, sorted by name. `applied` is the "
-            "status of the namespace's AppliedQuota, including its limits, grants and budget.",
-            items=_NAMESPACE_USAGE,
+        "name": String(
+            doc="The name of the group, such as `shop`, `platform/research` or `shop/Deployment/web`. It is "
+            "empty for the namespaces or objects without a quota, label, workload or creator."
         ),
-        APPLIED_QUOTAS: ListOf(
-            doc="The AppliedQuota of each namespace to which the quota applies.",
-            items=_partial(APPLIED_QUOTA, "An AppliedQuota."),
+        **_AMOUNTS,
+        "labels": MapOf(
+            doc="By namespace: its billing labels.", values=String(doc="The value of the label.")
         ),
-        OWN_QUOTA: _partial(
+        "quotaRefs": ListOf(
+            doc="By namespace: the quotas that select it. A report for one quota lists only that quota and its "
+            "descendants.",
+            items=quota_reference("A quota."),
+        ),
+        "appliedQuota": _partial(
+            APPLIED_QUOTA, "By namespace, for one quota: the namespace's AppliedQuota."
+        ),
+        "bindings": ListOf(
+            doc="By namespace, for one quota: the bindings that list the quota.", items=_BINDING
+        ),
+        "quota": _partial(
             QUOTA,
-            "The Quota, with only those fields of its spec and status that its users can see.",
+            "By quota: the Quota. In its own subresource, a quota has no parent, and no condition but `Enforced`.",
         ),
-        "requests": ListOf(doc="The QuotaRequests for this quota.", items=_REQUEST),
-        "bindings": ListOf(doc="The bindings that refer to the quota.", items=_BINDING),
-        "sums": SUMS,
-        DESCENDANTS: ListOf(doc="The child quotas and their descendants.", items=_DESCENDANT),
-        "objects": ListOf(doc="The objects that count against the quota.", items=_OBJECT),
-        GROUPS: ListOf(
-            doc="The totals of all matching objects, grouped by `groupBy`.", items=OBJECT_GROUP
+        "namespaceCount": Integer(doc="By quota: the number of namespaces in this row.", minimum=0),
+        "limits": ListOf(
+            doc="By quota: its limits and budgets. They cover all of its namespaces, even if the report doesn't.",
+            items=_LIMIT,
         ),
-        **GROUP_SUMMARY,
-        BILL: Struct(
-            doc=f"The bill for this quota. Present only if `include` contains `{BILL}`. It "
-            "excludes the spending under any earlier quota with the same name, and mentions only "
-            "this quota and its descendants.",
-            fields=BILL_FIELDS,
-        ),
-        REFUSALS: ListOf(
-            doc=f"The refusals by this quota and its descendants, newest first, if `include` is `{REFUSALS}`. "
-            "Those of an earlier quota with the same name are left out.",
-            items=Struct(doc="A Refusal.", fields={"metadata": _METADATA, **REFUSAL_FIELDS}),
-        ),
-        "continue": String(
-            doc="Present if there are more results. Pass it as the `continue` parameter to get "
-            "the next page. Each page shows the state at the time when that page was requested."
-        ),
+        "object": _OBJECT,
     },
 )
 
 
-def is_grouping(text: str) -> bool:
-    """Returns whether `text` is a valid way to group objects, as a value of the `groupBy` parameter."""
-    key = text.removeprefix(LABEL_PREFIX)
-    return text in (WORKLOAD, CREATOR) or (key != text and not label_key(key))
+def _total_column(title: str, state: str, measure: str) -> Column:
+    """Returns a column with the report's total of a measure, such as `gpu`. `state` is `running` or `pending`."""
+
+    def cell(report: Object, _header: Header) -> str:
+        amounts = dict_at(report, "total", state)
+        nanos = measured({metric: nanos_of(text) for metric, text in amounts.items()}, measure)
+        if measure == COST:
+            return money_text(nanos, text_at(report, "currency"))
+        unit = PlainUnit.of(measure)
+        return f"{unit.text(nanos)} {unit.name}".rstrip()
+
+    return Column(title, cell, description=f"The total {measure} of everything that is {state}.")
+
+
+USAGE_REPORT: Final = Resource(
+    GARDEN_V1BETA1,
+    kind="UsageReport",
+    plural="usagereports",
+    singular="usagereport",
+    schema=Schema(
+        Struct(
+            doc="A UsageReport shows what the cluster, a namespace or a quota has in use now. A list has exactly one, "
+            f"which the server computes from the query parameters {', '.join(PARAMETERS)}. "
+            "`kubectl quota top` shows its rows.",
+            fields={
+                **HEADING_FIELDS,
+                "rows": ListOf(
+                    doc="The groups, ordered by name or by `sortBy`. Where pods run inside a Shoot, a group of "
+                    "namespaces counts the Shoot's machines, and a group of objects counts the pods' requests.",
+                    items=_without_immutability(_ROW),
+                ),
+                "total": Struct(
+                    doc="Everything in use, counted once. It is the sum of the rows on all pages, except with "
+                    f"`groupBy={BY_QUOTA}`, because quotas can overlap.",
+                    fields=_SUM_OF_ROWS,
+                ),
+                "remainder": Struct(
+                    doc="The sum of the rows on later pages, if there are any.", fields=_SUM_OF_ROWS
+                ),
+            },
+        )
+    ),
+    columns=(
+        _total_column("GPUs", "running", "gpu"),
+        _total_column("Pending GPUs", "pending", "gpu"),
+        _total_column("CPUs", "running", "cpu"),
+        _total_column("Memory", "running", "memory"),
+        _total_column("Hourly Cost", "running", COST),
+    ),
+    verbs=("list",),
+    watch_instead=WATCH_INSTEAD,
+    list_parameters=PARAMETERS,
+)
+
+
+def is_object_grouping(text: str) -> bool:
+    """Returns whether a value of `groupBy` adds up objects rather than namespaces."""
+    if text.startswith(OBJECT_LABEL_PREFIX):
+        return not label_key(text.removeprefix(OBJECT_LABEL_PREFIX))
+    return text in (BY_WORKLOAD, BY_CREATOR, BY_OBJECT)
 
 
 def is_group(text: str) -> bool:
@@ -298,7 +317,7 @@ def is_group(text: str) -> bool:
     That parameter restricts a report to one group of objects.
     """
     group_by, equals, _ = text.partition("=")
-    return bool(equals) and is_grouping(group_by)
+    return bool(equals) and is_object_grouping(group_by)
 
 
 def revealed(obj: Object, *fields: str) -> Object:

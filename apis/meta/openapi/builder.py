@@ -94,8 +94,9 @@ def _schemas(config: OpenAPIConfig, dialect: OpenApiVersion) -> dict[str, Object
     schemas = metav1.definitions(dialect)
     for resource in config.resources:
         for subresource in config.subresources.get(resource.plural, ()):
-            name = definition_name(resource, subresource.kind)
-            schemas[name] = schema_of(_with_metadata(subresource.declaration), dialect)
+            if subresource.declaration is not None:
+                name = definition_name(resource, subresource.kind)
+                schemas[name] = schema_of(_with_metadata(subresource.declaration), dialect)
         schemas[definition_name(resource, resource.kind)] = _kind(resource, dialect)
         if "list" in resource.verbs:
             schemas[definition_name(resource, resource.list_kind)] = _list(resource, dialect)

@@ -2,26 +2,13 @@
 
 from typing import Required, TypedDict
 
-from apis.garden.v1beta1.wire.bill import RawBill, RawGroup, RawSumOfGroups
-from apis.garden.v1beta1.wire.common import RawAmounts, RawMetadata, RawObject, RawQuotaRef
+from apis.garden.v1beta1.wire.common import RawAmounts, RawMetadata, RawQuotaRef
 from apis.garden.v1beta1.wire.quota import (
     RawAppliedQuota,
-    RawAppliedQuotaSpec,
-    RawAppliedQuotaStatus,
     RawQuota,
-    RawQuotaSpec,
-    RawQuotaStatus,
 )
 from apis.garden.v1beta1.wire.quotaclaim import RawEviction, RawObjectRef, RawShootRef
-from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from apis.garden.v1beta1.wire.refusal import RawRefusal
-
-
-class RawNamespaceUsage(TypedDict, total=False):
-    name: str
-    charged: RawAmounts
-    rate: RawAmounts
-    applied: RawAppliedQuotaStatus
+from apis.garden.v1beta1.wire.reports import RawReport
 
 
 class RawBindingTarget(TypedDict, total=False):
@@ -36,24 +23,17 @@ class RawBinding(TypedDict, total=False):
     quotas: list[RawBindingTarget]
 
 
-class RawSum(TypedDict, total=False):
+class RawLimit(TypedDict, total=False):
     metric: Required[str]
     period: str
-    limit: Required[str]
-    limitPerNamespace: str
+    hard: Required[str]
+    hardPerNamespace: str
     granted: str
     used: str
+    state: str
+    exhaustionTime: str
     givenToChildren: str
     overcommittedBy: str
-
-
-class RawDescendant(TypedDict, total=False):
-    metadata: RawMetadata
-    spec: RawQuotaSpec
-    status: RawQuotaStatus
-    namespaces: int
-    charged: RawAmounts
-    sums: list[RawSum]
 
 
 class RawChargedObject(TypedDict, total=False):
@@ -61,35 +41,39 @@ class RawChargedObject(TypedDict, total=False):
     metadata: RawMetadata
     createdBy: str
     binding: str
-    charged: RawAmounts
-    running: RawAmounts
     state: str
-    expires: str
+    expirationTime: str
     eviction: RawEviction
     objectRef: RawObjectRef
     shootRef: RawShootRef
 
 
-# The class syntax cannot declare a field whose name is a Python keyword.
-_Keywords = TypedDict("_Keywords", {"continue": str}, total=False)
+class RawUsageAmounts(TypedDict, total=False):
+    used: RawAmounts
+    running: RawAmounts
+    pending: RawAmounts
+    count: int
+    runningCount: int
+    pendingCount: int
 
 
-class RawUsageReport(RawObject, _Keywords, total=False):
-    quotaRef: RawQuotaRef
-    scope: str
-    selectsNamespaces: bool
-    spec: RawAppliedQuotaSpec
-    asOf: str
-    projects: list[RawNamespaceUsage]
-    appliedQuotas: list[RawAppliedQuota]
-    quota: RawQuota
-    requests: list[RawQuotaRequest]
+class RawUsageRow(RawUsageAmounts, total=False):
+    name: str
+    labels: dict[str, str]
+    quotaRefs: list[RawQuotaRef]
+    appliedQuota: RawAppliedQuota
     bindings: list[RawBinding]
-    sums: list[RawSum]
-    descendants: list[RawDescendant]
-    objects: list[RawChargedObject]
-    groups: list[RawGroup]
-    groupsTotal: RawSumOfGroups
-    groupsRemainder: RawSumOfGroups
-    bill: RawBill
-    refusals: list[RawRefusal]
+    quota: RawQuota
+    namespaceCount: int
+    limits: list[RawLimit]
+    object: RawChargedObject
+
+
+class RawUsageTotal(RawUsageAmounts, total=False):
+    rowCount: int
+
+
+class RawUsageReport(RawReport, total=False):
+    rows: list[RawUsageRow]
+    total: RawUsageTotal
+    remainder: RawUsageTotal

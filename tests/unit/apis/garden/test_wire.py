@@ -6,7 +6,6 @@ from typing import Any, get_args, get_origin, get_type_hints, is_typeddict
 import pytest
 
 from apis.garden.v1beta1.register import BY_KIND
-from apis.garden.v1beta1.usagereport import USAGE_REPORT
 from apis.garden.v1beta1.wire.bill import RawBill
 from apis.garden.v1beta1.wire.common import RawMetadata, RawObject
 from apis.garden.v1beta1.wire.meter import RawMeter
@@ -73,6 +72,6 @@ def struct_differences(node: Struct, hint: Any, path: str) -> Iterator[str]:
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_type_of_a_kind_matches_its_schema(kind: str) -> None:
-    declared = USAGE_REPORT if kind == "UsageReport" else BY_KIND[kind].schema.declaration
+    declared = BY_KIND[kind].schema.declaration
 
     assert list(differences(declared, KINDS[kind], kind)) == []

@@ -1,0 +1,31 @@
+"""The data and settings from which reports are computed."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from admission.quota.dependencies import Dependencies
+from admission.quota.view_cache import ViewCache
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Unavailable
+from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
+from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
+from storage.interface import Backend, Reader
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReportSources:
+    """What reports can read. `reader` is the watch cache, and `backend` is etcd, which also has past days."""
+
+    reader: Reader
+    backend: Backend
+    namespaces: NamespaceSource
+    metered: MeteredClusterReader
+    views: ViewCache
+    dependencies: Dependencies
+    billing_labels: Sequence[str] = ()
+
+    def cached(self, prefix: str) -> Sequence[Record]:
+        """Returns the cached records under a key prefix. Raises Unavailable until the cache has been loaded."""
+        if (records := self.reader.cached(prefix)) is None:
+            raise Unavailable("the watch cache has not been loaded")
+        return records
