@@ -6,10 +6,10 @@ Both display the same model, which is defined in this package and does no I/O:
 * `headroom`: the remaining quota of a namespace
 * `fullness`: how close a quota is to its limits
 * `charged`: the objects that count against quotas
-* `bill_values`: the bill
+* `usage_values` and `bill_values`: the current usage and the bill
 * `grant_effects`: the effects of granting a quota request
 
-Both read the model from the API through `reader`, `usage_reports`, `object_reader`, `object_groups`, `bills`
+Both read the model from the API through `reader`, `usage_reports`, `object_reader`, `bills`, `refusals`
 and `division` (trees of parent and child quotas). The subpackages `web` (the web UI) and `plugin` only
 present the model, and send the user's changes to the API.
 

@@ -8,12 +8,11 @@ There are three kinds:
 """
 
 import re
-from collections import Counter
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Final, cast
+from typing import Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.claim_owners import meter_name, resource_of
@@ -22,7 +21,8 @@ from apis.garden.v1beta1.quotaclaim import RUNNING
 from apis.garden.v1beta1.wire.quotaclaim import RawObjectRef
 from apis.garden.v1beta1.wire.usagereport import RawChargedObject
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.values import Object
+from quotaapi.console.report_values import Amounts
+from quotaapi.console.usage_values import UsageRow
 
 CLUSTER: Final = "cluster"
 CLAIM: Final = "claim"
@@ -47,8 +47,9 @@ page.
 class ChargedObject:
     """An object that counts against a quota: a Shoot, a QuotaClaim, or a metered object such as a pod.
 
-    * `item` is the object's entry in the `objects` of a UsageReport.
-    * `amounts` maps each metric to the object's usage, in nanos.
+    * `item` is the field `object` of its row in a UsageReport.
+    * `amounts` maps each metric to the object's usage, in nanos. `running` is the part that is billed, and
+      `pending` is the part that is waiting to run.
     * `type` is a display name such as "pod".
     * `place` is the cluster that a metered object is in. If the object and its claim are in different
       namespaces, it is `cluster/namespace`, with the object's namespace.
@@ -60,7 +61,9 @@ class ChargedObject:
     namespace: str
     name: str
     type: str
-    amounts: Mapping[str, int]
+    amounts: Amounts
+    running: Amounts
+    pending: Amounts
     created: str
     expires: str = ""
     terminating: bool = False
@@ -105,16 +108,6 @@ class ChargedObject:
         state = self.item.get("state", "")
         return "" if state == RUNNING else state
 
-    @property
-    def running(self) -> Mapping[str, int]:
-        """The object's running usage, in nanos for each metric. Only this part of its usage is billed."""
-        return nanos_by_metric(self.item["running"]) if "running" in self.item else self.amounts
-
-    @property
-    def pending(self) -> Mapping[str, int]:
-        """The object's pending usage, in nanos for each metric. This part counts against quotas, but isn't running."""
-        return Counter(self.amounts) - Counter(self.running)
-
     def name_from(self, here: str) -> str:
         """Returns the name by which kubectl knows the object.
 
@@ -130,9 +123,9 @@ class ChargedObject:
         return bool(self.expires) and not self.terminating and parse_rfc3339(self.expires) < time
 
 
-def of_report_item(obj: Object) -> ChargedObject:
-    """Converts an entry in the `objects` of a UsageReport to a ChargedObject."""
-    item = cast("RawChargedObject", obj)
+def of_usage_row(row: UsageRow) -> ChargedObject:
+    """Returns the object that a row of a UsageReport describes. The report must be grouped by object."""
+    item = row.body["object"]
     metadata = item["metadata"]
     ref = item.get("objectRef", {})
     shoot = item["shootRef"]["name"] if "shootRef" in item else ""
@@ -142,9 +135,11 @@ def of_report_item(obj: Object) -> ChargedObject:
         namespace=metadata["namespace"],
         name=ref.get("name") or metadata["name"],
         type=CLUSTER if item["kind"] == "Shoot" else _type_of(ref),
-        amounts=nanos_by_metric(item["charged"]),
+        amounts=row.used,
+        running=row.running,
+        pending=row.pending,
         created=metadata["creationTimestamp"],
-        expires=_in_utc(item.get("expires") or ""),
+        expires=_in_utc(item.get("expirationTime") or ""),
         terminating="deletionTimestamp" in metadata,
         owner=item.get("createdBy", ""),
         binding=item.get("binding") or "",

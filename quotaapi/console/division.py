@@ -8,20 +8,21 @@ allowed to read the parent Quota itself.
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import cast
+from datetime import datetime
 
 from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit, parsed_nanos
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
-from apis.garden.v1beta1.usagereport import DESCENDANTS
+from apis.garden.v1beta1.reports import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawQuota
-from apis.garden.v1beta1.wire.usagereport import RawDescendant, RawSum, RawUsageReport
+from apis.garden.v1beta1.wire.usagereport import RawLimit
 from apis.meta.types.quantity import Quantity, nanos_of
-from apis.meta.values import ReadOnlyObject
+from apis.meta.types.times import parse_rfc3339
 from quotaapi.console import reader
+from quotaapi.console.calls import if_readable
 from quotaapi.console.names import namespace_and_name
+from quotaapi.console.usage_reports import UsageQuery, read_usage
+from quotaapi.console.usage_values import UsageReport, UsageRow
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +35,8 @@ class DividedLimit:
     * `per_namespace` is None unless the quota has `scope: project`.
     * `used` is None if the usage is unknown.
     * `given` is the amount given to child quotas, or None if there are no children.
+    * `state` is a state such as NearLimit, if the server reports one.
+    * `runs_out` is the time at which a budget will be spent, unless it renews before that.
     """
 
     metric: str
@@ -44,6 +47,8 @@ class DividedLimit:
     used: int | None
     given: int | None
     overcommitted_by: int
+    state: str = ""
+    runs_out: datetime | None = None
 
     @property
     def key(self) -> tuple[str, str]:
@@ -69,16 +74,16 @@ class DividedLimit:
 class Branch:
     """One quota in a quota tree. The root has a `depth` of 0.
 
-    `quota` is None for a root whose Quota object the user may not read. `namespaces` is the number of
-    namespaces that a child quota covers.
+    `quota` has only the fields that a UsageReport shows. `namespaces` is the number of namespaces that it covers.
     """
 
     key: reader.QuotaKey
     depth: int
-    quota: ReadOnlyObject | None
+    quota: RawQuota
     namespaces: int
     warn_at_percent: int
     limits: Sequence[DividedLimit]
+    usage: UsageRow
 
     @property
     def name(self) -> str:
@@ -123,74 +128,66 @@ async def read_trees(asker: reader.Asker, quotas: Sequence[RawQuota]) -> list[Tr
     # If the quotas of all namespaces were listed, the children's references already include every parent.
     if not asker.everywhere or len(quotas) == 1:
         keys.update(key for key, quota in known.items() if quota["spec"]["scope"] == Scope.SHARED)
-    reports = await _reports(asker, sorted(keys))
-    divided = [report for report in reports if report.get(DESCENDANTS)]
-    below = {namespace_and_name(child) for report in divided for child in report[DESCENDANTS]}
-    return [
-        _tree(report, known.get(quota_of(report)))
-        for report in divided
-        if quota_of(report) not in below
-    ]
+    trees = [await read_tree(asker, key) for key in sorted(keys)]
+    divided = [tree for tree in trees if tree and len(tree.branches) > 1]
+    below = {branch.key for tree in divided for branch in tree.branches[1:]}
+    return [tree for tree in divided if tree.root.key not in below]
 
 
 async def read_tree(asker: reader.Asker, key: reader.QuotaKey) -> Tree | None:
     """Returns the tree rooted at one quota, even if it has no children, or None if the user may not read it.
     Raises KubeError.
     """
-    reports = await _reports(asker, [key])
-    return _tree(reports[0], None) if reports else None
+    report = await if_readable(read_usage(asker, UsageQuery(BY_QUOTA, quota=key)))
+    trees = trees_of(report) if report else ()
+    return next((tree for tree in trees if tree.root.key == key), None)
 
 
-async def _reports(asker: reader.Asker, keys: Sequence[reader.QuotaKey]) -> list[RawUsageReport]:
-    return cast("list[RawUsageReport]", await reader.reports(asker, keys, include=DESCENDANTS))
+def trees_of(report: UsageReport) -> list[Tree]:
+    """Arranges the quotas of a report that is grouped by quota in trees. Each quota is in exactly one tree."""
+    rows = {
+        namespace_and_name(row.body["quota"]): row for row in report.rows if "quota" in row.body
+    }
+    parents = {key: parent_of(row.body["quota"]) for key, row in rows.items()}
+    children: dict[reader.QuotaKey | None, list[reader.QuotaKey]] = {}
+    for key, parent in parents.items():
+        children.setdefault(parent, []).append(key)
+
+    def take(key: reader.QuotaKey, depth: int) -> Iterator[Branch]:
+        if row := rows.pop(key, None):
+            yield _branch(key, depth, row)
+            for child in children.get(key, ()):
+                yield from take(child, depth + 1)
+
+    # Quotas whose parents form a cycle have no root, so any quota that remains starts a tree of its own.
+    roots_first = sorted(rows, key=lambda key: (key != report.quota_key, parents[key] in parents))
+    return [Tree(list(take(key, 0)), report.currency) for key in roots_first if key in rows]
 
 
-def _tree(report: RawUsageReport, quota: RawQuota | None) -> Tree:
-    root = _branch(quota_of(report), 0, quota, report)
-    return Tree([root, *_below(root, report.get(DESCENDANTS, ()))], currency_of(report))
-
-
-def _below(parent: Branch, descendants: Sequence[RawDescendant]) -> Iterator[Branch]:
-    for child in descendants:
-        if parent_of(child) == parent.key:
-            branch = _branch(
-                namespace_and_name(child),
-                parent.depth + 1,
-                dict(child),
-                child,
-                child.get("namespaces", 0),
-            )
-            yield branch
-            yield from _below(branch, descendants)
-
-
-def _branch(
-    key: reader.QuotaKey,
-    depth: int,
-    quota: ReadOnlyObject | None,
-    reported: RawUsageReport | RawDescendant,
-    namespaces: int = 0,
-) -> Branch:
-    """Builds the Branch for one quota. `reported` is either a UsageReport or one of the descendants listed in it."""
+def _branch(key: reader.QuotaKey, depth: int, row: UsageRow) -> Branch:
+    quota = row.body["quota"]
     return Branch(
         key=key,
         depth=depth,
         quota=quota,
-        namespaces=namespaces,
-        warn_at_percent=reported["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
-        limits=[_limit(item) for item in reported.get("sums", ())],
+        namespaces=row.body.get("namespaceCount", 0),
+        warn_at_percent=quota["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
+        limits=[_limit(item) for item in row.body.get("limits", ())],
+        usage=row,
     )
 
 
-def _limit(item: RawSum) -> DividedLimit:
-    per_namespace = item.get("limitPerNamespace")
+def _limit(item: RawLimit) -> DividedLimit:
+    per_namespace = item.get("hardPerNamespace")
     return DividedLimit(
         metric=item["metric"],
         period=item.get("period", ""),
-        limit=Quantity.parse(item["limit"]),
+        limit=Quantity.parse(item["hard"]),
         per_namespace=None if per_namespace is None else Quantity.parse(per_namespace),
         granted=nanos_of(item.get("granted", "0")),
         used=parsed_nanos(item.get("used")),
         given=parsed_nanos(item.get("givenToChildren")),
         overcommitted_by=nanos_of(item.get("overcommittedBy", "0")),
+        state=item.get("state", ""),
+        runs_out=parse_rfc3339(item["exhaustionTime"]) if "exhaustionTime" in item else None,
     )

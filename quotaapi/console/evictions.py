@@ -7,18 +7,19 @@ anyone who may see a quota's usage can see the evictions too, without needing ac
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final, cast
+from typing import Final
 
 from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.usagereport import BY_OBJECT
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
-from apis.garden.v1beta1.wire.usagereport import RawChargedObject, RawUsageReport
+from apis.garden.v1beta1.wire.usagereport import RawChargedObject
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import own_namespace
+from quotaapi.console.calls import if_readable
 from quotaapi.console.names import namespace_and_name
-from quotaapi.console.reader import Asker, QuotaKey
-from quotaapi.console.reads import ReportsRead
-from quotaapi.console.usage_reports import usage_path
+from quotaapi.console.reader import Asker
+from quotaapi.console.usage_reports import UsageQuery, read_usage
 
 MAX_PODS: Final = 500
 """The maximum number of pods that are read for one quota."""
@@ -60,23 +61,22 @@ async def read_evictions(asker: Asker, quotas: Iterable[RawAnyQuota]) -> Evictio
     for quota in quotas:
         if when_spent_of(quota) is not WhenSpent.EVICT:
             continue
-        key, path = _report_of(quota)
-        parameters = {
-            "include": "objects",
-            "fieldSelector": f"eviction.quota={'/'.join(key)}",
-            "limit": str(MAX_PODS),
-        }
-        found = await asker.fetch(ReportsRead(asker.visitor, (path,), (*parameters.items(),)))
-        reports = cast("list[RawUsageReport]", found.items)
-        pods.update(_eviction(item) for report in reports for item in report["objects"])
-        complete = complete and found.complete
+        if report := await if_readable(read_usage(asker, _query(quota))):
+            pods.update(_eviction(row.body["object"]) for row in report.rows)
+            complete = complete and report.remainder is None
     return Evictions(sorted(pods), complete)
 
 
-def _report_of(quota: RawAnyQuota) -> tuple[QuotaKey, str]:
-    if "quotaRef" in quota["spec"]:
-        return quota_of(quota), usage_path(*quota_of(quota), in_namespace=own_namespace(quota))
-    return namespace_and_name(quota), usage_path(*namespace_and_name(quota))
+def _query(quota: RawAnyQuota) -> UsageQuery:
+    is_applied = "quotaRef" in quota["spec"]
+    key = quota_of(quota) if is_applied else namespace_and_name(quota)
+    return UsageQuery(
+        BY_OBJECT,
+        quota=key,
+        namespace=own_namespace(quota) if is_applied else "",
+        field_selector=f"eviction.quota={'/'.join(key)}",
+        limit=MAX_PODS,
+    )
 
 
 def _eviction(item: RawChargedObject) -> Eviction:

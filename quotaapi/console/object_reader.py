@@ -1,34 +1,24 @@
 """Reads the objects that count against quotas, for the web UI and the plugin.
 
-There are two sources: lists of Shoots and claims, and UsageReports. Lists are preferred, because they can be
-watched and also include objects that no quota limits. Reports are used if the user isn't allowed to list the
-objects. They are also needed for the usage of Shoots, which a Shoot object doesn't show.
-
 If there are too many objects to read, the server picks the largest.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import date
 from typing import Final
 
-from admission.charged_items import charged_item
 from apis.garden.v1beta1.register import BY_PLURAL, QUOTA_CLAIM, SHOOT
-from apis.garden.v1beta1.usagereport import MAX_LIMIT
+from apis.garden.v1beta1.reports import MAX_LIMIT
+from apis.garden.v1beta1.usagereport import BY_OBJECT
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.selectors import escape_field_value
-from apis.meta.unstructured import dict_at
-from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.charged import ChargedObject, of_report_item, once_each
-from quotaapi.console.names import namespace_and_name
-from quotaapi.console.reader import Asker, report_paths
-from quotaapi.console.reads import Listing, ListRead, ReportsRead
-from quotaapi.console.usage_reports import usage_path
+from quotaapi.console.calls import if_allowed, if_readable
+from quotaapi.console.charged import ChargedObject, of_usage_row, once_each
+from quotaapi.console.reader import Asker
+from quotaapi.console.reads import ListRead
+from quotaapi.console.usage_reports import UsageQuery, read_usages
 
 MAX_PODS: Final = 2000
-LARGEST: Final = 200
-"""How many of the largest objects of each quota are read, if there are too many to read all."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,14 +61,13 @@ clusters or databases.
 class ChargedObjects:
     """The objects that count against quotas. Some kinds of objects may be incomplete.
 
-    `cut` and `unlisted` name kinds of objects, such as "pods". A kind is in `cut` if there were too many
-    objects to read them all. A kind is in `unlisted` if its objects are only known from usage reports. That
-    happens, for example, if the user may not list them.
+    `cut` names the kinds, such as "pods", that had too many objects to read them all. `readable` is false if
+    the user may not read any of the usage that they asked for.
     """
 
     objects: Sequence[ChargedObject]
     cut: Sequence[str] = ()
-    unlisted: Sequence[str] = ()
+    readable: bool = True
 
     @property
     def cut_off(self) -> str:
@@ -89,114 +78,63 @@ class ChargedObjects:
 
 async def charged(
     asker: Asker,
+    scope: UsageQuery,
     queries: Sequence[ObjectQuery] = EVERYTHING,
     *,
-    namespace: str = "",
-    quotas: Sequence[ReadOnlyObject] | None = None,
-    until: date | None = None,
-    amounts: bool = True,
-    largest_by: str = "",
+    expiring: bool = False,
 ) -> ChargedObjects:
     """Reads the objects that count against quotas. Each object is returned once. Raises KubeError.
 
-    * If `quotas` are given, only the objects that count against them are returned.
-    * `until` is a hint that the caller doesn't need objects that expire after that day.
-      They may still be returned.
-    * If `amounts` is false, clusters may be returned without their usage.
-    * `largest_by` names a metric. If there are too many objects to read, the result still includes each
-      quota's largest consumers of that metric.
+    `scope` has the filters, such as a quota or a namespace. Its `sort_by` decides which objects are read if
+    there are too many. If `expiring` is true, only objects with an expiration time are read.
     """
-    items = list[Object]()
+    objects: list[ChargedObject] = []
     cut = []
-    unlisted = []
-    parameters = {"include": "objects", "project": namespace}
-    if until is not None:
-        parameters["expiresBefore"] = f"{until}T23:59:59.999999Z"
     for query in queries:
-        listed = await listing(asker, query, namespace) if quotas is None else None
-        found = [listed] if listed else []
-        if listed is None:
-            unlisted.append(query.noun)
-            if asker.home and not namespace and quotas is None:
-                found += filter(None, [await listing(asker, query, asker.home)])
-        if listed is None or (listed.items and amounts and query.plural == SHOOT.plural):
-            after = found[0].version if found else ""
-            found.append(await _reported(asker, query, quotas, parameters, after))
-        if not all(result.complete for result in found):
+        terms = [f"kind={BY_PLURAL[query.plural].kind}", *query.terms]
+        if expiring:
+            terms.append("expirationTime!=")
+        asked = replace(
+            scope,
+            group_by=BY_OBJECT,
+            field_selector=",".join(terms),
+            limit=query.limit,
+            after=await _version(asker, query, scope.namespace) if query.watched else "",
+        )
+        if (reports := await if_readable(read_usages(asker, asked))) is None:
+            return ChargedObjects((), readable=False)
+        objects += (of_usage_row(row) for report in reports for row in report.rows)
+        if any(report.remainder for report in reports):
             cut.append(query.noun)
-            if largest_by:
-                few = replace(query, limit=LARGEST)
-                ranked = {**parameters, "sortBy": largest_by}
-                found.append(await _reported(asker, few, quotas, ranked, ""))
-        items += (item for result in found for item in result.items)
-    return ChargedObjects(once_each(map(of_report_item, items)), cut, unlisted)
+    return ChargedObjects(once_each(objects), cut)
 
 
 async def findable(
-    asker: Asker,
-    name: str,
-    queries: Sequence[ObjectQuery] = EVERYTHING,
-    *,
-    namespace: str = "",
-    quotas: Sequence[ReadOnlyObject] | None = None,
-    largest_by: str = "",
+    asker: Asker, name: str, scope: UsageQuery, queries: Sequence[ObjectQuery] = EVERYTHING
 ) -> ChargedObjects:
     """Reads the objects that count against quotas, so that the caller can search them for `name`.
 
     If there are too many objects to read them all, it also asks the server for those with exactly this name.
     A search for a full name therefore still finds the object.
     """
-    found = await charged(asker, queries, namespace=namespace, quotas=quotas, largest_by=largest_by)
+    found = await charged(asker, scope, queries)
     name = name.strip()
     if not found.cut or dns1123_subdomain(name):
         return found
     named = [query.having("metadata.name", name) for query in queries]
     named += [query.having("objectRef.name", name) for query in queries if query != CLUSTERS]
-    more = await charged(asker, named, namespace=namespace, quotas=quotas)
+    more = await charged(asker, scope, named)
     return replace(found, objects=once_each([*found.objects, *more.objects]))
 
 
-async def listing(asker: Asker, query: ObjectQuery, namespace: str) -> Listing | None:
-    """Lists Shoots or claims, and converts them to the format of a UsageReport's objects.
+async def _version(asker: Asker, query: ObjectQuery, namespace: str) -> str:
+    """Returns the resourceVersion of the matching objects, or "" if the user may not list them.
 
-    Returns None if the user may not list them. The Shoots in the result have no amounts.
+    Reports can't be watched, but the web UI watches this list, and so reads the report again after a change.
     """
     fields = ",".join(
         term if term.startswith("metadata.") else f"spec.{term}" for term in query.terms
     )
-    read = ListRead(asker.visitor, query.plural, namespace, fields, query.limit, query.watched)
-    if (found := await if_allowed(asker.fetch(read))) is None:
-        return None
-    kind = BY_PLURAL[query.plural].kind
-    # Users can modify the status of their Shoots, so only the status of a claim can be trusted.
-    items = [
-        charged_item(
-            obj | {"kind": kind}, {} if kind == SHOOT.kind else dict_at(obj, "status", "charged")
-        )
-        for obj in found.items
-    ]
-    return replace(found, items=items)
-
-
-async def _reported(
-    asker: Asker,
-    query: ObjectQuery,
-    quotas: Sequence[ReadOnlyObject] | None,
-    parameters: Mapping[str, str],
-    after: str,
-) -> Listing:
-    if quotas is None:
-        paths = await report_paths(asker, parameters["project"])
-    else:
-        paths = tuple(usage_path(*namespace_and_name(quota)) for quota in quotas)
-        if asker.home and parameters["project"] == asker.home:
-            # Team members can only read their own namespace's share of a quota's report.
-            paths += tuple(
-                usage_path(*namespace_and_name(quota), in_namespace=asker.home) for quota in quotas
-            )
-    fields = ",".join((f"kind={BY_PLURAL[query.plural].kind}", *query.terms))
-    asked = {**parameters, "fieldSelector": fields} | (
-        {"limit": str(query.limit)} if query.limit else {}
-    )
-    found = await asker.fetch(ReportsRead(asker.visitor, paths, (*asked.items(),), after=after))
-    return replace(found, items=[item for report in found.items for item in report["objects"]])
+    read = ListRead(asker.visitor, query.plural, namespace, fields, limit=1)
+    found = await if_allowed(asker.fetch(read))
+    return found.version if found else ""

@@ -5,7 +5,7 @@ describes the usage of one quota, and who is responsible for it.
 
 Team members and cluster operators can list a namespace's AppliedQuotas, QuotaRequests and bindings directly.
 (A binding gives the namespace access to a cloud account, subject to quotas.) A quota owner might have no
-permissions in that namespace. They then get the same data from the UsageReports of their quotas.
+permissions in that namespace. They then get the same data from the subresources of their quotas.
 
 An empty `namespace` means all namespaces. All functions can raise KubeError.
 """
@@ -14,19 +14,18 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Protocol, TypeVar, cast
 
-from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.register import DIVISIBLE_QUOTA, QUOTA_USAGE
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of
-from apis.garden.v1beta1.usagereport import APPLIED_QUOTAS, OWN_QUOTA
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.garden.v1beta1.wire.usagereport import RawUsageRow
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.calls import if_allowed
+from quotaapi.console.calls import if_allowed, if_readable, path_of
 from quotaapi.console.names import namespace_and_name
-from quotaapi.console.reads import Caller, Listing, ListRead, Read, ReportsRead
-from quotaapi.console.usage_reports import usage_path
+from quotaapi.console.reads import Caller, Listing, ListRead, Read, ReportRead
 from quotaapi.kube.errors import Forbidden
 
 _ObjectT = TypeVar("_ObjectT", bound=ReadOnlyObject)
@@ -120,13 +119,26 @@ async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
     return [(reference["namespace"], reference["name"]) for reference in references]
 
 
-async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -> list[Object]:
-    """Returns the UsageReports of the given quotas, leaving out any that the user may not read."""
-    paths = tuple(usage_path(*key) for key in quotas)
-    if not paths:
-        return []
-    read = ReportsRead(asker.visitor, paths, (*parameters.items(),), most=None)
-    return (await asker.fetch(read)).items
+async def _of_quotas(
+    asker: Asker, quotas: Iterable[QuotaKey], subresource: str, **parameters: str
+) -> dict[QuotaKey, list[Object]]:
+    """Reads all pages of a subresource of each quota. A quota is left out if that is forbidden or not found."""
+    given = tuple((name, value) for name, value in parameters.items() if value)
+    found = {}
+    for key in quotas:
+        path = f"{path_of('quotas', *key)}/{subresource}"
+        read = ReportRead(asker.visitor, path, given, all_pages=True)
+        if listing := await if_readable(asker.fetch(read)):
+            found[key] = listing.items
+    return found
+
+
+async def _namespace_rows(
+    asker: Asker, quotas: Iterable[QuotaKey], namespace: str = ""
+) -> dict[QuotaKey, list[RawUsageRow]]:
+    """Returns the usage of each quota by namespace, leaving out the quotas whose usage the user may not read."""
+    found = await _of_quotas(asker, quotas, "usage", groupBy=BY_NAMESPACE, namespace=namespace)
+    return {key: [row for page in pages for row in page["rows"]] for key, pages in found.items()}
 
 
 async def quota_in_report(asker: Asker, quota: QuotaKey) -> RawQuota | None:
@@ -135,61 +147,13 @@ async def quota_in_report(asker: Asker, quota: QuotaKey) -> RawQuota | None:
     This is for users who may read the report, but not the Quota itself. Returns None if the user may not read
     the report either.
     """
-    found = await reports(asker, [quota], include=OWN_QUOTA)
-    return next((report[OWN_QUOTA] for report in found), None)
+    found = await _of_quotas(asker, [quota], "usage", groupBy=BY_QUOTA)
+    rows = (row for page in found.get(quota, ()) for row in page["rows"])
+    return next((row["quota"] for row in rows if row["name"] == "/".join(quota)), None)
 
 
-def _applied_quotas(usage_reports: Iterable[Object]) -> list[RawAppliedQuota]:
-    return [applied for report in usage_reports for applied in report[APPLIED_QUOTAS]]
-
-
-async def _paths_by_quota(asker: Asker, namespace: str) -> dict[QuotaKey, str] | None:
-    """Returns the paths of a namespace's usage reports, keyed by quota.
-
-    There is one report for each quota that applies to the namespace.
-
-    Returns None if the user may not list the namespace's AppliedQuotas.
-    """
-    applied = await if_allowed(asker.items("appliedquotas", namespace)) if namespace else None
-    if applied is None:
-        return None
-    return {
-        quota_of(quota): usage_path(*quota_of(quota), in_namespace=namespace) for quota in applied
-    }
-
-
-async def report_paths(asker: Asker, namespace: str = "") -> tuple[str, ...]:
-    """Returns the path of one usage report for each quota that applies to a namespace.
-
-    If `namespace` is empty, the user's home namespace is used. The result then also includes the reports of
-    the user's own quotas.
-    """
-    paths = await _paths_by_quota(asker, namespace or asker.home)
-    if paths is None or not namespace:
-        own = {
-            namespace_and_name(quota): usage_path(*namespace_and_name(quota))
-            for quota in await own_quotas(asker)
-        }
-        paths = (paths or {}) | own
-    return tuple(paths.values())
-
-
-async def currency(
-    asker: Asker, namespace: str = "", quotas: Sequence[RawQuota] | None = None
-) -> str:
-    """Returns the installation's currency, or "" if it has none.
-
-    Every UsageReport contains the currency, so this reads just one report. It uses the first of the `quotas`
-    or, if there are none, one of the namespace's quotas.
-    """
-    paths = (
-        (usage_path(*namespace_and_name(quotas[0])),)
-        if quotas
-        else await report_paths(asker, namespace)
-    )
-    asked = (("include", "descendants"),)  # the cheapest list to request
-    found = await asker.fetch(ReportsRead(asker.visitor, paths[:1], asked, past=True))
-    return currency_of(*found.items)
+def _applied_quotas(*reports: Sequence[RawUsageRow]) -> list[RawAppliedQuota]:
+    return [row["appliedQuota"] for rows in reports for row in rows if "appliedQuota" in row]
 
 
 async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
@@ -201,10 +165,10 @@ async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
         )
     except Forbidden:
         own = map(namespace_and_name, await own_quotas(asker))
-        found = await reports(asker, own, include=APPLIED_QUOTAS, project=namespace)
-        if not any(report[APPLIED_QUOTAS] for report in found):
+        found = await _namespace_rows(asker, own, namespace)
+        if not any(found.values()):
             raise
-    return NamespaceQuotas(_applied_quotas(found), complete=False)
+    return NamespaceQuotas(_applied_quotas(*found.values()), complete=False)
 
 
 async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> NamespaceQuotas:
@@ -218,14 +182,10 @@ async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> Namespa
     asked = quota_of(request)
     if (listed := await if_allowed(asker.items("appliedquotas", namespace))) is not None:
         return NamespaceQuotas(cast("list[RawAppliedQuota]", listed), complete=True)
-    named = await reports(asker, [asked], include="bindings", project=namespace)
-    others = {
-        key for report in named for binding in report["bindings"] for key in quotas_of(binding)
-    }
-    found = await reports(
-        asker, sorted({asked, *others}), include=APPLIED_QUOTAS, project=namespace
-    )
-    return NamespaceQuotas(_applied_quotas(found), complete=False)
+    named = await _reported_bindings(asker, [asked], namespace) or ()
+    others = {key for binding in named for key in quotas_of(binding)}
+    found = await _namespace_rows(asker, sorted({asked, *others}), namespace)
+    return NamespaceQuotas(_applied_quotas(*found.values()), complete=False)
 
 
 async def namespaces_of(
@@ -243,8 +203,8 @@ async def namespaces_of(
     if not quotas:
         return found
     if (listed := await if_allowed(asker.fetch(read))) is None:
-        reported = await reports(asker, found, include=APPLIED_QUOTAS)
-        return {quota_of(report): report[APPLIED_QUOTAS] for report in reported}
+        reported = await _namespace_rows(asker, found)
+        return {key: _applied_quotas(rows) for key, rows in reported.items()}
     for applied in cast("list[RawAppliedQuota]", listed.items):
         found.get(quota_of(applied), []).append(applied)
     return found
@@ -258,12 +218,13 @@ async def listed_requests(
     return cast("list[RawQuotaRequest] | None", listed)
 
 
-async def _reported_requests(
-    asker: Asker, quotas: Sequence[RawQuota], namespace: str = ""
+async def requests_of_quotas(
+    asker: Asker, quotas: Iterable[QuotaKey], namespace: str = ""
 ) -> list[RawQuotaRequest] | None:
-    return cast(
-        "list[RawQuotaRequest] | None", await _reported(asker, quotas, "requests", namespace)
-    )
+    """Returns the QuotaRequests from the subresource `requests`, or None if that is forbidden for all quotas."""
+    found = await _of_quotas(asker, quotas, "requests", namespace=namespace)
+    items = [request for requests in found.values() for request in requests]
+    return cast("list[RawQuotaRequest]", items) if found else None
 
 
 async def requests_for(asker: Asker, quotas: Sequence[RawQuota]) -> list[RawQuotaRequest] | None:
@@ -272,7 +233,7 @@ async def requests_for(asker: Asker, quotas: Sequence[RawQuota]) -> list[RawQuot
         return []
     listed = await listed_requests(asker, "", _referring_to(keys))
     if listed is None:
-        return await _reported_requests(asker, quotas)
+        return await requests_of_quotas(asker, sorted(keys))
     return [request for request in listed if quota_of(request) in keys]
 
 
@@ -280,7 +241,8 @@ async def requests(asker: Asker, namespace: str = "") -> list[RawQuotaRequest]:
     """Returns the QuotaRequests that the user may see."""
     if (listed := await listed_requests(asker, namespace)) is not None:
         return listed
-    found = await _reported_requests(asker, await own_quotas(asker), namespace) or []
+    own = map(namespace_and_name, await own_quotas(asker))
+    found = await requests_of_quotas(asker, own, namespace) or []
     if asker.home and not namespace:
         found += await listed_requests(asker, asker.home) or ()
     return _unique(found)
@@ -303,28 +265,31 @@ async def bindings(asker: Asker, namespace: str = "") -> list[Object]:
     """
     if (listed := await if_allowed(listed_bindings(asker, namespace))) is not None:
         return listed
-    return await _reported(asker, await own_quotas(asker), "bindings", namespace) or []
+    own = map(namespace_and_name, await own_quotas(asker))
+    return await _reported_bindings(asker, own, namespace) or []
 
 
 async def bindings_for(asker: Asker, quota: RawQuota) -> list[Object] | None:
     """Returns the bindings that refer to a Quota, or None if the user may not see them."""
     if (listed := await if_allowed(listed_bindings(asker))) is None:
-        return await _reported(asker, [quota], "bindings")
+        return await _reported_bindings(asker, [namespace_and_name(quota)])
     return sorted(
         (binding for binding in listed if namespace_and_name(quota) in quotas_of(binding)),
         key=own_namespace,
     )
 
 
-async def _reported(
-    asker: Asker, quotas: Sequence[RawQuota], part: str, namespace: str = ""
+async def _reported_bindings(
+    asker: Asker, quotas: Iterable[QuotaKey], namespace: str = ""
 ) -> list[Object] | None:
-    """Returns the `requests` or `bindings` from the quotas' usage reports, without duplicates.
+    """Returns the bindings from the quotas' usage reports, without duplicates.
 
     Returns None if the user may not read any of the reports.
     """
-    found = await reports(asker, map(namespace_and_name, quotas), include=part, project=namespace)
-    return _unique([item for report in found for item in report[part]]) if found else None
+    found = await _namespace_rows(asker, quotas, namespace)
+    rows = (row for report in found.values() for row in report)
+    items = [dict(binding) for row in rows for binding in row.get("bindings", ())]
+    return _unique(items) if found else None
 
 
 def _referring_to(quotas: Collection[QuotaKey]) -> str:

@@ -1,34 +1,24 @@
-"""Describes the read requests that the clients send: for lists, UsageReports, bills and refusals.
+"""Describes the read requests that the clients send: for lists and for reports.
 
 Each read is an immutable value, so the web UI can use it as a cache key.
 """
 
-import asyncio
-from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, Protocol
 
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import GROUP_PATH, call, if_readable, path_of
-from quotaapi.console.usage_reports import read_report
+from quotaapi.console.calls import GROUP_PATH, call, path_of
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.kube_api import TIMEOUT_SECONDS
 
 CORE: Final = ("namespaces", "secrets")
 """The core Kubernetes resources that the web UI lists. It only requests their metadata."""
-MAX_REPORTS: Final = 200
 
 _METADATA_LIST: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
-_BILL_SECONDS: Final = 60.0
-"""The default timeout for reading a bill, which matches the server's. Summing several months of a large
+_REPORT_SECONDS: Final = 60.0
+"""The default timeout for reading a report, which matches the server's. Summing several months of a large
 company takes a while.
-"""
-_CONCURRENT_REPORTS: Final = 4
-_REPETITIONS: Final = 3
-"""An estimate of how many usage reports contain the same object.
-
-Typically three quotas count it: the namespace's share of a cloud account, that account's total, and a quota
-with a namespace selector.
 """
 
 
@@ -43,14 +33,12 @@ class Caller(Protocol):
 class Listing:
     """The result of a read.
 
-    `complete` is false if a limit truncated the result. `version` is a list's resourceVersion, and
-    `next_page` is the continue token of a bill.
+    `complete` is false if a limit truncated the result. `version` is a list's resourceVersion.
     """
 
     items: list[Object]
     complete: bool = True
     version: str = ""
-    next_page: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,101 +77,37 @@ class ListRead:
 
 
 @dataclass(frozen=True, slots=True)
-class ReportsRead:
-    """A request for the UsageReports at `paths`. Reports that don't exist or are forbidden are left out.
+class ReportRead:
+    """A request for a report. The result's items are the pages of a Bill or UsageReport, or the items of a list.
 
-    * `parameters` are sent with each API request. If they contain `limit`, only the first page of each report
-      is read, and reading stops once the reports so far contain enough objects. If they also contain
-      `sortBy`, reading doesn't stop early, because any report could contain the largest objects.
+    * Only the first page is read, unless `all_pages` is set.
     * `past` lets the web UI cache the result for as long as possible. Set it for reports about the past,
       which are expensive and rarely change.
     * `after` isn't sent to the server, but is part of the cache key. Passing a new value, such as a list's
-      resourceVersion, causes the reports to be read again.
-    * `most` is the maximum number of reports to read, or None for no limit.
+      resourceVersion, causes the report to be read again.
     """
 
     visitor: Caller
-    paths: tuple[str, ...]
+    path: str
     parameters: tuple[tuple[str, str], ...]
+    all_pages: bool = False
     past: bool = False
     after: str = ""
-    most: int | None = MAX_REPORTS
 
     async def send(self) -> Listing:
-        """Reads the reports. Raises KubeError."""
-        reports: list[Object] = []
-        paths = self.paths[: self.most]
-        limit = int(dict(self.parameters).get("limit", 0))
-        may_stop = limit and "sortBy" not in dict(self.parameters)
-        for start in range(0, len(paths), _CONCURRENT_REPORTS):
-            if (
-                may_stop
-                and sum(len(report["objects"]) for report in reports) >= limit * _REPETITIONS
-            ):
-                return Listing(reports, complete=False)
-            some = paths[start : start + _CONCURRENT_REPORTS]
-            reports += filter(None, await asyncio.gather(*map(self._report, some)))
-        return Listing(
-            reports, paths == self.paths and not any(report.get("continue") for report in reports)
-        )
-
-    async def _report(self, path: str) -> Object | None:
-        parameters = dict(self.parameters)
-        if "limit" in parameters:
-            return await if_readable(self._get(path, parameters))
-        return await if_readable(read_report(self._get, path, parameters))
-
-    async def _get(self, path: str, parameters: Mapping[str, str]) -> Object:
-        body: Object = (await call(self.visitor.client, "GET", path, query=parameters)).body
-        return body
-
-
-@dataclass(frozen=True, slots=True)
-class BillRead:
-    """A request for one page of a bill, from either the `bills` resource or a UsageReport. The result's only
-    item is the Bill.
-
-    If `past` is true, the web UI caches the bill for as long as possible.
-    """
-
-    visitor: Caller
-    path: str
-    parameters: tuple[tuple[str, str], ...]
-    past: bool = False
-
-    async def send(self) -> Listing:
-        """Reads the page of the bill. Raises KubeError."""
+        """Reads the report. Raises KubeError."""
         client = self.visitor.client
-        timeout = _BILL_SECONDS if client.timeout_seconds == TIMEOUT_SECONDS else None
-        query = dict(self.parameters)
-        body = (await call(client, "GET", self.path, query=query, timeout_seconds=timeout)).body
-        if "bill" in body:
-            return Listing([body["bill"]], next_page=body.get("continue", ""))
-        return Listing(body["items"], next_page=body["metadata"].get("continue", ""))
-
-
-@dataclass(frozen=True, slots=True)
-class RefusalsRead:
-    """A request for refusals, from the resource `refusals` or from a UsageReport.
-
-    With the parameter `limit`, only the first page is read.
-    """
-
-    visitor: Caller
-    path: str
-    parameters: tuple[tuple[str, str], ...]
-    past: bool = False
-
-    async def send(self) -> Listing:
-        """Reads the refusals. Raises KubeError."""
+        timeout = _REPORT_SECONDS if client.timeout_seconds == TIMEOUT_SECONDS else None
         query = dict(self.parameters)
         items: list[Object] = []
         while True:
-            body = (await call(self.visitor.client, "GET", self.path, query=query)).body
-            items += body["refusals"] if "refusals" in body else body["items"]
-            query["continue"] = body.get("continue") or body["metadata"].get("continue", "")
-            if not query["continue"] or "limit" in query:
-                return Listing(items, complete=not query["continue"])
+            body = (await call(client, "GET", self.path, query=query, timeout_seconds=timeout)).body
+            page = body.get("items", [body])
+            items += page
+            token = text_at(body, "metadata", "continue") or (page and page[0].get("continue"))
+            if not (token and self.all_pages):
+                return Listing(items, complete=not token)
+            query["continue"] = token
 
 
-Read = ListRead | ReportsRead | BillRead | RefusalsRead
+Read = ListRead | ReportRead

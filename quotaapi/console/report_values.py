@@ -1,0 +1,93 @@
+"""The fields that bills and usage reports have in common, as typed values."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date, datetime
+from typing import TypedDict
+
+from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.reports import Unit
+from apis.garden.v1beta1.wire.common import RawAmounts
+from apis.garden.v1beta1.wire.reports import RawReport
+from apis.meta.types.quantity import nanos_of
+from apis.meta.types.times import parse_rfc3339
+
+Amounts = Mapping[str, int]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Report:
+    """A report, as the server computed it at the time `as_of`.
+
+    * `quota` (as `namespace/name`) and `namespace` are set if the report covers only that quota or namespace.
+    * `units` contains the unit of each metric in the report. The cost comes first.
+    * `next_page` is the continue token, if there are more pages.
+    """
+
+    as_of: datetime
+    currency: str
+    group_by: str
+    billing_labels: Sequence[str]
+    units: Mapping[str, PlainUnit]
+    warnings: Sequence[str]
+    next_page: str = ""
+    quota: str = ""
+    namespace: str = ""
+
+    @property
+    def today(self) -> date:
+        """The server's date, in UTC."""
+        return self.as_of.date()
+
+    @property
+    def quota_key(self) -> tuple[str, str] | None:
+        """The namespace and the name of `quota`, if that is set."""
+        namespace, _, name = self.quota.partition("/")
+        return (namespace, name) if name else None
+
+    @property
+    def subject(self) -> str:
+        """The name of the quota or namespace that the report covers, or "" for the whole cluster.
+
+        If the report is limited to both a quota and a namespace, this is the quota.
+        """
+        return self.quota or self.namespace
+
+    @property
+    def group_noun(self) -> str:
+        """What the rows are grouped by, such as `namespace`, `quota` or the key of a label."""
+        return self.group_by.rpartition(":")[2]
+
+
+class Heading(TypedDict):
+    as_of: datetime
+    currency: str
+    group_by: str
+    billing_labels: Sequence[str]
+    units: Mapping[str, PlainUnit]
+    warnings: Sequence[str]
+    next_page: str
+
+
+def parse_heading(body: RawReport) -> Heading:
+    """Returns the arguments of `Report` that come from the server's response."""
+    currency = body.get("currency", "")
+    units = body.get("units", {})
+    return Heading(
+        as_of=parse_rfc3339(body["observedTime"]),
+        currency=currency,
+        group_by=body["groupBy"],
+        billing_labels=body.get("billingLabels", ()),
+        units={
+            metric: PlainUnit.of(metric, in_bytes=units[metric] == Unit.BYTES, currency=currency)
+            for metric in sorted(units, key=lambda metric: (metric != COST, metric))
+        },
+        warnings=body.get("warnings", ()),
+        next_page=body.get("continue", ""),
+    )
+
+
+def parse_amounts(amounts: RawAmounts) -> dict[str, int]:
+    """Converts the decimal numbers in a report to nanos."""
+    return {metric: nanos_of(text) for metric, text in amounts.items()}
