@@ -29,6 +29,7 @@ from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metr
 from apis.garden.v1beta1.budget import WhenSpent, declared_when_spent, limited_metrics
 from apis.garden.v1beta1.common import (
     CANNOT_EVICT,
+    METER_ONLY_WARNS,
     NO_LIMITS,
     QUOTA_ONLY_WARNS,
     Action,
@@ -206,6 +207,25 @@ def why_unenforced(
     return "" if verdict.status == "True" else verdict.message
 
 
+def unbilled_warnings(
+    namespaces: Mapping[str, Object], billing_labels: Sequence[str], metering: Metering
+) -> Iterator[str]:
+    """Yields a warning if the Meter pods leaves out Namespaces that have one of the billing labels.
+
+    The warning names those namespaces, so it is only for users who may read reports about the whole cluster.
+    """
+    meter = metering.meters.get(PODS)
+    if meter is None or not meter.uses_selector:
+        return
+    labelled = {
+        name: namespace
+        for name, namespace in namespaces.items()
+        if any(text_at(namespace, "metadata", "labels", key) for key in billing_labels)
+    }
+    for verdict in _of_namespaces(meter, labelled):
+        yield f"namespaces with a billing label are not metered, because {verdict.message}"
+
+
 def correction_of(metric: str, metering: Metering) -> str:
     """Returns advice for a quota that limits `metric`, although no Meter charges that metric.
 
@@ -330,7 +350,7 @@ def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
         patch = f"""kubectl patch meter {meter.name} --type=merge -p '{{"spec":{{"action":"{DENY}"}}}}'"""
         yield Verdict(
             "False",
-            f"Only{does.title()}",
+            "OnlyObserves" if meter.spec["action"] == OBSERVE else METER_ONLY_WARNS,
             f"{subject} only {does}: to enforce the quota, run `{patch}`",
         )
     elif meter.has_observer:

@@ -11,7 +11,7 @@ from datetime import date
 from typing import Final, cast
 
 from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.wire.bill import RawBill, RawBillRow, RawForecast, RawRowCorrection
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
@@ -89,6 +89,12 @@ class Bill(Report):
     forecast: Forecast | None
     body: RawBill
 
+    @property
+    def main_units(self) -> dict[str, PlainUnit]:
+        """The `units` without the hours for which claims and pod objects existed, unless a quota restricts those."""
+        hidden = {CLAIM_COUNT, "count/pods"} - self.restricted
+        return {metric: unit for metric, unit in self.units.items() if metric not in hidden}
+
     def exported(self) -> list[list[str]]:
         """Returns the bill as spreadsheet rows, starting with a header. Each metric has a column of plain
         numbers.
@@ -96,7 +102,7 @@ class Bill(Report):
         There is no row for the total, so that a column can be summed. The plugin and the web UI export the
         same file.
         """
-        units = self.units.items()
+        units = self.main_units.items()
         titles = [f"{metric} {unit.name_over_time}".strip() for metric, unit in units]
         lines = [["from", "to", self.group_by, *titles, *_CORRECTION_TITLES]]
         # One team can use thousands of metric names, so the cells that are zero are formatted only once.

@@ -6,9 +6,10 @@ The server computes all amounts. They are read from the parent's UsageReport, be
 allowed to read the parent Quota itself.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from typing import TypeVar
 
 from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit, parsed_nanos
 from apis.garden.v1beta1.metric_names import canonical_name
@@ -23,6 +24,8 @@ from quotaapi.console.calls import if_readable
 from quotaapi.console.names import namespace_and_name
 from quotaapi.console.usage_reports import UsageQuery, read_usage
 from quotaapi.console.usage_values import UsageReport, UsageRow
+
+_KeyT = TypeVar("_KeyT")
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,19 +152,31 @@ def trees_of(report: UsageReport) -> list[Tree]:
         namespace_and_name(row.body["quota"]): row for row in report.rows if "quota" in row.body
     }
     parents = {key: parent_of(row.body["quota"]) for key, row in rows.items()}
-    children: dict[reader.QuotaKey | None, list[reader.QuotaKey]] = {}
+    if report.quota_key in parents:
+        parents[report.quota_key] = None
+    trees: list[list[Branch]] = []
+    for key, depth in in_tree_order(parents):
+        if depth == 0:
+            trees.append([])
+        trees[-1].append(_branch(key, depth, rows[key]))
+    return [Tree(branches, report.currency) for branches in trees]
+
+
+def in_tree_order(parents: Mapping[_KeyT, _KeyT | None]) -> Iterator[tuple[_KeyT, int]]:
+    """Yields each key once, with its depth, followed by its descendants. Siblings keep their order."""
+    children: dict[_KeyT | None, list[_KeyT]] = {}
     for key, parent in parents.items():
         children.setdefault(parent, []).append(key)
-
-    def take(key: reader.QuotaKey, depth: int) -> Iterator[Branch]:
-        if row := rows.pop(key, None):
-            yield _branch(key, depth, row)
-            for child in children.get(key, ()):
-                yield from take(child, depth + 1)
-
     # Quotas whose parents form a cycle have no root, so any quota that remains starts a tree of its own.
-    roots_first = sorted(rows, key=lambda key: (key != report.quota_key, parents[key] in parents))
-    return [Tree(list(take(key, 0)), report.currency) for key in roots_first if key in rows]
+    roots_first = sorted(parents, key=lambda key: parents[key] in parents)
+    waiting = [(key, 0) for key in reversed(roots_first)]
+    seen: set[_KeyT] = set()
+    while waiting:
+        key, depth = waiting.pop()
+        if key not in seen:
+            seen.add(key)
+            yield key, depth
+            waiting += ((child, depth + 1) for child in reversed(children.get(key, ())))
 
 
 def _branch(key: reader.QuotaKey, depth: int, row: UsageRow) -> Branch:

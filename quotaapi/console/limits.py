@@ -26,7 +26,6 @@ from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
-from quotaapi.console.bill_values import InUse
 from quotaapi.console.display import day_text
 from quotaapi.console.names import full_name, quota_name_of
 
@@ -117,21 +116,16 @@ class AppliedLimit(_Restriction):
             return "over"
         return "full" if self.percent == 100 else "near" if self.percent >= self.warn_at else "ok"
 
+    def pending_nanos(self, pending: Mapping[str, int]) -> int:
+        """Returns the part of the usage that is pending, given the pending nanos of each metric."""
+        # The two amounts are read at different times.
+        return min(self.used_nanos, pending.get(self.metric, 0))
+
     def pending_share(self, pending: Mapping[str, int]) -> float:
         """Returns the share of the usage that is pending, from 0 to 1. `pending` maps each metric to its
         pending usage, in nanos.
         """
         return min(1, pending.get(self.metric, 0) / self.used_nanos) if self.used_nanos else 0
-
-    def running_and_pending(self, in_use: InUse | None) -> tuple[int, int]:
-        """Splits the limit's usage into a running and a pending amount, in nanos.
-
-        The amounts come from `in_use`, which is the current usage that the bill reports for the same quota or
-        namespace. If it is None, all usage is reported as running.
-        """
-        if in_use is None or not (pending := in_use.pending.get(self.metric, 0)):
-            return self.used_nanos, 0
-        return in_use.running.get(self.metric, 0), pending
 
     def texts(self, *more: int) -> list[str]:
         """Formats the limit, the usage and the remaining amount in the same unit.

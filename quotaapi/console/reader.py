@@ -165,7 +165,9 @@ async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
         )
     except Forbidden:
         own = map(namespace_and_name, await own_quotas(asker))
-        found = await _namespace_rows(asker, own, namespace)
+        found = await _namespace_rows(
+            asker, sorted({*own, *await divisible_quotas(asker)}), namespace
+        )
         if not any(found.values()):
             raise
     return NamespaceQuotas(_applied_quotas(*found.values()), complete=False)

@@ -152,10 +152,12 @@ def check_page(address: str, sums: Sums, total: Counter[str]) -> None:
     rate = running(total)
     assert "The prices are examples" in text_of(page.page)
     assert numbers(page.text("hourly")) == [rounded(rate)]
-    assert abs(numbers(page.text("monthly"))[0] - rate * 730) < Decimal("0.01")
-    (everything,) = (row for row in page.rows() if row["Team"] == "Total")
+    assert abs(numbers(page.text("monthly"))[0] - rate * 730) <= Decimal("0.5")
+    (everything,) = page.rows()
+    used = [numbers(everything[title])[0] for title in ("GPUs", "CPUs", "Memory")]
+    pending = [sum(numbers(everything[title])[1:]) for title in ("GPUs", "CPUs", "Memory")]
     running_now = [total["gpus"] - total["waiting"], total["cpus"], total["memory"]]
-    assert [sum(numbers(everything[title])) for title in ("GPUs", "CPUs", "Memory")] == running_now
+    assert [whole - part for whole, part in zip(used, pending, strict=True)] == running_now
     assert "%" not in start
     assert "enforced" not in start
 

@@ -167,7 +167,6 @@ def test_an_admin_creates_a_quota_for_the_namespaces_of_a_team(admin, cluster) -
 
 
 def test_an_admin_attaches_a_namespace_to_an_account_and_its_total(admin, cluster) -> None:
-    admin.click("Quotas")
     admin.click("research/lab")
     admin.click(admin.text("main a[href$='/bind']"))
     admin.fill({"Bind to namespace": "newcomers"})
@@ -192,7 +191,6 @@ def test_an_admin_finds_what_expires_this_week(admin) -> None:
 
 
 def test_an_admin_sees_the_usage_of_last_week(admin, institute) -> None:
-    admin.click("Quotas")
     admin.click("research/total")
     admin.click("Week", shows=("Week", "[aria-label=Range] [aria-current]"))
     admin.click("GPUs", shows=("GPUs, average per day", "figcaption"))
@@ -259,7 +257,6 @@ def test_an_admin_grants_half_of_a_request(admin, cluster) -> None:
 
 
 def test_an_admin_ends_the_access_of_a_namespace(admin, cluster) -> None:
-    admin.click("Quotas")
     admin.click("research/course")
     admin.click(admin.label("main a[href^='/namespaces/visitors/end-access']"))
     admin.click("End the access")
@@ -279,7 +276,6 @@ def test_an_admin_with_rights_in_one_namespace_is_not_told_of_missing_rights(
     task = in_namespace(start(institute.local_admin), "research")
 
     task.sees("workshop", "#attention")
-    task.click("Quotas")
     task.sees("11 of 16")
     assert "need permission" not in task.text().lower()
 
@@ -336,10 +332,7 @@ def test_an_admin_sets_prices_and_a_budget_for_a_team(admin, cluster) -> None:
 
 
 def test_an_admin_learns_that_a_quota_is_not_enforced_and_why(admin) -> None:
-    admin.click("Quotas")
-    assert "platform/ml" in [
-        row["Quota"] for row in admin.table() if row["Enforcement"] == "Not enforced"
-    ]
+    admin.shows("#quotas th", "platform/ml", "Not enforced")
     admin.click("platform/ml")
     admin.shows(".notice[role=status]", "not enforced", "Meter pods", "warns")
     admin.click("Meter pods")
@@ -392,7 +385,8 @@ def administrator(admin: Task) -> Task:
 def test_an_administrator_finds_the_team_that_will_overrun_its_budget_first(
     administrator, institute
 ) -> None:
-    teams = [row["Team"] for row in administrator.table("#teams table")]
+    administrator.click("Runs out", shows=("Runs out", "th[aria-sort]"))
+    teams = [row["Quota"].split()[0] for row in administrator.table("#quotas table")]
     assert teams[:2] == [f"{QUOTA_NAMESPACE}/team-11", f"{QUOTA_NAMESPACE}/team-28"]
 
     administrator.click(teams[0])

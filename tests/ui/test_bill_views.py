@@ -84,12 +84,15 @@ def test_the_overview_counts_namespaces_without_a_quota(site) -> None:
 
     assert "1,420.00 EUR" in page.text("spent")
     assert "6.00 EUR" in page.text("hourly")
-    assert [(row["Team"].split()[0], row["Spent"]) for row in page.rows()] == [
+    assert [
+        (row["Quota"].removesuffix(" Not enforced"), row["Spent"]) for row in page.rows()[:3]
+    ] == [
+        ("finance/research", "1,180.00"),
         ("research-leads/vision", "700.00"),
-        ("speech", "480.00"),
-        ("sandbox", "240.00"),
-        ("Total", "1,420.00"),
+        ("(no quota)", "240.00"),
     ]
+    page.press("(no quota)")
+    assert costs(page) == [("sandbox", "1.00"), ("2 others", "5.00"), ("Total", "6.00")]
 
 
 def test_a_namespace_without_a_quota_has_a_row_and_a_page_for_its_users(site) -> None:
@@ -117,6 +120,7 @@ def test_a_correction_is_a_row_of_its_own_in_the_report_and_its_csv(site) -> Non
     ]
     (credit,) = (row for row in csv.DictReader(exported.text.splitlines()) if row["correction"])
     assert (credit["cost EUR"], credit["reason"]) == ("-20.00", REASON)
+    assert [title for title in credit if title.endswith(" hours")] == [f"{GPU} hours"]
 
 
 @pytest.mark.parametrize(
@@ -165,7 +169,7 @@ def test_the_overview_sends_no_more_requests_if_there_are_more_quotas(site, monk
     site.have(*(a_team_quota(f"idle-{number}", "spare", team="none") for number in range(5)))
 
     assert overview() == before
-    assert 0 < before.count("bills") + before.count("usage") <= 4
+    assert 0 < before.count("bills") + before.count("usagereports") <= 4
 
 
 def test_the_bill_has_gpu_hours_although_nothing_limits_them(site) -> None:
@@ -188,7 +192,36 @@ def test_three_clicks_show_a_month_by_department(site) -> None:
 
 @pytest.mark.parametrize(
     "query",
-    ["by=colour", "label=team", "within=ada", "quota=research", "label=team=a&by=workload", "workload=&by=quota"],
+    ["by=colour", "label=team", "within=ada", "quota=research", "within=workload=&by=quota"],
 )  # fmt: skip
 def test_a_filter_is_never_silently_ignored(site, query: str) -> None:
     assert Reader(site.url, ADMIN, f"/usage?{query}").status in (400, 404)
+
+
+@pytest.mark.parametrize(("namespace", "total"), [("", "1,420.00"), ("speech", "480.00")])
+def test_someone_who_may_only_list_bills_starts_at_the_bill_and_can_follow_every_link(
+    site, monkeypatch, namespace: str, total: str
+) -> None:
+    def may(spec: Object) -> bool:
+        asked = spec.get("resourceAttributes")
+        return not asked or (
+            asked["resource"] == "bills" and namespace in ("", asked.get("namespace"))
+        )
+
+    monkeypatch.setattr(site.cluster, "may", may)
+    page = Reader(site.url, site.user(f"finance@{namespace}"), f"/?namespace={namespace}")
+
+    assert costs(page)[-1] == ("Total", total)
+    assert page.texts("#navigation a")[:2] == ["quotaapi", "Bill"]
+    page.press("By quota")
+    for link in page.select("#navigation a") + page.select("tbody a"):
+        page.open(link.attrib["href"])
+        assert page.status == 200, page.url
+
+
+def test_claims_can_be_grouped_by_creator(site) -> None:
+    page = Reader(site.url, ADMIN, "/usage")
+
+    page.press("By creator")
+
+    assert costs(page)[0] == (ADMIN, "6.00")

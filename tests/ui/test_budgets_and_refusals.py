@@ -13,9 +13,11 @@ from xml.etree.ElementTree import Element
 import pytest
 
 from tests.builders import a_claim, a_quota
+from tests.facts import mentions
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
 from tests.ui.installation import ADMIN, Installation, fetch, installed
+from tests.ui.notices import EFFECT
 from tests.ui.reader import Reader, text_of
 from tests.waiting import wait_until
 
@@ -131,7 +133,7 @@ def test_running_and_pending_are_shown_apart(site) -> None:
 
     assert "3 running, 4 pending" in quota.text("usage")
     assert rows_in(quota, "namespaces") == [
-        ["steady-a", "3.00 + 6.00 pending", "2 + 4 pending"],
+        ["steady-a", "9.00 of which 6.00 pending", "6 of which 4 pending"],
         ["steady-b", "1.00", "1"],
     ]
     assert "2 running, 4 pending" in namespace.text()
@@ -140,29 +142,43 @@ def test_running_and_pending_are_shown_apart(site) -> None:
 
 
 @pytest.mark.parametrize(("user", "home"), [(ADMIN, ""), ("operator@platform", "platform")])
-def test_the_list_of_quotas_shows_the_running_cost_and_the_pending_cost_apart(
+def test_the_table_of_quotas_says_how_much_of_the_usage_is_pending(
     site, user: str, home: str
 ) -> None:
     page = Reader(site.url, site.user(user), f"/?namespace={home}")
 
-    page.press("Quotas")
-
     rows = {row["Quota"].split()[0]: row for row in page.rows()}
-    assert rows["platform/steady"]["GPUs"] == "3 of 8 + 4 pending"
-    for name, amounts in (("steady", "4.00 of 100.00"), ("each", "3.00 of 50.00")):
-        cell = rows[f"platform/{name}"]["Other limits"]
-        assert cell.startswith(amounts)
-        assert cell.endswith("+ 6.00 pending")
+    assert rows["platform/steady"]["GPUs"] == "7 of 8 of which 4 pending"
+    assert rows["platform/steady"]["Other limits"] == "10.00 of 100.00 cost, of which 6.00 pending"
+    assert rows["platform/each"]["GPUs"] == "7 of which 4 pending"
 
 
-def test_the_export_of_the_list_of_quotas_has_running_and_pending_amounts_and_limits(site) -> None:
-    page = Reader(site.url, ADMIN, "/quotas")
+def test_a_quota_with_the_scope_project_is_one_row_for_all_its_namespaces(site) -> None:
+    (row,) = Reader(site.url, ADMIN, "/?quotas=platform/each").rows()
+
+    assert row["Spent"] == f"{4 * 108}.00"
+
+
+def test_the_page_of_a_quota_has_one_export(site) -> None:
+    assert Reader(site.url, ADMIN, "/quotas/platform/steady").texts("a").count("Export CSV") == 1
+
+
+def test_a_limit_needs_attention_if_it_is_exceeded_or_has_just_refused_something(site) -> None:
+    page = Reader(site.url, ADMIN, "/?attention=Limits")
+
+    assert page.texts(".items a") == ["platform/trial", "platform/steady"]
+    page.shows(".items li", "platform/trial", "12 of 8", "of which 9 pending")
+    page.shows("#quotas tr", "platform/trial", "12 of 8", "of which 9 pending")
+
+
+def test_the_export_of_the_table_of_quotas_has_used_and_pending_amounts_and_limits(site) -> None:
+    page = Reader(site.url, ADMIN)
 
     exported = fetch("GET", site.url + page.control("Export CSV").attrib["href"], ADMIN)
 
     rows = {row["Quota"]: row for row in csv.DictReader(exported.text.splitlines())}
     steady = rows["platform/steady"]
-    assert [steady[column] for column in ("GPUs", "GPUs pending", "GPUs limit")] == ["3", "4", "8"]
+    assert [steady[column] for column in ("GPUs", "GPUs pending", "GPUs limit")] == ["7", "4", "8"]
     assert 0 < int(steady["Budget (% used)"]) < 100
 
 
@@ -214,6 +230,7 @@ def test_eviction_needs_a_confirmation_and_its_grace_period_can_be_reset(site) -
     page.fill({"Grace period": "2h"})
     page.press("Save")
     assert spec_of(site, "edited")["budget"]["whenSpent"] == "Refuse"
+    page.shows(EFFECT, "500 a week", "500 a quarter")
     page.press("Save anyway")
     budget = {"metrics": {"cost": "500"}, "period": "Quarter", "whenSpent": "Evict"}
     assert spec_of(site, "edited")["budget"] == budget | {"gracePeriod": "2h"}
@@ -254,6 +271,20 @@ def test_the_pods_with_a_notice_are_listed_with_the_earliest_first(site) -> None
         Reader(site.url, ADMIN, "/quotas/platform/steady").page.find(".//*[@id='evictions']")
         is None
     )
+
+
+@pytest.mark.usefixtures("_notices")
+@pytest.mark.parametrize(
+    ("user", "home", "pods", "hour"),
+    [(ADMIN, "", "2 pods", 13), ("view@evicted-a", "evicted-a", "1 pod", 14)],
+)
+def test_upcoming_evictions_are_the_first_thing_that_needs_attention(
+    site, user, home, pods, hour
+) -> None:
+    page = Reader(site.url, site.user(user), f"/?namespace={home}")
+
+    assert mentions(page.texts(".items li")[0], "platform/evicted", "Eviction", pods)
+    assert page.select(".items time")[0].get("datetime") == f"2090-12-13T{hour}:00:00Z"
 
 
 @pytest.mark.slow

@@ -42,7 +42,7 @@ def test_extreme_values_break_no_page(tmp_path) -> None:
         site.have(request)
         clock.set(datetime(2090, 12, 3, tzinfo=UTC))
         paths = (
-            *("/", "/quotas", "/usage", "/usage?by=workload", "/bill", "/requests/wide/more"),
+            *("/", "/usage", "/usage?by=workload", "/bill", "/requests/wide/more"),
             *("/quotas/leads/tight", "/quotas/leads/wide", "/namespaces/tight", "/namespaces/wide"),
         )
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from quotaapi.console.object_groups import MAX_GROUPS
 from quotaapi.console.object_reader import MAX_PODS
+from quotaapi.console.web.views.in_use import MAX_GROUPS
 from tests.ui.installation import ADMIN, Installation, installed
 from tests.ui.many_pods import (
     LARGEST_POD,
@@ -47,7 +47,7 @@ def test_a_table_of_the_web_ui_begins_with_the_largest_pod(site, user: str, path
 def test_a_quota_names_its_largest_workloads(site) -> None:
     page = Reader(site.url, ADMIN, f"/quotas/{QUOTA}")
 
-    page.press("Group them by workload, label or creator")
+    page.press("Group or export them")
 
     first = page.rows()[0]
     assert first["Workload"].startswith("w0001")
@@ -79,7 +79,7 @@ def test_a_workload_leads_to_all_of_its_pods(site, user: str) -> None:
     [
         (ADMIN, f"--quota {QUOTA} --by workload", f"{SHOP}/{LARGEST_WORKLOAD} 100"),
         (ADMIN, "-A --by object", f"pods/{SHOP}/{LARGEST_POD} "),
-        (USER, f"-n {SHOP} --by label:team", f"<none> {MAX_PODS + 101}"),
+        (USER, f"-n {SHOP} --by object-label:team", f"<none> {MAX_PODS + 101}"),
         (USER, f"-n {SHOP} --sort-by cpu --limit 1", f"pods/{LARGEST_POD} "),
     ],
 )
@@ -91,5 +91,5 @@ def test_top_explains_a_label_that_no_object_shows(site, capsys) -> None:
     first_in_the_plugin(site, USER, f"-n {SHOP} --by workload")
     assert "spec.labels" not in capsys.readouterr().err
 
-    first_in_the_plugin(site, USER, f"-n {SHOP} --by label:team")
+    first_in_the_plugin(site, USER, f"-n {SHOP} --by object-label:team")
     assert "spec.labels" in capsys.readouterr().err

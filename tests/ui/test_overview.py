@@ -1,4 +1,4 @@
-"""The overview: its table of teams, the month's numbers, and the first steps of each kind of user.
+"""The overview: its table of quotas, the month's numbers, and the first steps of each kind of user.
 
 The server's clock stands at midnight on 11 December 2090. Since 1 November, each namespace has paid its `HOURLY` cost.
 """
@@ -12,9 +12,9 @@ import pytest
 from tests.builders import a_claim, a_meter, a_quota
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, RULES, Installation, fetch, installed
+from tests.ui.installation import ADMIN, OPERATOR, RULES, Installation, installed
 from tests.ui.reader import Reader
-from tests.ui.totals import comparisons, number_in
+from tests.ui.totals import number_in
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.integration
@@ -60,7 +60,10 @@ def allow_department_admin(site: Installation) -> None:
         asked = spec["resourceAttributes"]
         resource = "/".join(filter(None, (asked["resource"], asked.get("subresource"))))
         if (asked.get("namespace"), asked.get("name")) == ("finance", "sales"):
-            return (asked["verb"], resource) in {("divide", "quotas"), ("get", "quotas/usage")}
+            reports = {
+                ("get", f"quotas/{name}") for name in ("usage", "bill", "refusals", "requests")
+            }
+            return (asked["verb"], resource) in {("divide", "quotas"), *reports}
         rules = (
             RULES["quotaapi:department-admin"] if asked.get("namespace") == "sales-leads" else ()
         )
@@ -98,8 +101,9 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
         yield site
 
 
-def teams(page: Reader) -> dict[str, dict[str, str]]:
-    return {row["Team"].split()[0]: row for row in page.rows()}
+def quotas(page: Reader) -> dict[str, dict[str, str]]:
+    """Returns the rows by the name of their quota, which is empty for the namespaces without one."""
+    return {row["Quota"].split()[0].replace("(no", ""): row for row in page.rows()}
 
 
 def done_steps(page: Reader) -> list[str]:
@@ -107,34 +111,55 @@ def done_steps(page: Reader) -> list[str]:
     return [step.attrib["id"].removeprefix("step-") for step in steps]
 
 
-def test_teams_come_in_the_order_in_which_their_budgets_run_out(site) -> None:
-    rows = teams(Reader(site.url, ADMIN))
+def test_the_quotas_form_a_tree_with_the_largest_spenders_first(site) -> None:
+    page = Reader(site.url, ADMIN)
 
-    assert [(name, row["Runs out"]) for name, row in rows.items()][:-1] == [
+    assert list(quotas(page)) == [
+        "finance/research",
+        "leads/vision",
+        "leads/speech",
+        "finance/sales",
+        "",
+    ]
+    assert page.texts(".depth-1 a") == ["leads/vision", "leads/speech"]
+
+
+def test_sorting_ranks_the_quotas_of_all_depths_and_can_be_undone(site) -> None:
+    page = Reader(site.url, ADMIN)
+    tree = list(quotas(page))
+
+    page.press("Runs out")
+    ends = [(name, row["Runs out"]) for name, row in quotas(page).items()]
+
+    assert ends[:3] == [
         ("leads/speech", "21 Dec"),
         ("leads/vision", "26 Dec"),
-        ("finance/sales", EMPTY),
-        ("sandbox", EMPTY),
+        ("finance/research", EMPTY),
     ]
+    assert not page.select(".depth-1")
+    page.press("Show as a tree")
+    assert list(quotas(page)) == tree
 
 
-def test_a_row_keeps_pending_pods_out_of_its_usage_and_its_forecast(site) -> None:
-    vision = teams(Reader(site.url, ADMIN))["leads/vision"]
+def test_a_row_counts_pending_pods_against_the_limit_but_not_in_the_forecast(site) -> None:
+    vision = quotas(Reader(site.url, ADMIN))["leads/vision"]
 
-    assert (vision["GPUs"], vision["Pending"]) == ("4 of 8", "1 3 GPUs")
+    assert vision["GPUs"] == "7 of 8 of which 3 pending"
     assert number_in(vision["Spent"]) == 4 * 24 * 10
-    assert number_in(vision["Forecast"]) == 4 * 24 * 31
+    assert vision["Forecast"] == f"{4 * 24 * 31:,}"
     assert vision["Budget"] == "40% of 2,400"
 
 
-@pytest.mark.parametrize("query", ["", "?teams=notebooks", "?teams-sort=gpu"])
-def test_the_totals_and_the_headlines_are_the_sums_of_the_rows(site, query: str) -> None:
-    found = {check.what: check for check in comparisons(Reader(site.url, ADMIN, f"/{query}").page)}
+@pytest.mark.parametrize(("column", "days"), [("Spent", 10), ("Forecast", 31)])
+def test_the_top_level_rows_add_up_to_the_headlines(site, column: str, days: int) -> None:
+    page = Reader(site.url, ADMIN)
+    (headline,) = page.texts(f"#{column.lower()} strong")
 
-    assert all(check.adds_up for check in found.values())
-    assert found["column GPUs"].total == sum(HOURLY.values())
-    assert found["headline Spent"].total == 12 * 24 * 10
-    assert found["headline Forecast"].total == 12 * 24 * 31
+    amounts = [
+        number_in(quotas(page)[name][column]) for name in ("finance/research", "finance/sales", "")
+    ]
+
+    assert sum(amounts) == number_in(headline) == 12 * 24 * days
 
 
 def test_the_month_is_compared_with_the_previous_one(site) -> None:
@@ -165,78 +190,59 @@ def _refusals(site: Installation) -> None:
 
 @pytest.mark.usefixtures("_refusals")
 @pytest.mark.parametrize(
-    ("user", "home", "expected"),
+    ("user", "home", "quota", "expected"),
     [
-        (ADMIN, "", {"notebooks": "2", "train": "1"}),
-        ("operator@finance", "finance", {"notebooks": "2", "train": "1"}),
-        ("operator@leads", "leads", {"notebooks": "2"}),
+        (ADMIN, "", "finance/research", {"notebooks": "2", "train": "1"}),
+        (ADMIN, "", "leads/vision", {"notebooks": "2"}),
+        ("operator@finance", "finance", "finance/research", {"notebooks": "2", "train": "1"}),
+        ("operator@leads", "leads", "leads/vision", {"notebooks": "2"}),
+        (DEPARTMENT_ADMIN, "sales-leads", "finance/sales", {"shop": "1"}),
     ],
 )
 def test_the_number_of_refusals_leads_to_exactly_those_refusals(
-    site, user: str, home: str, expected: dict[str, str]
+    site, user: str, home: str, quota: str, expected: dict[str, str]
 ) -> None:
-    page = Reader(site.url, site.user(user), f"/?namespace={home}&under=leads/vision")
-    number = str(sum(map(int, expected.values())))
+    page = Reader(site.url, site.user(user), f"/?namespace={home}")
+    number = quotas(page)[quota]["Refusals"]
 
-    counts = {name: row["Refusals"] for name, row in teams(page).items()}
     page.press(number)
 
-    others = {"finance/sales": "1", "Total": "4"} if user == ADMIN else {"Total": number}
-    assert {name: count for name, count in counts.items() if count != EMPTY} == {
-        "leads/vision": number,
-        **others,
-    }
+    assert int(number) == sum(map(int, expected.values()))
     assert {row["Namespace"]: row["Attempts"] for row in page.rows()} == expected
 
 
 @pytest.mark.usefixtures("_refusals")
 @pytest.mark.parametrize(
-    ("user", "home", "view"),
-    [
-        (ADMIN, "", "/namespaces/shop"),
-        ("operator@finance", "finance", "/namespaces/shop"),
-        (DEPARTMENT_ADMIN, "sales-leads", "/usage"),
-    ],
+    ("user", "home"), [("operator@finance", "finance"), (DEPARTMENT_ADMIN, "sales-leads")]
 )
 def test_the_namespace_of_a_refusal_leads_to_a_view_that_the_user_can_open(
-    site, user: str, home: str, view: str
+    site, user: str, home: str
 ) -> None:
     page = Reader(site.url, site.user(user), f"/?namespace={home}")
-    page.open("/refusals?team=finance/sales&quota=finance/sales")
 
+    page.press("finance/sales")
     page.press("shop")
 
-    assert (page.status, urlsplit(page.url).path) == (200, view)
+    assert (page.status, urlsplit(page.url).path) == (200, "/namespaces/shop")
+    page.shows("tr", "job")
 
 
-@pytest.mark.usefixtures("_refusals")
-def test_a_link_to_refusals_that_the_user_cannot_read_does_not_say_that_there_are_none(
-    site,
-) -> None:
-    page = Reader(site.url, site.user("view@notebooks"), "/?namespace=notebooks")
-    address = f"{site.url}/refusals?team=leads/vision&quota=finance/research"
+@pytest.mark.parametrize(
+    "path", ["/quotas/finance/research", "/quotas/leads/vision", "/namespaces/train"]
+)
+def test_a_department_admin_cannot_open_another_department(site, path: str) -> None:
+    page = Reader(site.url, site.user(DEPARTMENT_ADMIN), "/?namespace=sales-leads")
 
-    assert fetch("GET", address, "view@notebooks", cookies=page.cookies).status_code == 403
+    page.open(path)
 
-
-def test_the_list_of_quotas_has_children_below_their_parents_and_shows_pending_pods_apart(
-    site,
-) -> None:
-    rows = Reader(site.url, ADMIN, "/quotas").rows()
-
-    assert [(row["Quota"].split()[0], row["GPUs"]) for row in rows] == [
-        ("finance/research", "6 of 20 + 3 pending"),
-        ("leads/speech", "2 of 4"),
-        ("leads/vision", "4 of 8 + 3 pending"),
-        ("finance/sales", "5 of 10"),
-    ]
+    assert page.status == 403
 
 
 def test_a_department_admin_without_quotas_sees_the_one_to_divide_and_no_other(site) -> None:
     user = site.user(DEPARTMENT_ADMIN)
     page = Reader(site.url, user, "/?namespace=sales-leads")
 
-    assert list(teams(page)) == ["finance/sales", "Total"]
+    assert list(quotas(page)) == ["finance/sales"]
     assert "research" not in page.text()
     page.press("finance/sales")
     assert page.status == 200
@@ -300,3 +306,23 @@ def test_an_empty_installation_shows_which_first_steps_are_done(tmp_path) -> Non
         assert done_steps(overview()) == ["meter", "namespaces", "prices"]
         site.have(a_team_quota("platform/shop", 1, metered="true"))
         assert done_steps(overview()) == []
+
+
+def test_a_namespace_with_a_billing_label_needs_attention_until_it_is_metered(tmp_path) -> None:
+    with installed(tmp_path) as site:
+
+        def items() -> str:
+            """The operator may not list namespaces, so only the server can know."""
+            return Reader(site.url, site.user(OPERATOR)).text("attention")
+
+        site.cluster.add_namespace("unlabelled")
+        site.cluster.add_namespace("kube-system", labels={"team": "platform"})
+        site.cluster.add_namespace("forgotten", labels={"team": "shop"})
+        site.have(a_meter(namespaceSelector={"matchLabels": {"metered": "true"}}))
+
+        wait_until(lambda: "namespace forgotten metered=true" in items())
+        assert "forgotten" not in site.api("GET", "namespaces/unlabelled/usagereports").text
+
+        everything = {"spec": {"namespaceSelector": {"matchLabels": None}}}
+        site.api("PATCH", "meters/pods", everything).raise_for_status()
+        wait_until(lambda: "forgotten" not in items())

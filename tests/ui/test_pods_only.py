@@ -91,11 +91,27 @@ def route_of(path: str) -> str:
     )
 
 
-def test_without_money_the_overview_has_no_costs_and_counts_no_pod_twice(site) -> None:
+def test_without_money_the_overview_has_no_costs_and_does_not_add_up_overlapping_quotas(
+    site,
+) -> None:
     page = Reader(site.url, ADMIN)
 
-    assert [list(row) for row in page.rows()] == [["Team", "GPUs", "Pending", "Refusals"]] * 4
-    assert [row["Pending"].split()[0] for row in page.rows()] == ["2", "1", "1", "4"]
+    assert [list(row) for row in page.rows()] == [["Quota", "GPUs", "CPUs", "Refusals"]] * 3
+    assert [row["GPUs"].split()[0] for row in page.rows()] == ["11", "10", "6"]
+
+
+def test_pods_are_not_grouped_by_creator(site) -> None:
+    assert "Creator" not in Reader(site.url, ADMIN, "/usage").text()
+
+
+def test_a_team_member_sees_how_much_of_a_shared_limit_the_other_namespaces_use(site) -> None:
+    page = Reader(site.url, USER, "/namespaces/vision")
+    page.shows(".remaining li", "11 of 20", "platform/gpus")
+
+    page.press("Who uses it?")
+
+    assert page.texts("#shared tr")[1:] == ["vision 6", "Other namespaces 5", "Total 11"]
+    assert "shop" not in page.text()
 
 
 @pytest.mark.parametrize(

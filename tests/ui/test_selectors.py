@@ -1,6 +1,5 @@
 """Quotas with a selector, their own metrics, and claims, in a browser. Each test has its own namespace."""
 
-import re
 from collections.abc import Iterator
 from typing import cast
 from uuid import uuid4
@@ -267,7 +266,7 @@ def test_the_hourly_cost_is_shown_before_and_after_new_prices(site, prices) -> N
     try:
         prices.fill({"Price per hour 1": "0.05"})
         prices.press("Save")
-        assert re.findall(r"\d+\.\d+", prices.text("cost")) == ["4.00", "5.00", "25.0"]
+        prices.shows(EFFECT, "4.00", "5.00")
         assert stored_prices(site) == before
         prices.press("Save these prices")
         assert stored_prices(site) != before

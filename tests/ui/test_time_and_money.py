@@ -85,10 +85,10 @@ def download(page: Reader, name: str, user: str = ADMIN) -> str:
 
 
 @pytest.mark.slow
-def test_an_admin_sees_last_weeks_usage_in_four_clicks(site) -> None:
+def test_an_admin_sees_last_weeks_usage_in_three_clicks(site) -> None:
     page = Reader(site.url, ADMIN)
 
-    for name in ("Quotas", "garden-trial/total", "Week", "CPUs"):
+    for name in ("garden-trial/total", "Week", "CPUs"):
         page.press(name)
 
     header, today, yesterday, *earlier = rows_of(page, "CPUs, average per day")
@@ -146,9 +146,10 @@ def test_the_start_page_has_the_spending_of_the_month_and_counts_nothing_twice(s
     page = Reader(site.url, ADMIN)
 
     assert f"{3 * 228}.00" in page.text("spent")
-    assert f"{3 * 24 * 31:,}.00" in page.text("forecast")
-    spent = {row["Team"].split()[0]: row["Spent"] for row in page.rows()}
-    assert [spent[team] for team in ("red", "blue", "Total")] == ["456.00", "228.00", "684.00"]
+    assert f"Forecast {3 * 24 * 31:,} " in page.text("forecast")
+    spent = {row["Quota"].split()[0]: row["Spent"] for row in page.rows()}
+    assert spent["garden-trial/total"] == "684.00"
+    assert "Total" not in spent
 
 
 def test_the_report_has_the_csv_of_the_plugin(site, capsys) -> None:

@@ -112,9 +112,7 @@ def kind_of_screen(url: str) -> tuple[object, ...] | None:
     route = next((pattern for pattern in patterns if re.fullmatch(pattern, address.path)), None)
     if route is None or "export" in query:
         return None
-    filters = [
-        name for name in ("workload", "within", "namespace", "label", "quota") if name in query
-    ]
+    filters = [name for name in ("within", "namespace", "label", "quota") if name in query]
     pages = {value for name, value in query.items() if name.endswith("-page")} - {"1"}
     return route, query.get("by", "").partition(":")[0], *filters[:1], *pages
 
@@ -150,9 +148,17 @@ def test_every_total_is_the_sum_of_its_rows(site, user: str) -> None:
             wrong[page.url] = faults
 
     assert wrong == {}
-    # The others see only one team at a time on their overview.
-    assert checked >= {"/usage", "/bill"} | ({"/"} if user == ADMIN else set())
-    assert with_remainder >= ({"/", "/usage", "/bill"} if user == ADMIN else set())
+    assert checked >= {"/usage", "/bill"}
+    assert with_remainder >= ({"/usage", "/bill"} if user == ADMIN else set())
+
+
+def test_the_rows_of_the_overview_add_up_to_their_parents_and_to_the_month(site) -> None:
+    page = Reader(site.url, ADMIN)
+    spent = {row["Quota"].split()[0]: number_in(row["Spent"]) for row in page.rows()}
+    (month,) = page.texts("#spent strong")
+
+    assert spent["leads/a"] + spent["leads/b"] == spent["finance/research"] > 0
+    assert spent["finance/research"] + spent["(no"] == number_in(month)
 
 
 def test_the_hourly_cost_on_the_overview_is_the_total_of_the_usage_table(site) -> None:
@@ -200,7 +206,7 @@ def test_a_search_keeps_the_total_and_adds_up_the_rows_that_it_hides(site) -> No
         ("/usage?by=label:team", ["a", "team-00", "train"]),
         ("/usage?by=label:team", ["(no team)", "team-10"]),
         ("/usage?by=quota", ["leads/b", "team-01", "serve"]),
-        ("/usage?by=object-label:owner&namespace=team-00", ["owner-1", "serve"]),
+        ("/usage?by=object-label:owner&namespace=team-00", ["owner-1"]),
         ("/bill?by=label:team&month=2090-11", ["b", "team-01"]),
         ("/bill?by=quota", ["leads/b", "team-01"]),
     ],

@@ -101,9 +101,8 @@ def test_the_start_page_has_all_that_needs_attention(site, user) -> None:
         (items,) = (found for found in page.page.iter("ul") if found.get("class") == "items")
         return [text_of(item[0]) for item in items]
 
+    assert "2 of 2" not in page.text("attention")
     assert subjects("Requests") == ["vision/more"]
-    assert subjects("Limits") == ["vision", "web"]
-    assert "2 of 2" in page.text("attention")
     assert subjects("Expiring") == ["preview"]
     # Meters have no namespace, so a role in one does not show them.
     assert subjects("Enforcement") == (["Meter pods", "web"] if user == ADMIN else ["web"])
@@ -126,7 +125,6 @@ def test_a_namespace_is_asked_for_once_and_no_page_lacks_a_right(site) -> None:
     page.press("Open")
 
     for link in (
-        "Quotas",
         "lab/share",
         "vision",
         "training",
@@ -202,6 +200,7 @@ def test_the_bindings_and_requests_of_a_quota_are_sorted_and_exported(site) -> N
         return list(csv.DictReader(text.splitlines()))
 
     assert [row["Namespace"] for row in exported("bindings")] == ["web", "vision"]
+    page.press("Requests")
     (request,) = exported("requests")
     assert [request[column] for column in ("Request", "Requested by", "Requested", "Decision")] == [
         *("vision/more", ADMIN, "1 more GPU", "Pending")

@@ -23,8 +23,6 @@ from quotaapi.console.web.views import (
     in_use,
     meters,
     quota_forms,
-    quotas,
-    refusals,
     requests,
     search,
     start,
@@ -40,7 +38,6 @@ _OBJECT: Final = f"{_NAMESPACE}/{_NAME}"
 
 LIVE_VIEWS: Final[dict[str, ViewFunction]] = {
     "/": start.start,
-    "/quotas": quotas.index,
     f"/quotas/{_OBJECT}": usage.quota_detail,
     "/meters": meters.index,
     f"/meters/{_NAME}": meters.detail,
@@ -48,7 +45,6 @@ LIVE_VIEWS: Final[dict[str, ViewFunction]] = {
     "/usage": in_use.breakdown,
     "/bill": bill.breakdown,
     f"/clusters/{_OBJECT}": clusters.detail,
-    "/refusals": refusals.of_team,
     "/requests": requests.index,
     "/search": search.results,
 }

@@ -20,18 +20,26 @@ async def find_home(visit: Visit) -> None:
     """Determines where the user has access, and records it in `visit`.
 
     If they may list quotas in all namespaces, `visit.everywhere` is set. Otherwise `visit.home` is set to a
-    namespace in which they have permissions, or to "" if none is found.
+    namespace in which they have permissions, or to "" if none is found. `visit.only_bills` is set if bills
+    are all that they may read.
     """
     visit.everywhere = await visit.may("list", "quotas")
     visit.home = ""
+    visit.only_bills = False
     if visit.everywhere:
         return
     chosen = visit.query.get("namespace", "") if visit.request.path == "/" else ""
     remembered = visit.request.cookies.get(_cookie(visit), "")
     shown = visit.namespace or visit.query.get("namespace", "")
-    for name in (chosen, remembered, visit.visitor.namespace, shown):
+    candidates = (chosen, remembered, visit.visitor.namespace, shown)
+    for name in candidates:
         if await has_rights(visit, name):
             visit.home = name
+            return
+    for name in ("", *(name for name in candidates if not dns1123_label(name))):
+        if await visit.may("list", "bills", name):
+            visit.home = name
+            visit.only_bills = True
             return
 
 

@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Final, TypeVar, cast
+from typing import Final, TypeVar
 
 from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
@@ -18,13 +18,10 @@ from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, canonical_name
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.secretbindings import secret_of
-from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console import reader
-from quotaapi.console.bill_values import InUse
-from quotaapi.console.bills import PRESENT, BillQuery, read_bill
-from quotaapi.console.calls import ConsoleError, WriteUnconfirmed, if_allowed, if_readable
+from quotaapi.console.calls import ConsoleError, WriteUnconfirmed
 from quotaapi.console.display import (
     amounts_words,
     estimate_text,
@@ -42,7 +39,8 @@ from quotaapi.console.limits import (
     when_spent_text,
 )
 from quotaapi.console.names import full_name, quota_name_of
-from quotaapi.console.reads import ListRead
+from quotaapi.console.usage_reports import read_currency
+from quotaapi.console.usage_values import UsageRow
 from quotaapi.console.web.home import find_home
 from quotaapi.console.web.models.detail_columns import state_badge
 from quotaapi.console.web.models.fitting import machine_facts
@@ -67,9 +65,8 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         user = await visit.user()
         await find_home(visit)
         visit.sees_meters = await visit.may("list", "meters")
-        visit.sees_quotas = visit.everywhere or await visit.may("create", "quotas", visit.home)
         visit.has_profiles = await reader.has_profiles(visit)
-        visit.currency = await _currency(visit)
+        visit.currency = await read_currency(visit)
         # Rendering can fail too, because templates draw the charts and compute the cells of tables.
         return screen_html(await view(visit), visit, user, live=live)
     except KubeError as error:
@@ -84,23 +81,6 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
             "An internal error occurred. The web UI's log has the details.", 500
         )
     return screen_html(Screen("error"), visit, user, live=live)
-
-
-async def _currency(visit: Visit) -> str:
-    """Returns the installation's currency, or "" if it is unknown.
-
-    The API reports the currency as part of every bill and UsageReport, so this function requests one that is
-    cheap to compute.
-    """
-    one = ListRead(visit.visitor, "quotas", visit.home, limit=1, watched=False)
-    found = await if_allowed(visit.fetch(one))
-    if found and found.items:
-        return await reader.currency(visit, quotas=cast("list[RawQuota]", found.items))
-    if not (visit.everywhere or visit.home):
-        return ""
-    query = BillQuery(PRESENT, namespace=visit.home or "default")
-    bill = await if_readable(read_bill(visit, query, past=True))
-    return bill.currency if bill else await reader.currency(visit)
 
 
 def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
@@ -146,9 +126,9 @@ def usual_first(items: Iterable[T], attribute: str = "") -> list[T]:
     return [item for _, item in sorted(named, key=lambda pair: metric_title(pair[0]) == pair[0])]
 
 
-def highest_usage(rows: Iterable[InUse], metric: str) -> InUse | None:
+def highest_usage(rows: Iterable[UsageRow], metric: str) -> UsageRow | None:
     """Returns the row with the highest usage of a metric, or None if there are no rows."""
-    return max(rows, key=lambda row: row.charged.get(canonical_name(metric), 0), default=None)
+    return max(rows, key=lambda row: row.used.get(canonical_name(metric), 0), default=None)
 
 
 def only_metrics(usage: Mapping[str, int], names: Iterable[str]) -> dict[str, str]:

@@ -57,8 +57,8 @@ class Visit:
     * `has_profiles` is true if the installation has CloudProfiles, which Gardener clusters need. Without
       them, the web UI doesn't mention clusters, bindings, cloud accounts or lifetimes.
     * `currency` is the installation's currency, if it has one.
-    * `sees_quotas` and `sees_meters` say whether the navigation has links to the lists of quotas
-      and of Meters.
+    * `only_bills` is true if the user may list bills but can't see any quota, as is usual in finance.
+    * `sees_meters` says whether the navigation has a link to the list of Meters.
     """
 
     request: web.Request
@@ -72,7 +72,7 @@ class Visit:
     home: str = ""
     has_profiles: bool = False
     currency: str = ""
-    sees_quotas: bool = False
+    only_bills: bool = False
     sees_meters: bool = False
     _reviews: TTLCache[bytes, Object] = field(
         default_factory=lambda: TTLCache(_MAX_REVIEWS, KEEP_SECONDS)

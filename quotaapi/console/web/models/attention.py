@@ -1,20 +1,30 @@
 """Finds and ranks the issues that need a user's attention.
 
-Issues concern budgets, limits, enforcement, quota requests or objects that expire soon. Each function yields
-the items from one of these sources, and `shortlist` picks the few that are shown on a start page.
+An issue is something that a person should act on. Using all of a limit is not one, as long as nothing is refused,
+and neither is the action `Warn`, which someone has chosen. The table of quotas shows both.
+
+Each function yields the items from one source, and `shortlist` picks the few that are shown on a start page.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import IntEnum, StrEnum, auto
 from typing import Final
 from urllib.parse import urlencode
 
-from apis.garden.v1beta1.amounts import metric_title
-from apis.garden.v1beta1.common import CANNOT_EVICT, QUOTA_ONLY_WARNS, enforced_condition
+from apis.garden.v1beta1.amounts import amount_phrase, metric_title
+from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
+from apis.garden.v1beta1.common import (
+    CANNOT_EVICT,
+    METER_ONLY_WARNS,
+    QUOTA_ONLY_WARNS,
+    Action,
+    enforced_condition,
+)
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
+from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
@@ -27,15 +37,17 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.charged import ChargedObject
 from quotaapi.console.display import why_not_enforced
+from quotaapi.console.evictions import Eviction, Evictions
 from quotaapi.console.grant_effects import more_text
 from quotaapi.console.limits import (
     AppliedBudget,
     AppliedLimit,
-    applied_budgets,
     applied_limits,
     hard_limits,
 )
 from quotaapi.console.names import full_name, quota_name_of
+from quotaapi.console.refusals import Refusal
+from quotaapi.console.web.models.columns import pending_note
 
 WEEK: Final = timedelta(weeks=1)
 SHORTLIST_SIZE: Final = 6
@@ -48,6 +60,7 @@ _MAX_WITH_ONE_CAUSE: Final = 2
 class Topic(StrEnum):
     """The category of an item that needs attention. The values are used as the titles of the filters."""
 
+    EVICTIONS = "Evictions"
     BUDGETS = "Budgets"
     LIMITS = "Limits"
     REQUESTS = "Requests"
@@ -58,6 +71,7 @@ class Topic(StrEnum):
 class Rank(IntEnum):
     """The urgency of an item that needs attention, from most to least urgent."""
 
+    EVICTION = auto()
     BUDGET_SPENT = auto()
     OVER_LIMIT = auto()
     NOT_ENFORCED = auto()
@@ -66,15 +80,13 @@ class Rank(IntEnum):
     LIMIT_REACHED = auto()
     EXPIRES = auto()
     IN_DOUBT = auto()
-    NEAR_LIMIT = auto()
-    ONLY_WARNS = auto()
 
     @property
     def level(self) -> str:
         """The CSS class of the item's badge."""
-        if self in (Rank.REQUEST, Rank.ONLY_WARNS):
+        if self is Rank.REQUEST:
             return "info"
-        return "over" if self <= Rank.NOT_ENFORCED or self is Rank.LIMIT_REACHED else "near"
+        return "over" if self <= Rank.NOT_ENFORCED else "near"
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +120,7 @@ def shortlist(items: Sequence[Item]) -> list[Item]:
     """Picks the few items to show on a start page. `items` must be sorted by urgency.
 
     First, it picks the most urgent item of each topic, so that one topic can't crowd out the others. Minor
-    issues, such as a limit that is nearly reached, don't qualify for this. It then fills the list with the
+    issues, such as a Meter that is still starting, don't qualify for this. It then fills the list with the
     most urgent of the remaining items.
     """
     firsts: dict[Topic, int] = {}
@@ -119,23 +131,78 @@ def shortlist(items: Sequence[Item]) -> list[Item]:
     return [items[index] for index in sorted(list(candidates)[:SHORTLIST_SIZE])]
 
 
-def shortages(
-    applied: Iterable[RawAnyQuota], now: datetime, *, of_one: bool = False
+def limit_items(
+    quotas: Iterable[RawAnyQuota],
+    refusals: Iterable[Refusal],
+    pending: Mapping[str, Mapping[str, int]],
+    *,
+    of_one: bool = False,
 ) -> Iterator[Item]:
-    """Yields items for limits that are nearly reached and for budgets that are running out.
+    """Yields the limits that are exceeded, and those that are nearly used up and caused one of the `refusals`.
 
-    For each Quota or AppliedQuota, only the limit with the highest usage is reported. An item is normally
-    named after its namespace. Set `of_one` if all quotas belong to the same namespace. The items are then
-    named after their quotas instead.
+    For each Quota or AppliedQuota, only the limit with the highest usage is reported. `pending` has the pending
+    nanos of each shared quota, by `namespace/name` and metric.
+
+    An item is normally named after its namespace. Set `of_one` if all quotas belong to the same namespace. The
+    items are then named after their quotas instead.
     """
-    for quota in applied:
-        if limits := [limit for limit in applied_limits([quota]) if limit.level != "ok"]:
+    refusing = {
+        (cause.quota, namespace, canonical_name(cause.metric))
+        for refusal in refusals
+        if refusal.action is Action.DENY
+        for cause in refusal.exceeded
+        if cause.metric and not cause.is_budget
+        for namespace in (refusal.namespace, "")  # A shared limit has no namespace.
+    }
+
+    def is_issue(limit: AppliedLimit) -> bool:
+        has_refused = (limit.quota_name, limit.namespace, limit.metric) in refusing
+        return limit.level == "over" or (limit.level != "ok" and has_refused)
+
+    for quota in quotas:
+        if limits := list(filter(is_issue, applied_limits([quota]))):
             fullest = max(limits, key=lambda limit: (limit.level == "over", limit.percent))
-            yield _limit_item(fullest, of_one)
-        for budget in applied_budgets([quota], now):
-            end = budget.use.runs_out
-            if budget.falls_short or budget.level != "ok" or (end and end < now + WEEK):
-                yield _budget_item(budget, of_one)
+            amounts = pending.get(fullest.quota_name, {}) if fullest.shared else {}
+            yield _limit_item(fullest, fullest.pending_nanos(amounts), of_one)
+
+
+def ends_soon(budget: AppliedBudget) -> bool:
+    """Reports whether a budget is spent, or will run out before it renews or within a week."""
+    end = budget.use.runs_out
+    return budget.falls_short or (end is not None and end < budget.now + WEEK)
+
+
+def budget_items(budgets: Iterable[AppliedBudget], *, of_one: bool = False) -> Iterator[Item]:
+    """Yields the budgets that are spent or running out. `of_one` is the same as for `limit_items`."""
+    return (_budget_item(budget, of_one) for budget in budgets if ends_soon(budget))
+
+
+def eviction_items(evictions: Evictions) -> Iterator[Item]:
+    """Yields an item for each quota that is about to evict pods."""
+    by_quota = defaultdict[str, list[Eviction]](list)
+    for pod in evictions.pods:
+        by_quota[pod.quota].append(pod)
+    for quota, pods in by_quota.items():
+        count = amount_phrase("pods", f"{len(pods):,}")
+        text = f"{'' if evictions.complete else 'At least '}{count} will be evicted, starting"
+        link = f"/quotas/{quota}#evictions"
+        yield Item(
+            Topic.EVICTIONS,
+            Rank.EVICTION,
+            "Eviction",
+            quota,
+            link,
+            text,
+            format_rfc3339(pods[0].time),
+        )
+
+
+def warning_items(warnings: Iterable[str]) -> Iterator[Item]:
+    """Yields the warnings of a usage report, which say what is missing from it."""
+    for warning in warnings:
+        yield Item(
+            Topic.ENFORCEMENT, Rank.NOT_ENFORCED, "Incomplete", "Usage and bill", "/usage", warning
+        )
 
 
 def request_items(
@@ -206,16 +273,20 @@ def missing_totals(
 
 
 def unenforced_items(quotas: Iterable[RawAnyQuota]) -> Iterator[Item]:
-    """Yields the Quotas or AppliedQuotas that are not enforced, or may not be."""
+    """Yields the Quotas or AppliedQuotas that are not enforced, or may not be, unless the reason is `Warn`."""
     by_cause = defaultdict[tuple[Rank, str, str], list[str]](list)
     for quota in quotas:
-        if why_not_enforced(quota) and (condition := enforced_condition(quota)):
+        condition = enforced_condition(quota) or {}
+        if why_not_enforced(quota) and condition.get("reason") not in (
+            QUOTA_ONLY_WARNS,
+            METER_ONLY_WARNS,
+        ):
             name = quota_name_of(quota) if "quotaRef" in quota["spec"] else full_name(quota)
             by_cause[*_doubt(condition), condition["message"]].append(name)
     for (rank, badge, message), names in by_cause.items():
         subjects = {name: f"/quotas/{name}" for name in names}
         if len(subjects) > _MAX_WITH_ONE_CAUSE:
-            subjects = {f"{len(subjects):,} quotas": "/quotas?quotas-sort=-enforced"}
+            subjects = {f"{len(subjects):,} quotas": "/?quotas-sort=-enforced#quotas"}
         for subject, link in subjects.items():
             yield Item(Topic.ENFORCEMENT, rank, badge, subject, link, message)
 
@@ -238,8 +309,6 @@ def meter_items(meters: Iterable[RawMeter]) -> Iterator[Item]:
 
 
 def _doubt(condition: Object) -> tuple[Rank, str]:
-    if condition.get("reason") == QUOTA_ONLY_WARNS:
-        return Rank.ONLY_WARNS, "Only warns"
     if condition.get("reason") == CANNOT_EVICT:
         return Rank.NOT_ENFORCED, "Cannot evict"
     if condition["status"] == "False":
@@ -257,27 +326,24 @@ def _subject(
     return namespace, f"/namespaces/{namespace}", f"{restriction.quota_name} · {text}"
 
 
-def _limit_item(limit: AppliedLimit, of_one: bool) -> Item:
-    rank, badge = {
-        "over": (Rank.OVER_LIMIT, "Over limit"),
-        "full": (Rank.LIMIT_REACHED, "At limit"),
-    }.get(limit.level, (Rank.NEAR_LIMIT, "Near limit"))
+def _limit_item(limit: AppliedLimit, pending: int, of_one: bool) -> Item:
+    is_over = limit.level == "over"
+    rank, badge = (Rank.OVER_LIMIT, "Over limit") if is_over else (Rank.LIMIT_REACHED, "Refusing")
     title = metric_title(limit.name, hard_limits(limit.quota))
     text = f"{title}: {limit.used} of {limit.hard}{limit.unit} in use"
+    if note := pending_note(pending, limit.texts(pending)[-1]):
+        text = f"{text}, {note}"
     return Item(Topic.LIMITS, rank, badge, *_subject(limit, text, of_one), percent=limit.percent)
 
 
 def _budget_item(budget: AppliedBudget, of_one: bool) -> Item:
     text = f"{metric_title(budget.name, before='budget')}: {budget.spent} of {budget.hard}{budget.unit}"
-    rank = Rank.NEAR_LIMIT
-    badge = "Budget low"
-    time = ""
-    if budget.use.is_exhausted:
-        rank = Rank.BUDGET_SPENT
-        badge = "Budget spent"
-    elif budget.use.runs_out:
-        rank = Rank.BUDGET_RUNS_OUT
-        badge = "Running out"
-        text = f"{text}, runs out"
-        time = format_rfc3339(budget.use.runs_out)
-    return Item(Topic.BUDGETS, rank, badge, *_subject(budget, text, of_one), time, budget.percent)
+    if budget.use.is_exhausted or budget.use.runs_out is None:
+        about = _subject(budget, text, of_one)
+        return Item(
+            Topic.BUDGETS, Rank.BUDGET_SPENT, "Budget spent", *about, percent=budget.percent
+        )
+    evicts = when_spent_of(budget.quota) is WhenSpent.EVICT
+    about = _subject(budget, f"{text}, {'evicts pods after it ' if evicts else ''}runs out", of_one)
+    time = format_rfc3339(budget.use.runs_out)
+    return Item(Topic.BUDGETS, Rank.BUDGET_RUNS_OUT, "Running out", *about, time, budget.percent)

@@ -8,8 +8,7 @@ clicked. All of this state is kept in the URL's query:
     quota=platform/research   only this quota
     namespace=vision          only this namespace
     label=team=vision         only the namespaces with this billing label
-    within=label:owner=ada    only the objects with this label, or with this creator (Usage)
-    workload=vision/Job/x     only the objects of this workload (Usage)
+    within=creator=ada        only the objects of this creator, workload or label (Usage)
 
 A billing label is one of the namespace labels that the bill records, such as `team`.
 """
@@ -19,16 +18,15 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlencode
 
-from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX, is_label_filter
-from apis.garden.v1beta1.usagereport import is_group
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX, is_label_filter
+from apis.garden.v1beta1.usagereport import OBJECT_LABEL_PREFIX, is_group
 from apis.meta.types.names import dns1123_label, dns1123_subdomain
-from quotaapi.console.bill_values import Bill
-from quotaapi.console.bills import BillQuery
 from quotaapi.console.calls import ConsoleError
+from quotaapi.console.report_values import Report
 
 PERIOD_PARAMETERS: Final = ("month", "quarter", "from", "to")
 
-_FILTERS: Final = ("quota", "label", "namespace", "within", "workload")
+_FILTERS: Final = ("quota", "label", "namespace", "within")
 """The filters from the widest to the narrowest."""
 _KEPT: Final = (*PERIOD_PARAMETERS, "under", *_FILTERS)
 """The query parameters that are kept when the grouping changes. A table's sort order, search and page number
@@ -56,11 +54,7 @@ class Filters:
     @classmethod
     def parse(cls, path: str, query: Mapping[str, str]) -> "Filters":
         """Extracts the filters from a URL's query. Raises ConsoleError if one is malformed."""
-        # The objects without a workload are a group too, so that filter can be empty.
-        names = [
-            name for name in _KEPT if query.get(name) or (name == "workload" and name in query)
-        ]
-        filters = cls(path, {name: query[name] for name in names})
+        filters = cls(path, {name: query[name] for name in _KEPT if query.get(name)})
         if filters.namespace and dns1123_label(filters.namespace):
             raise ConsoleError(f'There is no namespace "{filters.namespace}".', 404)
         owner, _, name = filters.quota.partition("/")
@@ -69,7 +63,7 @@ class Filters:
         if filters.label and not is_label_filter(filters.label):
             raise ConsoleError("Give the label with its value, as in label=team=vision.", 400)
         if filters.within and not is_group(filters.within):
-            raise ConsoleError("Give a group of objects, as in within=label:owner=ada.", 400)
+            raise ConsoleError("Give a group of objects, as in within=creator=ada.", 400)
         return filters
 
     @property
@@ -89,15 +83,9 @@ class Filters:
         return self.given.get("within", "")
 
     @property
-    def workload(self) -> str | None:
-        return self.given.get("workload")
-
-    @property
-    def bill_query(self) -> BillQuery:
-        """A query for the bill that applies the quota, namespace and label filters."""
-        owner, _, name = self.quota.partition("/")
-        quota = (owner, name) if name else None
-        return BillQuery(quota=quota, namespace=self.namespace, label=self.label)
+    def quota_key(self) -> tuple[str, str] | None:
+        namespace, _, name = self.quota.partition("/")
+        return (namespace, name) if name else None
 
     def link(self, **changes: str | None) -> str:
         """Returns the view's URL with some query parameters changed. A value of None removes the parameter."""
@@ -113,13 +101,11 @@ class Filters:
         link = self.link(by=grouping).removeprefix(self.path)
         return Choice(text, link, label or f"By {text.lower()}", grouping == current)
 
-    def bill_groupings(self, bill: Bill, current: str) -> Iterator[Choice]:
-        """Yields links to the ways in which the bill can be grouped. A single namespace's bill can only be
-        grouped by quota.
-        """
-        if not bill.namespace:
+    def namespace_groupings(self, report: Report, current: str) -> Iterator[Choice]:
+        """Yields links to the groupings of namespaces. A single namespace can only be grouped by quota."""
+        if not report.namespace:
             yield self.choice("Namespace", BY_NAMESPACE, current)
-            for key in bill.billing_labels:
+            for key in report.billing_labels:
                 # Only one label filter can be active, so a row for a second label couldn't link to its
                 # details.
                 if not self.label:
@@ -150,7 +136,5 @@ def _filter_text(name: str, value: str) -> str:
         return value
     if name == "quota":
         return f"Quota {value}"
-    if name == "workload":
-        return value.partition("/")[2] or "No workload"
-    key, _, value = value.removeprefix(LABEL_PREFIX).partition("=")
+    key, _, value = value.removeprefix(OBJECT_LABEL_PREFIX).partition("=")
     return f"{key}: {value}" if value else f"No {key}"

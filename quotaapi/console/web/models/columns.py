@@ -17,6 +17,8 @@ from quotaapi.console.web.models.tables import Cell, TableColumn, summed_column
 
 T = TypeVar("T")
 
+NO_QUOTA: Final = "(no quota)"
+
 _PENDING: Final = "pending:"
 _MAX_SHOWN_AMOUNTS: Final = 4
 _MAX_SHOWN_PENDING: Final = 2
@@ -222,6 +224,11 @@ def _is_shown(metric: str, keys: set[str]) -> bool:
 def _amount_text(metric: str, nanos: int) -> str:
     unit = _unit_of(metric, [nanos])
     return f"{metric_title(metric)}: {unit.text(nanos)} {unit.name}".strip()
+
+
+def pending_note(nanos: int, text: str) -> str:
+    """Returns the note below an amount of which `nanos` are pending, or "" if none are. `text` is that part."""
+    return f"of which {text} pending" if nanos else ""
 
 
 def namespace_cell(name: str) -> Cell:

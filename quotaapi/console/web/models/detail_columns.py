@@ -1,6 +1,6 @@
 """Defines the columns for the tables of namespaces, refusals and evictions in the quota and namespace detail views."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from decimal import Decimal
 from functools import partial
@@ -8,12 +8,12 @@ from functools import partial
 from apis.garden.v1beta1.amounts import PlainUnit, metric_title
 from apis.garden.v1beta1.common import Action
 from apis.meta.types.times import format_rfc3339
-from quotaapi.console.bill_values import InUse
 from quotaapi.console.display import day_text
 from quotaapi.console.evictions import Eviction
 from quotaapi.console.fullness import Fullness
 from quotaapi.console.refusals import OTHER_WORKLOADS, Refusal
-from quotaapi.console.web.models.columns import namespace_cell
+from quotaapi.console.usage_values import UsageRow
+from quotaapi.console.web.models.columns import namespace_cell, pending_note
 from quotaapi.console.web.models.tables import Cell, TableColumn
 
 _STATES = {"near": "Near limit", "full": "At limit", "over": "Over limit"}
@@ -29,7 +29,7 @@ def state_badge(fullness: Fullness) -> Cell:
 
 
 def namespace_columns(
-    quota: Fullness, in_use: Mapping[str, InUse], *, shared: bool
+    quota: Fullness, in_use: Mapping[str, UsageRow], *, shared: bool
 ) -> list[TableColumn[Fullness]]:
     """Returns the columns for the table of a quota's namespaces.
 
@@ -53,16 +53,15 @@ def namespace_columns(
     return columns
 
 
-def _limit_cell(metric: str, in_use: Mapping[str, InUse], shared: bool, row: Fullness) -> Cell:
+def _limit_cell(metric: str, in_use: Mapping[str, UsageRow], shared: bool, row: Fullness) -> Cell:
     limit = next((candidate for candidate in row.limits if candidate.metric == metric), None)
     if limit is None:
         return Cell()
-    running, pending = limit.running_and_pending(in_use.get(row.name))
-    hard, _, _, running_text, pending_text = limit.texts(running, pending)
+    pending = limit.pending_nanos(in_use[row.name].pending) if row.name in in_use else 0
     return Cell(
-        running_text if shared else f"{running_text} of {hard}",
-        PlainUnit.of(metric).number(running),
-        note=f"+ {pending_text} pending" if pending else "",
+        limit.used if shared else f"{limit.used} of {limit.hard}",
+        PlainUnit.of(metric).number(limit.used_nanos),
+        note=pending_note(pending, limit.texts(pending)[-1]),
     )
 
 
@@ -76,16 +75,16 @@ def _budget_cell(metric: str, row: Fullness) -> Cell:
     )
 
 
-def refusal_columns(
-    today: date, cell_of: Callable[[str], Cell], *, namespace: bool
-) -> Sequence[TableColumn[Refusal]]:
-    """Returns the columns for a table of refusals. `cell_of` returns the cell for a namespace's name.
+def refusal_columns(today: date, *, namespace: bool) -> Sequence[TableColumn[Refusal]]:
+    """Returns the columns for a table of refusals.
 
     If `namespace` is false, the namespace column is hidden, but it still appears in the CSV export.
     """
     return (
         TableColumn("workload", "Workload", lambda row: Cell(row.workload or OTHER_WORKLOADS)),
-        TableColumn("namespace", "Namespace", lambda row: cell_of(row.namespace), shown=namespace),
+        TableColumn(
+            "namespace", "Namespace", lambda row: namespace_cell(row.namespace), shown=namespace
+        ),
         TableColumn("last", "When", partial(_time_cell, today), "time"),
         TableColumn("exceeded", "Exceeded", _exceeded_cell),
         TableColumn("quota", "Quota", lambda row: Cell(row.quota), shown=False),

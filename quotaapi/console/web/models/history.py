@@ -15,9 +15,10 @@ from apis.garden.v1beta1.amounts import GIBI, PlainUnit, metric_title, rounded_p
 from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
-from quotaapi.console.bill_values import Amounts, Bill
+from quotaapi.console.bill_values import Bill
 from quotaapi.console.display import day_text
 from quotaapi.console.periods import DayRange
+from quotaapi.console.report_values import Amounts
 from quotaapi.console.web.models.plot import (
     Plot,
     Point,

@@ -15,7 +15,6 @@ from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.display import estimate_text
-from quotaapi.console.outlook_values import Outlook
 from quotaapi.console.periods import HOURS_PER_MONTH, DayRange
 from quotaapi.console.web.models.plot import Plot, Shape, period_plot, period_points
 
@@ -43,7 +42,8 @@ class MonthChart:
 
     spent: int
     hourly: int
-    outlook: Outlook
+    forecast: int
+    previous_total: int
     days: Sequence[ChartDay]
     currency: str
 
@@ -57,7 +57,7 @@ class MonthChart:
 
         Before that, the hourly cost is the only meaningful figure.
         """
-        return bool(self.outlook.previous_total) or self.spent >= self.hourly * 24
+        return bool(self.previous_total) or self.spent >= self.hourly * 24
 
     @property
     def monthly(self) -> int:
@@ -70,8 +70,8 @@ class MonthChart:
 
         It is negative for a decrease, and None if the previous month cost nothing.
         """
-        previous = self.outlook.previous_total
-        return round(100 * (self.outlook.forecast - previous) / previous) if previous > 0 else None
+        previous = self.previous_total
+        return round(100 * (self.forecast - previous) / previous) if previous > 0 else None
 
     @property
     def plot(self) -> Plot:
@@ -81,7 +81,7 @@ class MonthChart:
             Shape("columns", "series-1", spent, "Cost per day"),
             Shape("columns", "series-1 faint", to_come, "Forecast at the current rate"),
         ]
-        if total := self.outlook.previous_total:
+        if total := self.previous_total:
             points = period_points([(day.previous or 0) / NANOS for day in self.days])
             name = f"{self.previous_month:%B}: {self._money(total)}"
             shapes.append(Shape("line", "reference", points[: self.previous_month.day], name))
@@ -95,7 +95,7 @@ class MonthChart:
             lines.append(f"Spent: {self._money(day.spent)}")
         if day.to_come:
             lines.append(f"Still to come: {estimate_text(day.to_come)} {self.currency}".rstrip())
-        if self.outlook.previous_total and day.previous is not None:
+        if self.previous_total and day.previous is not None:
             lines.append(f"{day.date.day} {self.previous_month:%B}: {self._money(day.previous)}")
         return lines
 
@@ -103,26 +103,25 @@ class MonthChart:
         return f"{PlainUnit.of(COST).text(nanos)} {self.currency}".rstrip()
 
 
-def month_chart(bill: Bill) -> MonthChart | None:
-    """Builds the month's chart from a bill. Returns None if the bill has no `outlook`, or if nothing has cost
-    any money.
-    """
-    outlook = bill.outlook
-    if outlook is None or not (outlook.forecast or outlook.previous_total):
+def month_chart(bill: Bill, last_month: Bill, hourly: int) -> MonthChart | None:
+    """Builds the chart from the bills of this month and the previous one. Returns None if nothing has cost money."""
+    forecast = bill.forecast
+    if forecast is None or not (forecast.cost or last_month.total.rounded_cost):
         return None
     month = DayRange.month(bill.today)
     before = month.neighbours()[0]
     days = []
     for index in range(month.last.day):
         day = month.first + timedelta(index)
-        previous = outlook.previous_days.get(before.first + timedelta(index), 0)
+        previous = last_month.days.get(before.first + timedelta(index), {}).get(COST, 0)
         spent = bill.days.get(day, {}).get(COST, 0)
-        to_come = outlook.remaining_days.get(day, 0)
+        to_come = forecast.remaining_days.get(day, 0)
         days.append(ChartDay(day, spent, to_come, previous if index < before.last.day else None))
     return MonthChart(
-        spent=bill.total.rounded_cost if bill.total else 0,
-        hourly=bill.in_use_total.running.get(COST, 0) if bill.in_use_total else 0,
-        outlook=outlook,
+        spent=bill.total.rounded_cost,
+        hourly=hourly,
+        forecast=forecast.cost,
+        previous_total=last_month.total.rounded_cost,
         days=days,
         currency=bill.currency,
     )

@@ -7,10 +7,10 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from apis.garden.v1beta1.amounts import PlainUnit, parsed_nanos
+from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS
 from apis.garden.v1beta1.meter_prices import price_text
-from apis.garden.v1beta1.metric_names import COST, canonical_name
+from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.price_confirmation import confirmation_entry
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.field_errors import ErrorType
@@ -105,15 +105,6 @@ def confirmation_of(price: Object) -> str:
     The server looks for this text in an annotation on the Meter.
     """
     return confirmation_entry(canonical_name(price["metric"]), price_text(price))
-
-
-def cost_change_text(before: int, after: int, currency: str) -> str:
-    """Returns the sentence that asks the user to confirm a new hourly cost. Both costs are in nanos."""
-    unit = PlainUnit.of(COST, currency=currency)
-    return (
-        f"The cost of the running objects would {'rise' if after > before else 'fall'} "
-        f"from {unit.text(before)} to {unit.text(after)} {unit.name}."
-    )
 
 
 def increase_text(price: Object, currency: str) -> str:

@@ -22,9 +22,7 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Generic, Literal, TypeVar
 
-from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, rounded_parts
-from apis.garden.v1beta1.budget_use import BudgetUse
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.amounts import PlainUnit, rounded_parts
 from quotaapi.console.display import visible
 from quotaapi.console.web.models.paging import PAGE_SIZE, Excerpt, excerpt, matching
 
@@ -54,6 +52,8 @@ class Cell:
     * `level` turns the text into a coloured badge. It is `ok`, `near`, `full` or `over`.
     * `label`, if set, is shown in the badge instead of the text.
     * `bar` is the length, in percent, of a bar that is drawn before the text.
+    * `badge` is another cell, which is shown as a badge after the text.
+    * `depth` indents the first cell of a row in a tree.
     """
 
     text: str = ""
@@ -64,6 +64,8 @@ class Cell:
     bar: float | None = None
     gauge: Gauge | None = None
     label: str = ""
+    badge: "Cell | None" = None
+    depth: int = 0
 
 
 @dataclass(frozen=True)
@@ -202,25 +204,6 @@ def _sorted(rows: Sequence[T], column: TableColumn[T], *, descending: bool) -> l
     filled = [pair for pair in cells if pair[0].text]
     filled.sort(key=lambda pair: (pair[0].number or 0, pair[0].text.casefold()), reverse=descending)
     return [row for _, row in filled] + [row for cell, row in cells if not cell.text]
-
-
-def budget_cell(use: BudgetUse, period: Period, level: str) -> Cell:
-    """Returns a cell that shows how much of a budget is spent.
-
-    Most budgets limit the cost per month, and the column's heading is written for those. If this budget has
-    another metric or period, the cell says so in a note.
-    """
-    notes = [] if use.unit.is_money else [metric_noun(use.name, before=use.unit.name_over_time)]
-    if notes or period is not Period.MONTH:
-        notes.append(period.phrase)
-    gauge = Gauge(use.percent, level, use.unit.text(use.hard).removesuffix(".00"))
-    return Cell(f"{use.percent}%", Decimal(use.percent), note=" ".join(notes), gauge=gauge)
-
-
-def budget_column(cell: Callable[[T], Cell], currency: str) -> TableColumn[T]:
-    """Returns a "Budget" column whose cells are made by `budget_cell`."""
-    unit = f"{currency} a month".strip()
-    return TableColumn("budget", "Budget", cell, "number", unit, style="gauged", is_percentage=True)
 
 
 def summed_column(

@@ -7,17 +7,28 @@ of one topic instead.
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import cast
 
 from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.wire.meter import RawMeter
-from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from quotaapi.console import object_reader, reader
 from quotaapi.console.calls import if_allowed
-from quotaapi.console.limits import is_shared
+from quotaapi.console.charged import once_each
+from quotaapi.console.evictions import read_evictions
+from quotaapi.console.limits import applied_budgets, is_shared
+from quotaapi.console.names import full_name, namespace_and_name
 from quotaapi.console.object_reader import ChargedObjects
+from quotaapi.console.periods import DayRange
+from quotaapi.console.refusals import Refusal, RefusalQuery, read_refusals
+from quotaapi.console.usage_reports import (
+    UsageQuery,
+)
 from quotaapi.console.web.models import attention
-from quotaapi.console.web.models.attention import MAX_LISTED, WEEK, Item, Topic
+from quotaapi.console.web.models.attention import MAX_LISTED, Item, Topic
+from quotaapi.console.web.readers.enforcement import MAX_REFUSALS
+from quotaapi.console.web.readers.overview import Overview
 from quotaapi.console.web.visit import Visit
 
 
@@ -44,15 +55,13 @@ class Attention:
         return self.counts[Topic(self.topic)] - len(self.items) if self.topic else 0
 
 
-async def for_administrator(
-    visit: Visit, quotas: Sequence[RawQuota], *, everything: bool
-) -> Attention:
-    """Returns the issues with the given Quotas that an administrator should look at.
+async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool) -> Attention:
+    """Returns the issues with the quotas in the overview that an administrator should look at.
 
-    Set `everything` if `quotas` contains every Quota in the cluster. The expiring objects are then not
-    filtered by quota.
+    `only_own` is the same as for `read_overview`.
     """
-    now = visit.clock()
+    now = overview.now
+    quotas = [*overview.own, *overview.departments]
     in_namespaces = await reader.namespaces_of(
         visit, [quota for quota in quotas if not is_shared(quota)]
     )
@@ -60,11 +69,21 @@ async def for_administrator(
         with_currency(quota, visit.currency) for quota in quotas if is_shared(quota)
     ]
     ledgers += (applied for of_quota in in_namespaces.values() for applied in of_quota)
-    requests = await reader.requests_for(visit, quotas) or []
-    expiring = await _expiring(visit, None if everything else quotas)
+    budgets = applied_budgets(ledgers, now)
+    short = {budget.quota_name for budget in budgets if budget.falls_short}
+    evictions = await read_evictions(
+        visit, [quota for quota in quotas if full_name(quota) in short]
+    )
+    pending = {row.name: row.pending for row in overview.rows}
+    requests = await reader.requests_for(visit, overview.own) or []
+    scopes = (UsageQuery(quota=namespace_and_name(quota)) for quota in quotas)
+    expiring = await _expiring(visit, scopes if only_own else [UsageQuery()])
     may_bind = await visit.may("create", "secretbindings")
     items = (
-        *attention.shortages(ledgers, now),
+        *attention.eviction_items(evictions),
+        *attention.budget_items(budgets),
+        *attention.limit_items(ledgers, await _latest_refusals(visit, now), pending),
+        *attention.warning_items(overview.warnings),
         *attention.request_items(requests, now, visit.currency),
         *attention.expiring_items(expiring.objects, now),
         *attention.missing_totals(await reader.bindings(visit), quotas, may_bind=may_bind),
@@ -79,9 +98,13 @@ async def for_administrator(
 async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attention:
     """Returns the issues that need attention in the user's own namespace, given its AppliedQuotas."""
     now = visit.clock()
-    expiring = await _expiring(visit, namespace=visit.home)
+    expiring = await _expiring(visit, [UsageQuery(namespace=visit.home)])
     items = (
-        *attention.shortages(applied, now, of_one=True),
+        *attention.eviction_items(await read_evictions(visit, applied)),
+        *attention.budget_items(applied_budgets(applied, now), of_one=True),
+        *attention.limit_items(
+            applied, await _latest_refusals(visit, now, visit.home), {}, of_one=True
+        ),
         *attention.request_items(await reader.requests(visit, visit.home), now, visit.currency),
         *attention.expiring_items(expiring.objects, now),
         *attention.unenforced_items(applied),
@@ -89,19 +112,18 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
     return _chosen(visit, items, expiring.cut_off)
 
 
-async def _expiring(
-    visit: Visit, quotas: Sequence[RawQuota] | None = None, namespace: str = ""
-) -> ChargedObjects:
-    """Returns the objects that expire within a week.
+async def _latest_refusals(visit: Visit, now: datetime, namespace: str = "") -> list[Refusal]:
+    """Returns the refusals of today and yesterday, as far as the user may read them."""
+    query = RefusalQuery(DayRange(now.date() - timedelta(1), now.date()), namespace=namespace)
+    return await if_allowed(read_refusals(visit, query, limit=MAX_REFUSALS)) or []
 
-    The result may also contain objects that expire later, so the caller must filter it. Metered objects such
-    as pods aren't read, because they never expire.
-    """
-    end = (visit.clock() + WEEK).date()
-    selections = (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS)
-    return await object_reader.charged(
-        visit, selections, namespace=namespace, quotas=quotas, until=end, amounts=False
-    )
+
+async def _expiring(visit: Visit, scopes: Iterable[UsageQuery]) -> ChargedObjects:
+    """Returns the objects in any of the scopes that have an expiration time. Pods never have one."""
+    queries = (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS)
+    found = [await object_reader.charged(visit, scope, queries, expiring=True) for scope in scopes]
+    objects = once_each(obj for part in found for obj in part.objects)
+    return ChargedObjects(objects, sorted({noun for part in found for noun in part.cut}))
 
 
 def _chosen(visit: Visit, found: Iterable[Item], cut_off: str) -> Attention:

@@ -25,7 +25,7 @@ from apis.garden.v1beta1.wire.quota import RawAnyQuotaSpec, RawAppliedQuota, Raw
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at
 from quotaapi.console.bill_values import Bill
-from quotaapi.console.bills import PRESENT, BillQuery, later_pages, read_bill, scope_of
+from quotaapi.console.bills import BillQuery, later_pages, read_bill, scope_of
 from quotaapi.console.calls import if_readable
 from quotaapi.console.headroom import bindings_of
 from quotaapi.console.limits import hard_limits
@@ -75,7 +75,7 @@ class HistoryPanel:
 async def of_quota(visit: Visit, quota: RawQuota) -> HistoryPanel | None:
     """Returns the usage history of all of a quota's namespaces, or None if the user may not read it."""
     spec = quota["spec"]
-    query = BillQuery(PRESENT, quota=namespace_and_name(quota), metrics=(COST,))
+    query = BillQuery(quota=namespace_and_name(quota), metrics=(COST,))
     bill = await if_readable(read_bill(visit, query, past=True))
     if bill is None:
         return None
@@ -102,7 +102,7 @@ async def of_namespace(
     only includes the spending that counts against one of the owner's quotas.
     """
     bills = await consumers.this_month(visit, namespace)
-    bills = [bill for bill in bills if not bill.quota or bill.rows or bill.in_use] or bills[:1]
+    bills = [bill for bill in bills if not bill.quota or bill.rows] or bills[:1]
     if not bills:
         return None
     bill = consumers.chosen(visit, bills)
@@ -265,11 +265,6 @@ async def _costs(visit: Visit, this_month: Bill) -> dict[date, int]:
 
     Each is keyed by the first day of its month. The result is empty if both costs are zero.
     """
-    period = DayRange.month(this_month.today).neighbours()[0]
-    query = replace(scope_of(this_month), period=period, metrics=(COST,))
-    last_month = await read_bill(visit, query, past=True)
-    costs = {
-        first: bill.total.rounded_cost if bill.total else 0
-        for first, bill in ((period.first, last_month), (period.last + timedelta(1), this_month))
-    }
+    bills = (await consumers.month_before(visit, this_month), this_month)
+    costs = {bill.period.first: bill.total.rounded_cost for bill in bills}
     return costs if any(costs.values()) else {}

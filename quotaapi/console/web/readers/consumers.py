@@ -1,23 +1,30 @@
 """Reads this month's bill, and summarises a namespace's cost, usage and largest workloads.
 
-All sums come from the server's bill. A user who may only read some quotas gets a separate bill for each of
-them. Because those bills may overlap, a view shows only one, which the query parameter `under` selects.
+All sums come from the server. A user who may only read some quotas gets a separate report for each of
+them. Because those reports may overlap, a view shows only one, which the query parameter `under` selects.
 """
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, TypeVar
 
-from apis.garden.v1beta1.metric_names import measured
-from apis.garden.v1beta1.usagereport import WORKLOAD
+from apis.garden.v1beta1.metric_names import COST, measured
+from apis.garden.v1beta1.usagereport import BY_WORKLOAD
 from quotaapi.console.bill_values import Bill
-from quotaapi.console.bills import PRESENT, BillQuery, read_bill, read_bills, scope_of
+from quotaapi.console.bills import BillQuery, read_bill, read_bills, scope_of
 from quotaapi.console.calls import if_allowed
-from quotaapi.console.object_groups import read_groups
+from quotaapi.console.periods import DayRange
+from quotaapi.console.usage_reports import (
+    read_usage,
+    usage_scope_of,
+)
+from quotaapi.console.usage_values import UsageReport
 from quotaapi.console.web.models.columns import main_measure
 from quotaapi.console.web.models.month_chart import MonthChart, month_chart
 from quotaapi.console.web.visit import Visit
+
+ReportT = TypeVar("ReportT", Bill, UsageReport)
 
 _RANKED: Final = 5
 _HEADLINE: Final = ("gpu", "cpu", "memory", "requests.storage", "pods")
@@ -27,80 +34,71 @@ _HEADLINE: Final = ("gpu", "cpu", "memory", "requests.storage", "pods")
 class Summary:
     """A summary of one namespace's usage and cost. Amounts are in nanos.
 
-    `bill` is the source of the data, and `chart` is None if there are no prices. `workloads` contains the
+    `bill` is this month's bill, and `chart` is None if there are no prices. `workloads` contains the
     workloads whose running pods use the most of the metric `measure`.
     """
 
     bill: Bill
     chart: MonthChart | None
     running: Mapping[str, int]
+    has_usage: bool
     measure: str
     workloads: Mapping[str, int]
 
 
-async def this_month(visit: Visit, namespace: str = "") -> list[Bill]:
-    """Returns this month's bills, as far as the user may see them.
-
-    If `namespace` is set, the bills cover only that namespace.
-    """
-    query = BillQuery(namespace=namespace, outlook=True)
-    return await if_allowed(read_bills(visit, query, past=True)) or []
+async def this_month(visit: Visit, namespace: str) -> list[Bill]:
+    """Returns a namespace's bills for this month, as far as the user may see them."""
+    return await if_allowed(read_bills(visit, BillQuery(namespace=namespace), past=True)) or []
 
 
-async def with_present_usage(visit: Visit, bill: Bill) -> Bill:
-    """Returns a copy of the bill with fresh figures for the current usage.
-
-    A month's bill is expensive to compute, so live updates cache it for as long as possible. Its figures can
-    therefore be out of date. The fresh figures come from a bill for the `PRESENT` period. That bill contains
-    no history, and is cheap enough to read more often.
-    """
-    if visit.reads is None:
-        return bill
-    present = await read_bill(
-        visit, replace(scope_of(bill), period=PRESENT, group_by=bill.group_by)
-    )
-    return replace(
-        bill, in_use=present.in_use, in_use_total=present.in_use_total, teams=present.teams
+async def month_before(visit: Visit, bill: Bill) -> Bill:
+    """Returns last month's cost for the same quota and namespace as `bill`. Raises KubeError."""
+    period = DayRange.month(bill.today).neighbours()[0]
+    return await read_bill(
+        visit, replace(scope_of(bill), period=period, metrics=(COST,)), past=True
     )
 
 
-def chosen(visit: Visit, bills: Sequence[Bill]) -> Bill:
-    """Returns the bill that the query parameter `under` selects or, by default, the one that covers the most
-    namespaces.
-    """
+async def month(visit: Visit, bill: Bill, usage: UsageReport) -> MonthChart | None:
+    """Returns the chart for this month's bill, or None if nothing has cost money. Raises KubeError."""
+    return month_chart(bill, await month_before(visit, bill), usage.total.running.get(COST, 0))
+
+
+def chosen(visit: Visit, reports: Sequence[ReportT]) -> ReportT:
+    """Returns the report that the query parameter `under` selects or, by default, the one with the most rows."""
     asked = visit.query.get("under")
-    return max(bills, key=lambda bill: (asked == bill.subject, len(bill.in_use), len(bill.rows)))
+    return max(reports, key=lambda report: (asked == report.subject, len(report.rows)))
 
 
-def measure_of(bill: Bill) -> str:
-    """Chooses the metric by which to rank the current usage in a bill.
+def measure_of(usage: UsageReport) -> str:
+    """Chooses the metric by which to rank the rows of a report.
 
     The choice is based on the running objects. If nothing is running, it is based on the pending ones.
     """
-    running = [row.running for row in bill.in_use if row.running]
-    return main_measure(running or [row.pending for row in bill.in_use])
+    return main_measure([usage.total.running or usage.total.pending])
 
 
-async def summary(visit: Visit, bills: Sequence[Bill]) -> Summary | None:
-    """Returns a summary of a namespace, based on whichever of its `bills` the user selected.
-
-    Returns None if there are no bills.
-    """
-    if not bills:
+async def summary(visit: Visit, namespace: str) -> Summary | None:
+    """Returns a summary of a namespace, or None if the user may not read its bill and its usage."""
+    if not (bills := await this_month(visit, namespace)):
         return None
-    bill = await with_present_usage(visit, chosen(visit, bills))
-    measure = measure_of(bill)
-    in_use = bill.in_use_total.running if bill.in_use_total else {}
-    running = {metric: measured(in_use, metric) for metric in _HEADLINE}
+    bill = chosen(visit, bills)
+    scope = usage_scope_of(bill)
+    if (usage := await if_allowed(read_usage(visit, scope))) is None:
+        return None
+    measure = measure_of(usage)
+    running = {metric: measured(usage.total.running, metric) for metric in _HEADLINE}
     # Read one extra group, because one of them may consist of the objects without a workload.
-    groups = (await read_groups(visit, bill, WORKLOAD, measure, _RANKED + 1)).groups
+    query = replace(scope, group_by=BY_WORKLOAD, sort_by=measure, limit=_RANKED + 1)
+    groups = (await read_usage(visit, query)).rows
     workloads = Counter(
         {group.name: measured(group.running, measure) for group in groups if group.name}
     )
     return Summary(
         bill=bill,
-        chart=month_chart(bill),
+        chart=await month(visit, bill, usage),
         running={metric: nanos for metric, nanos in running.items() if nanos},
+        has_usage=bool(usage.total.used),
         measure=measure,
         workloads=dict((+workloads).most_common(_RANKED)),
     )

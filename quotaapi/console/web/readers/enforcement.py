@@ -1,38 +1,32 @@
 """Reads the effects of quota enforcement on workloads: recent refusals and upcoming evictions."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import Final
 
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from quotaapi.console.calls import if_readable
 from quotaapi.console.evictions import MAX_PODS, Eviction, read_evictions
 from quotaapi.console.refusals import Refusal, RefusalQuery, read_refusals
-from quotaapi.console.web.models.columns import namespace_cell
 from quotaapi.console.web.models.detail_columns import eviction_columns, refusal_columns
-from quotaapi.console.web.models.tables import Cell, Table, table
+from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.visit import Visit
 
-_MAX_REFUSALS: Final = 1000
+MAX_REFUSALS: Final = 1000
 
 
-async def refusals(
-    visit: Visit, query: RefusalQuery, cell_of: Callable[[str], Cell] = namespace_cell
-) -> Table[Refusal] | None:
-    """Returns a table of the refusals in the last seven days, newest first, or None if the user may not read them.
-
-    `cell_of` returns the cell for a namespace's name. By default, it links to the namespace's detail view.
-    """
-    rows = await if_readable(read_refusals(visit, query, limit=_MAX_REFUSALS + 1))
+async def refusals(visit: Visit, query: RefusalQuery) -> Table[Refusal] | None:
+    """Returns a table of the refusals in the last seven days, newest first, or None if the user may not read them."""
+    rows = await if_readable(read_refusals(visit, query, limit=MAX_REFUSALS + 1))
     if rows is None:
         return None
-    cut_off = f"Only the latest {_MAX_REFUSALS:,} rows are shown. To list all of them, run kubectl quota refusals."
+    cut_off = f"Only the latest {MAX_REFUSALS:,} rows are shown. To list all of them, run kubectl quota refusals."
     return table(
         "refusals",
-        refusal_columns(visit.clock().date(), cell_of, namespace=not query.namespace),
-        rows[:_MAX_REFUSALS],
+        refusal_columns(visit.clock().date(), namespace=not query.namespace),
+        rows[:MAX_REFUSALS],
         visit.query,
         order="-last",
-        cut_off=cut_off if len(rows) > _MAX_REFUSALS else "",
+        cut_off=cut_off if len(rows) > MAX_REFUSALS else "",
     )
 
 

@@ -4,7 +4,9 @@ from collections.abc import Container, Sequence
 
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from quotaapi.console.object_reader import CLUSTERS, ObjectQuery, listing
+from quotaapi.console.charged import CLUSTER
+from quotaapi.console.object_reader import CLUSTERS, ObjectQuery, charged
+from quotaapi.console.usage_reports import UsageQuery
 from quotaapi.console.web.models.object_columns import request_columns
 from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.visit import Visit
@@ -21,13 +23,13 @@ async def users_of_bindings(
     read, a team could make that form time out by creating enough of them.
     """
     bound = ObjectQuery("claims", "quotaclaims", ("secretBindingRef.name!=",))
-    shoots, claims = [await listing(visit, query, namespace) for query in (CLUSTERS, bound)]
-    if not (shoots and claims and shoots.complete and claims.complete):
+    if not await visit.may("list", "usagereports", namespace):
+        return None  # The reports of the user's own quotas could miss some objects.
+    found = await charged(visit, UsageQuery(namespace=namespace), (CLUSTERS, bound))
+    if found.cut:
         return None
-    clusters, others = (
-        sum(item.get("binding") in names for item in result.items) for result in (shoots, claims)
-    )
-    return clusters, others
+    types = [obj.type for obj in found.objects if obj.binding in names]
+    return types.count(CLUSTER), len(types) - types.count(CLUSTER)
 
 
 def table_of_requests(visit: Visit, requests: Sequence[RawQuotaRequest]) -> Table[RawQuotaRequest]:

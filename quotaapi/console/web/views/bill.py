@@ -13,10 +13,11 @@ from typing import Final
 
 from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import metric_title
-from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, DAY, is_bill_grouping
+from apis.garden.v1beta1.bill import BILL, DAY
 from apis.garden.v1beta1.correction import CORRECTION
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA, is_namespace_grouping
 from quotaapi.console.bill_values import Bill, BillRow
-from quotaapi.console.bills import BillQuery, read_bill, scope_of
+from quotaapi.console.bills import BillQuery, read_bill, read_bills, scope_of
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.display import day_text
 from quotaapi.console.periods import DayRange, period_of, presets
@@ -48,23 +49,23 @@ day's total.
 
 async def breakdown(visit: Visit) -> Screen:
     """Shows the bill that the URL's query selects, or as much of it as the user may see."""
-    if not (visit.everywhere or visit.home or await visit.may("list", "bills")):
+    if not (visit.everywhere or visit.home or visit.only_bills):
         return await start.choose(visit)
     filters = Filters.parse("/bill", visit.query)
-    if filters.within or filters.workload is not None:
+    if filters.within:
         raise ConsoleError("The bill can be filtered only by quota, label and namespace.", 400)
     # If no period is selected, the API server's clock determines the current month.
     is_chosen = any(map(visit.query.get, PERIOD_PARAMETERS))
     asked = period_of(visit.query, visit.clock().date()) if is_chosen else None
     found, query = await _read(visit, filters, asked)
-    bill = found.bill
+    bill = found.report
     period = asked or DayRange.month(bill.today)
     if visit.exports(_KEY):
         name = "-".join(filter(None, ("bill", bill.subject, period.name)))
         name = name.replace(" ", "-").replace("/", "-")
         raise await download(f"{name}.csv", replace(bill, period=period).exported())
     by = DAY if query.by_day else bill.group_by
-    metrics = main_metrics(bill.units, bill.restricted)
+    metrics = main_metrics(bill.main_units, bill.restricted)
     previous, following = period.neighbours()
     has_earlier = period.first > bill.today - timedelta(KEPT_DAYS)
     days = [filters.choice("Day", DAY, by)] if bill.namespace else []
@@ -72,10 +73,10 @@ async def breakdown(visit: Visit) -> Screen:
         "bill",
         found=found,
         by=by,
-        groupings=[*days, *filters.bill_groupings(bill, by)],
-        related=await breakdowns.related_pages(visit, found),
+        groupings=[*days, *filters.namespace_groupings(bill, by)],
+        related=await breakdowns.related_pages(visit, filters),
         table=_table(visit, found, metrics, by_day=query.by_day),
-        has_more_metrics=len(bill.units) > len(metrics),
+        has_more_metrics=len(bill.main_units) > len(metrics),
         chart=await _chart(visit, bill, query, metrics[0]) if metrics else None,
         period=period,
         previous=previous if period.kind and has_earlier else None,
@@ -88,34 +89,38 @@ async def breakdown(visit: Visit) -> Screen:
 
 async def _read(
     visit: Visit, filters: Filters, period: DayRange | None
-) -> tuple[Breakdown, BillQuery]:
+) -> tuple[Breakdown[Bill], BillQuery]:
     """Reads the bill to display, and returns it with the query that was used.
 
     If the bill covers a single namespace, the default is one row per day.
     """
     by = visit.query.get("by", "")
-    if by not in ("", DAY) and not is_bill_grouping(by):
+    if by not in ("", DAY) and not is_namespace_grouping(by):
         raise ConsoleError("The bill can be grouped by namespace, label:KEY, quota or day.", 400)
-    query = replace(
-        filters.bill_query,
+    query = BillQuery(
+        quota=filters.quota_key,
+        namespace=filters.namespace,
+        label=filters.label,
         period=period,
-        group_by=by if is_bill_grouping(by) else BY_NAMESPACE,
+        group_by=by if is_namespace_grouping(by) else BY_NAMESPACE,
         by_day=by in ("", DAY) and bool(filters.namespace),
     )
-    found = await breakdowns.read(visit, filters, query, past=True)
-    scope = scope_of(found.bill)
+    found = await breakdowns.choose(
+        visit, filters, await read_bills(visit, query, past=True), BILL.plural
+    )
+    scope = scope_of(found.report)
     query = replace(query, quota=scope.quota, namespace=scope.namespace)
     if by in ("", DAY) and scope.namespace and not query.by_day:
         # It turns out that the user may only see their own namespace, so read the bill again by day.
         query = replace(query, by_day=True)
-        found = replace(found, bill=await read_bill(visit, query, past=True))
+        found = replace(found, report=await read_bill(visit, query, past=True))
     return found, query
 
 
 def _table(
-    visit: Visit, found: Breakdown, metrics: Sequence[str], *, by_day: bool
+    visit: Visit, found: Breakdown[Bill], metrics: Sequence[str], *, by_day: bool
 ) -> Table[BillRow]:
-    bill = found.bill
+    bill = found.report
     amounts = [_amount_column(bill, metric, metrics) for metric in metrics]
     if by_day:
         rows = sorted(bill.rows, key=lambda row: row.day or bill.today, reverse=True)
@@ -133,12 +138,12 @@ def _largest_first(rows: Sequence[BillRow], metric: str) -> list[BillRow]:
     return sorted(rows, key=lambda row: -net.get(row.name, 0))
 
 
-def _name_column(found: Breakdown) -> TableColumn[BillRow]:
+def _name_column(found: Breakdown[Bill]) -> TableColumn[BillRow]:
     def cell(row: BillRow) -> Cell:
         named = found.name_cell(row.name)
         if correction := row.correction:
             place = "" if row.name == correction.namespace else f" in {correction.namespace}"
-            day = day_text(correction.day, found.bill.today)
+            day = day_text(correction.day, found.report.today)
             note = f"For {day}{place}, by {correction.created_by}: {correction.reason}"
             return Cell(f"{named.text} (correction)", note=note)
         return named
@@ -164,7 +169,7 @@ def _amount_column(bill: Bill, metric: str, among: Sequence[str]) -> TableColumn
     unit = bill.units[metric]
     is_count = not (unit.is_money or unit.is_size or metric_title(metric) == metric)
     title = metric_title(metric, among, "hours" if is_count else "")
-    total = bill.total.shown(metric) if bill.total else None
+    total = None if bill.group_by == BY_QUOTA else bill.total.shown(metric)
     column = summed_column(
         metric, title, unit, bill.rows, lambda row: row.shown(metric), total, over_time=True
     )

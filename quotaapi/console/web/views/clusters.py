@@ -23,6 +23,7 @@ from quotaapi.console.calls import ConsoleError, if_allowed, path_of
 from quotaapi.console.charged import NODE, SERVICE, VOLUME, ChargedObject
 from quotaapi.console.extension import Bound, bounds_of, expiration_on
 from quotaapi.console.headroom import headroom_of
+from quotaapi.console.usage_reports import UsageQuery
 from quotaapi.console.web.models.columns import charged_columns, largest_by
 from quotaapi.console.web.models.form_fields import day_in
 from quotaapi.console.web.models.tables import table
@@ -67,9 +68,8 @@ async def detail(visit: Visit) -> Screen:
         object_reader.CLUSTERS.having("metadata.name", name),
         *(query.having("shootRef.name", name) for query in object_reader.CLAIMS),
     )
-    found = await object_reader.charged(
-        visit, selections, namespace=namespace, largest_by=largest_by(visit.query, "objects")
-    )
+    scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "objects"))
+    found = await object_reader.charged(visit, scope, selections)
     if (cluster := next((obj for obj in found.objects if not obj.shoot), None)) is None:
         raise ConsoleError(f"There is no cluster {namespace}/{name}.", 404)
     inside = [obj for obj in found.objects if obj.shoot]

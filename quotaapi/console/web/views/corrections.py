@@ -71,7 +71,7 @@ async def create(visit: Visit) -> Screen:
     return Screen(
         "correction",
         bill=bill,
-        metrics=main_metrics(bill.units, bill.restricted) if bill else [],
+        metrics=main_metrics(bill.main_units, bill.restricted) if bill else [],
         effects=effects,
         confirmation=confirming.confirmation(visit),
     )
@@ -145,4 +145,4 @@ def _unit(metric: str, bill: Bill | None) -> PlainUnit:
 
 
 def _spent(metric: str, bill: Bill | None) -> int:
-    return bill.total.spent.get(metric, 0) if bill and bill.total else 0
+    return bill.total.spent.get(metric, 0) if bill else 0

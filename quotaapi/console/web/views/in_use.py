@@ -3,9 +3,9 @@
 Its filters are described in `models/breakdowns.py`. The query parameter `by` chooses one of three
 kinds of tables:
 
-* `namespace`, `label:KEY` and `quota` show the current usage, which the server reports as part of the bill.
+* `namespace`, `label:KEY` and `quota` show groups of namespaces.
   KEY is one of the namespace labels that the bill records, such as `team`.
-* `workload`, `creator` and `object-label:KEY` show groups of objects, which the server adds up.
+* `workload`, `creator` and `object-label:KEY` show groups of objects.
 * `object` lists the objects themselves. The parameters `type` and `expires=week` filter that list.
 """
 
@@ -13,35 +13,46 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any, Final
 
-from admission.charged_items import is_within
-from apis.garden.v1beta1.bill import BY_NAMESPACE, LABEL_PREFIX, is_bill_grouping
 from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.usagereport import CREATOR, WORKLOAD, is_grouping
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.usagereport import (
+    BY_CREATOR,
+    BY_OBJECT,
+    BY_WORKLOAD,
+    OBJECT_LABEL_PREFIX,
+    USAGE_REPORT,
+    is_object_grouping,
+)
 from apis.meta.unstructured import dict_at, list_at
-from quotaapi.console import object_reader
-from quotaapi.console.bill_values import InUse
-from quotaapi.console.bills import PRESENT
-from quotaapi.console.calls import ConsoleError, if_allowed
+from quotaapi.console import object_reader, reader
+from quotaapi.console.calls import if_allowed
 from quotaapi.console.charged import CLUSTER
-from quotaapi.console.object_groups import ObjectGroup, read_groups
-from quotaapi.console.object_reader import ChargedObjects
+from quotaapi.console.headroom import headroom_by_binding
+from quotaapi.console.usage_reports import (
+    UsageQuery,
+    read_usage,
+    read_usages,
+    usage_scope_of,
+)
+from quotaapi.console.usage_values import UsageReport, UsageRow
 from quotaapi.console.web.models.attention import WEEK
 from quotaapi.console.web.models.breakdowns import Choice, Filters
 from quotaapi.console.web.models.columns import (
+    NO_QUOTA,
     charged_columns,
     first_order,
     largest_by,
 )
 from quotaapi.console.web.models.paging import LONG_PAGE
 from quotaapi.console.web.models.tables import Cell, Table, TableColumn, table
-from quotaapi.console.web.models.usage_columns import group_columns, ledger_columns
+from quotaapi.console.web.models.usage_columns import group_columns, ledger_columns, shared_table
 from quotaapi.console.web.readers import breakdowns, consumers
 from quotaapi.console.web.readers.breakdowns import Breakdown
 from quotaapi.console.web.views import start
 from quotaapi.console.web.visit import Screen, Visit
 
-_BY_OBJECT: Final = "object"
-_OBJECT_LABEL_PREFIX: Final = "object-label:"
+MAX_GROUPS: Final = 1000
+
 _SAMPLE: Final = replace(object_reader.PODS, limit=100)
 _MAX_LABELS: Final = 16
 
@@ -52,165 +63,168 @@ async def breakdown(visit: Visit) -> Screen:
         return await start.choose(visit)
     filters = Filters.parse("/usage", visit.query)
     by = visit.query.get("by", "")
-    _check(by, filters)
-    group_by = by if is_bill_grouping(by) else BY_NAMESPACE
-    query = replace(filters.bill_query, period=PRESENT, group_by=group_by)
-    found = await breakdowns.read(visit, filters, query, past=False)
+    query = UsageQuery(quota=filters.quota_key, namespace=filters.namespace, label=filters.label)
+    if by and not is_object_grouping(by):
+        # The server refuses an unknown grouping, and one that doesn't go with `within`.
+        query = replace(query, group_by=by, within=filters.within)
+    found = await breakdowns.choose(
+        visit, filters, await read_usages(visit, query), USAGE_REPORT.plural
+    )
     by = by or _first_grouping(found)
     variables: dict[str, Any]
-    if by == _BY_OBJECT:
+    if by == BY_OBJECT:
         variables = await _objects(visit, found)
-    elif is_bill_grouping(by):
-        variables = {"table": _ledgers(visit, found)}
-    else:
+    elif is_object_grouping(by):
         variables = {"table": await _groups(visit, found, by)}
-    labels = await _object_labels(visit, found) if _can_group_objects(filters) else []
+    else:
+        variables = {"table": _ledgers(visit, found)}
+    labels = [] if filters.within else await _object_labels(visit, found)
     return Screen(
         "in_use",
         found=found,
         by=by,
-        groupings=_groupings(found, by),
+        groupings=await _groupings(visit, found, by),
         labels=[
-            filters.choice(key, _OBJECT_LABEL_PREFIX + key, by, f"By label {key}") for key in labels
+            filters.choice(key, OBJECT_LABEL_PREFIX + key, by, f"By label {key}") for key in labels
         ],
-        related=await breakdowns.related_pages(visit, found),
+        related=await breakdowns.related_pages(visit, filters),
+        shared=await _shared(visit, found),
         **variables,
     )
 
 
-def _check(by: str, filters: Filters) -> None:
-    """Raises ConsoleError if the grouping is unknown, or would ignore one of the filters."""
-    if is_bill_grouping(by):
-        fits = not filters.within and filters.workload is None
-    elif by in ("", _BY_OBJECT):
-        fits = not filters.label or not (by or filters.within or filters.workload is not None)
-    elif is_grouping(_object_grouping(by)):
-        fits = not filters.label and filters.workload is None
-    else:
-        raise ConsoleError(
-            "Usage can be grouped by namespace, label:KEY, quota, workload, creator, object-label:KEY or object.",
-            400,
-        )
-    if not fits:
-        raise ConsoleError(
-            "This grouping cannot be combined with these filters. Remove a filter, or choose another grouping.",
-            400,
-        )
+def _scope(found: Breakdown[UsageReport]) -> UsageQuery:
+    """Returns a query for the objects that match all of the view's filters."""
+    return replace(
+        usage_scope_of(found.report), label=found.filters.label, within=found.filters.within
+    )
 
 
-def _object_grouping(by: str) -> str:
-    """Translates the view's `by` parameter to the name that the API uses for the same grouping of objects."""
-    return by.replace(_OBJECT_LABEL_PREFIX, LABEL_PREFIX, 1)
+async def _shared(visit: Visit, found: Breakdown[UsageReport]) -> Table[str] | None:
+    """Returns the other namespaces' part of the tightest limits, if the view shows one whole namespace."""
+    namespace = found.report.namespace
+    if not namespace or found.filters.within:
+        return None
+    quotas = await if_allowed(reader.quotas_of_namespace(visit, namespace))
+    headrooms = headroom_by_binding(quotas.applied) if quotas else ()
+    limits = {
+        (limit.quota_name, limit.metric): limit
+        for headroom in headrooms
+        for limit in headroom.limits
+    }
+    return shared_table(namespace, list(limits.values()), visit.query)
 
 
-def _can_group_objects(filters: Filters) -> bool:
-    return not (filters.label or filters.within) and filters.workload is None
-
-
-def _first_grouping(found: Breakdown) -> str:
+def _first_grouping(found: Breakdown[UsageReport]) -> str:
     """Returns the grouping to use if the URL doesn't specify one.
 
     It is one level more detailed than the active filters. For example, a single namespace is grouped by
     workload. If the namespace contains clusters, its objects are listed one by one instead, because clusters
     don't belong to a workload.
     """
-    filters = found.filters
-    total = found.bill.in_use_total
-    if filters.workload is not None or filters.within.startswith(f"{CREATOR}="):
-        return _BY_OBJECT
-    if filters.within:
-        return WORKLOAD
-    if filters.label or not found.bill.namespace:
+    if within := found.filters.within:
+        return BY_WORKLOAD if within.startswith(OBJECT_LABEL_PREFIX) else BY_OBJECT
+    if not found.report.namespace:
         return BY_NAMESPACE
-    return _BY_OBJECT if total and "shoots" in total.charged else WORKLOAD
+    return BY_OBJECT if "shoots" in found.report.total.used else BY_WORKLOAD
 
 
-def _groupings(found: Breakdown, by: str) -> list[Choice]:
+async def _groupings(visit: Visit, found: Breakdown[UsageReport], by: str) -> list[Choice]:
     """Returns links to the groupings that can be combined with the active filters."""
     filters = found.filters
-    if filters.workload is not None:
-        return []
-    choices = [] if filters.within else list(filters.bill_groupings(found.bill, by))
-    if not filters.label:
-        choices.append(filters.choice("Workload", WORKLOAD, by))
-        if not filters.within:
-            choices.append(filters.choice("Creator", CREATOR, by))
-        choices.append(filters.choice("Object", _BY_OBJECT, by))
-    return choices
+    choices = [] if filters.within else list(filters.namespace_groupings(found.report, by))
+    choices.append(filters.choice("Workload", BY_WORKLOAD, by))
+    if not filters.within and await _has_creators(visit, found):
+        choices.append(filters.choice("Creator", BY_CREATOR, by))
+    return [*choices, filters.choice("Object", BY_OBJECT, by)]
 
 
-def _ledgers(visit: Visit, found: Breakdown) -> Table[InUse]:
-    bill = found.bill
+async def _has_creators(visit: Visit, found: Breakdown[UsageReport]) -> bool:
+    """Reports whether any object has a creator. Only clusters do, and claims that no meter has made."""
+    if "shoots" in found.report.total.used:
+        return True
+    one = replace(object_reader.PLAIN_CLAIMS, limit=1, watched=False)
+    return bool(
+        (await object_reader.charged(visit, replace(_scope(found), past=True), [one])).objects
+    )
 
-    def name(row: InUse) -> Cell:
-        if bill.group_by != BY_NAMESPACE:
-            return found.name_cell(row.name)
-        # The link replaces the label filter with the namespace, because objects can't be filtered by billing
-        # label.
-        return Cell(row.name, link=found.link(namespace=row.name, label=None))
 
-    rows = bill.in_use
-    measure = consumers.measure_of(found.bill)
-    columns = [
-        TableColumn("name", found.title, name),
-        *ledger_columns(rows, bill.in_use_total, measure, bill.currency),
+def _ledgers(visit: Visit, found: Breakdown[UsageReport]) -> Table[UsageRow]:
+    usage = found.report
+    measure = consumers.measure_of(usage)
+    total = None if usage.group_by == BY_QUOTA else usage.total
+    columns: list[TableColumn[UsageRow]] = [
+        TableColumn("name", found.title, lambda row: found.name_cell(row.name)),
+        *ledger_columns(usage.rows, total, measure, usage.currency),
     ]
-    return table("usage", columns, rows, visit.query, order=f"-{measure}", page_size=LONG_PAGE)
+    if usage.group_by == BY_NAMESPACE:
+        # The overview searches this column to list the namespaces without a quota.
+        columns.append(
+            TableColumn(
+                "quotas",
+                "Selected by",
+                lambda row: Cell(" ".join(row.quotas) or NO_QUOTA),
+                shown=False,
+            )
+        )
+    return table(
+        "usage", columns, usage.rows, visit.query, order=f"-{measure}", page_size=LONG_PAGE
+    )
 
 
-async def _groups(visit: Visit, found: Breakdown, by: str) -> Table[ObjectGroup]:
-    grouping = _object_grouping(by)
-    measure = consumers.measure_of(found.bill)
-    sorted_by = canonical_metric(visit.query.get("usage-sort", "").removeprefix("-"))
-    within = found.filters.within
-    read = await read_groups(visit, found.bill, grouping, sorted_by or measure, within=within)
-    rows = read.groups
-    columns = [
-        *_group_names(found, grouping),
-        *group_columns(rows, read.total, measure, found.bill.currency),
-    ]
+async def _groups(visit: Visit, found: Breakdown[UsageReport], by: str) -> Table[UsageRow]:
+    measure = consumers.measure_of(found.report)
+    sort_by = canonical_metric(visit.query.get("usage-sort", "").removeprefix("-")) or measure
+    usage = await read_usage(
+        visit, replace(_scope(found), group_by=by, sort_by=sort_by, limit=MAX_GROUPS)
+    )
+    rows = usage.rows
+    columns = [*_group_names(found, by), *group_columns(rows, usage.total, measure, usage.currency)]
     cut_off = (
-        f"The table lists the {len(rows):,} largest of {read.total.group_count:,}. The total includes all of them. "
+        f"The table lists the {len(rows):,} largest of {usage.total.row_count:,}. The total includes all of them. "
         "To see the others, sort by another running amount or choose a namespace."
     )
-    cut_off = "" if read.complete else cut_off
     return table(
         "usage",
         columns,
         rows,
         visit.query,
         order=f"-{measure}",
-        cut_off=cut_off,
+        cut_off=cut_off if usage.remainder else "",
         page_size=LONG_PAGE,
     )
 
 
-def _group_names(found: Breakdown, grouping: str) -> list[TableColumn[ObjectGroup]]:
+def _group_names(found: Breakdown[UsageReport], by: str) -> list[TableColumn[UsageRow]]:
     """Returns the columns that identify a group of objects. The name links to the group's details."""
-    noun = grouping.removeprefix(LABEL_PREFIX)
+    noun = by.removeprefix(OBJECT_LABEL_PREFIX)
 
-    def value(row: ObjectGroup) -> Cell:
-        return Cell(row.name or f"(no {noun})", link=found.link(within=f"{grouping}={row.name}"))
+    def value(row: UsageRow) -> Cell:
+        # A report can only be limited to one group.
+        link = "" if found.filters.within else found.link(within=f"{by}={row.name}")
+        return Cell(row.name or f"(no {noun})", link=link)
 
-    def workload(row: ObjectGroup) -> Cell:
+    def workload(row: UsageRow) -> Cell:
         if not row.name:
-            return Cell("(no workload)", link=found.link(workload=""))
+            return value(row)
         namespace, _, path = row.name.partition("/")
         kind, _, name = path.rpartition("/")
-        note = kind if found.bill.namespace else f"{kind} in {namespace}"
-        return Cell(name, link=found.link(namespace=namespace, workload=row.name), note=note)
+        return replace(
+            value(row), text=name, note=kind if found.report.namespace else f"{kind} in {namespace}"
+        )
 
-    if grouping != WORKLOAD:
-        return [TableColumn("name", "Creator" if grouping == CREATOR else noun, value)]
+    if by != BY_WORKLOAD:
+        return [TableColumn("name", "Creator" if by == BY_CREATOR else noun, value)]
     return [
         TableColumn("name", "Workload", workload),
         TableColumn("path", "Full name", lambda row: Cell(row.name), shown=False),
     ]
 
 
-async def _objects(visit: Visit, found: Breakdown) -> dict[str, Any]:
+async def _objects(visit: Visit, found: Breakdown[UsageReport]) -> dict[str, Any]:
     """Returns the table of objects, the number of objects of each type, and the number that expire within a week."""
-    read = await _read_objects(visit, found)
+    scope = replace(_scope(found), sort_by=largest_by(visit.query, "objects"))
+    read = await object_reader.findable(visit, visit.query.get("objects", ""), scope)
     end = visit.clock() + WEEK
     types = Counter(row.type for row in read.objects)
     expiring = [row for row in read.objects if row.expires_before(end)]
@@ -218,7 +232,7 @@ async def _objects(visit: Visit, found: Breakdown) -> dict[str, Any]:
     rows = [row for row in rows if visit.query.get("type", "") in ("", row.type)]
     advice = "Sort by a running amount to see the largest, or search for a whole name."
     cut_off = read.cut_off and f"{read.cut_off} {advice}"
-    columns = charged_columns(rows, visit.currency, show_namespace=not found.bill.namespace)
+    columns = charged_columns(rows, visit.currency, show_namespace=not found.report.namespace)
     order = first_order(replace(read, objects=rows))
     return {
         "table": table("objects", columns, rows, visit.query, order=order, cut_off=cut_off),
@@ -227,41 +241,7 @@ async def _objects(visit: Visit, found: Breakdown) -> dict[str, Any]:
     }
 
 
-async def _read_objects(visit: Visit, found: Breakdown) -> ChargedObjects:
-    """Reads the objects that match the filters."""
-    filters = found.filters
-    owner, _, name = found.bill.quota.partition("/")
-
-    async def matching(*queries: object_reader.ObjectQuery) -> ChargedObjects:
-        read = await object_reader.findable(
-            visit,
-            visit.query.get("objects", ""),
-            queries,
-            namespace=found.bill.namespace,
-            quotas=[{"metadata": {"namespace": owner, "name": name}}] if name else None,
-            largest_by=largest_by(visit.query, "objects"),
-        )
-        workload = "" if filters.workload is None else f"{WORKLOAD}={filters.workload}"
-        objects = [
-            row
-            for row in read.objects
-            if is_within(row.item, filters.within) and is_within(row.item, workload)
-        ]
-        return replace(read, objects=objects)
-
-    if filters.workload is None:
-        return await matching(*object_reader.EVERYTHING)
-    # Let the server select the workload's pods, so that they are found however many other pods there are.
-    kind_and_name = "/".join(filters.workload.split("/")[1:][-2:])
-    claims = [query.having("objectRef.workload", kind_and_name) for query in object_reader.CLAIMS]
-    if not filters.workload:
-        return await matching(object_reader.CLUSTERS, *claims)
-    selected = await matching(*claims)
-    # A claim that wasn't created by a meter may name its workload in a different format.
-    return selected if selected.objects else await matching(*object_reader.CLAIMS)
-
-
-async def _object_labels(visit: Visit, found: Breakdown) -> list[str]:
+async def _object_labels(visit: Visit, found: Breakdown[UsageReport]) -> list[str]:
     """Returns the label keys by which objects can be grouped, which are the ones that the Meters record.
 
     If the user may not list Meters, the keys are taken from a sample of pods.
@@ -269,7 +249,6 @@ async def _object_labels(visit: Visit, found: Breakdown) -> list[str]:
     if meters := await if_allowed(visit.items("meters")):
         keys = {key for meter in meters for key in list_at(meter, "spec", "labels")}
     else:
-        namespace = found.bill.namespace
-        sample = await object_reader.charged(visit, [_SAMPLE], namespace=namespace, amounts=False)
+        sample = await object_reader.charged(visit, _scope(found), [_SAMPLE])
         keys = {key for pod in sample.objects for key in dict_at(pod.item, "objectRef", "labels")}
     return sorted(keys)[:_MAX_LABELS]

@@ -8,14 +8,13 @@ from aiohttp import web
 from apis.garden.v1beta1.meter_prices import MAX_PRICES
 from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION, confirmed_entries
 from apis.garden.v1beta1.wire.meter import RawMeter
-from apis.meta.unstructured import dict_at, list_at
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.calls import path_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.price_fields import (
     PriceRow,
     confirmation_of,
-    cost_change_text,
     increase_text,
     posted_rows,
     price_form,
@@ -23,8 +22,7 @@ from quotaapi.console.web.models.price_fields import (
     stored_rows,
     unconfirmed_prices,
 )
-from quotaapi.console.web.readers import pickers, price_changes
-from quotaapi.console.web.readers.price_changes import CostEstimate
+from quotaapi.console.web.readers import pickers
 from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.kube.api_client import MERGE_PATCH
 from quotaapi.kube.errors import Invalid
@@ -46,11 +44,10 @@ async def detail(visit: Visit) -> Screen:
 
 
 async def prices(visit: Visit) -> Screen:
-    """Shows the form for editing a Meter's prices, with an estimate of the resulting cost, and saves the changes."""
+    """Shows the form for editing a Meter's prices, and saves the changes."""
     await visit.require("patch", "meters", name=visit.name)
     meter = cast("RawMeter", await visit.named("meters"))
     effects = None
-    cost = None
     rows = posted_rows(visit.form) if visit.posted else stored_rows(meter)
     shown = sum(name.endswith("].metric") for name in visit.form) if "add" in visit.form else 0
     # Renumber the rows, so that the field paths in an API error match the form's fields.
@@ -58,28 +55,22 @@ async def prices(visit: Visit) -> Screen:
     visit.form = price_form(rows) | (rest if visit.posted else confirming.version(meter))
     if visit.posted and "add" not in visit.form:
         with visit.attempt():
-            effects, cost = await _save(visit, meter, rows)
-    if cost is None and not visit.error:
-        cost = await price_changes.estimate(visit, visit.name, list_at(meter, "spec", "prices"))
+            effects = await _save(visit, meter, rows)
     return Screen(
         "prices",
         rows=min(max(len(rows), shown) + 1, MAX_PRICES),
         metrics=await pickers.metrics(visit),
         may_create=await visit.may("create", "quotas"),
         effects=effects,
-        cost=cost,
-        has_prices=bool(meter["spec"].get("prices")),
         confirmation=confirming.confirmation(visit),
     )
 
 
-async def _save(
-    visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]
-) -> tuple[list[str], CostEstimate | None]:
+async def _save(visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]) -> list[str]:
     """Saves the prices and redirects.
 
-    If the user must confirm the change first, nothing is saved, and the warnings and the estimated cost are
-    returned instead.
+    If the user must confirm the change first, nothing is saved, and the warnings of the dry run are returned
+    instead. One of them says how the hourly cost would change.
     """
     confirming.require_unchanged(visit, meter)
     spec = {name: value for name, value in meter["spec"].items() if name != "prices"}
@@ -97,15 +88,11 @@ async def _save(
         trial = await write(query=confirming.DRY_RUN)
     effects = [increase_text(price, visit.currency) for price in steep]
     effects += confirming.warnings(trial)
-    cost = await price_changes.estimate(visit, visit.name, listed)
-    # A Meter's first prices need no confirmation, because there is no earlier cost to compare with.
-    if cost and cost.after != cost.before and meter["spec"].get("prices"):
-        effects.insert(0, cost_change_text(cost.before, cost.after, visit.currency))
     if confirming.goes_ahead(visit, effects):
         await write()
         page = "/quotas/new" if "budget" in visit.form else f"/meters/{visit.name}"
         raise web.HTTPSeeOther(f"{page}?done=priced")
-    return effects, cost
+    return effects
 
 
 async def _confirming_operation(visit: Visit, meter: RawMeter, steep: Sequence[Object]) -> Object:

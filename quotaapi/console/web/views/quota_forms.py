@@ -185,9 +185,7 @@ async def _screen(
         more_metrics=MORE_METRICS,
         budget_hints=budget_hints(stored, selects=selects),
         other_budget=OTHER_BUDGET,
-        currency=tree.currency
-        if tree
-        else visit.currency or await reader.currency(visit, "", quotas),
+        currency=tree.currency if tree else visit.currency,
         metrics=[name for name in await pickers.metrics(visit) if name not in hints],
         machine_types=_machine_types(offers),
         namespaces=sorted(namespaces),

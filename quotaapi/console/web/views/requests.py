@@ -21,7 +21,7 @@ from quotaapi.console.calls import ConsoleError, new_object, path_of
 from quotaapi.console.grant_effects import companions, halved, increases, more_text
 from quotaapi.console.headroom import headroom_by_binding, quota_to_request
 from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable, is_shared
-from quotaapi.console.names import metric_word, quota_name_of
+from quotaapi.console.names import metric_word, namespace_and_name, quota_name_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.fitting import lacking
 from quotaapi.console.web.models.form_fields import Form, name_suffix, terms, terms_form
@@ -222,12 +222,15 @@ def _approval_path(visit: Visit) -> str:
 async def _readable_request(visit: Visit) -> RawQuotaRequest:
     """Returns the QuotaRequest named in the URL.
 
-    If the user may not read QuotaRequests, it is looked up in the UsageReports of the user's quotas.
+    If the user may not read QuotaRequests, it is looked up among the requests for their own quotas and their
+    department's.
     """
     try:
         return cast("RawQuotaRequest", await visit.named("quotarequests"))
     except Forbidden:
-        for request in await reader.requests(visit, visit.namespace):
+        own = map(namespace_and_name, await reader.own_quotas(visit))
+        quotas = sorted({*own, *await reader.divisible_quotas(visit)})
+        for request in await reader.requests_of_quotas(visit, quotas, visit.namespace) or ():
             if request["metadata"]["name"] == visit.name:
                 return request
         raise

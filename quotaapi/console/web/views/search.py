@@ -10,9 +10,9 @@ from apis.garden.v1beta1.wire.common import RawQuotaRef
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import own_namespace, text_at
 from quotaapi.console import object_reader, reader
-from quotaapi.console.bills import PRESENT, BillQuery, read_bills
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.charged import CLUSTER
+from quotaapi.console.usage_reports import UsageQuery, read_usages
 from quotaapi.console.web.models.columns import (
     charged_columns,
     namespace_cell,
@@ -32,7 +32,7 @@ async def results(visit: Visit) -> Screen:
         return await start.choose(visit)
     if not (words := visit.query.get("q", "").strip()):
         return Screen("search", words="")
-    found = await object_reader.findable(visit, words)
+    found = await object_reader.findable(visit, words, UsageQuery())
     objects = matching_rows(charged_columns(()), found.objects, words)
     clusters = [obj for obj in objects if obj.type == CLUSTER]
     others = [obj for obj in objects if obj.type != CLUSTER]
@@ -69,8 +69,8 @@ async def _namespaces(visit: Visit) -> list[str]:
 
     A namespace is included if it has any usage, is selected by a quota, or contains a binding.
     """
-    bills = await if_allowed(read_bills(visit, BillQuery(PRESENT))) or ()
-    in_use = (row.name for bill in bills for row in bill.in_use)
+    reports = await if_allowed(read_usages(visit, UsageQuery())) or ()
+    in_use = (row.name for report in reports for row in report.rows)
     return sorted({*in_use, *map(own_namespace, await reader.bindings(visit))})
 
 

@@ -6,6 +6,8 @@ Administrators get the overview as their start page, and team members get their 
 from collections.abc import Sequence
 from typing import Final, cast
 
+from aiohttp import web
+
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.meter import PODS
@@ -15,11 +17,11 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from quotaapi.console import reader
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.web.home import has_rights
+from quotaapi.console.web.models.quota_table import quota_table
 from quotaapi.console.web.readers import attention, consumers, pickers
 from quotaapi.console.web.readers.first_steps import read_first_steps
-from quotaapi.console.web.readers.teams import read_teams
+from quotaapi.console.web.readers.overview import read_overview
 from quotaapi.console.web.views import usage
-from quotaapi.console.web.views.quotas import quota_table, read_departments
 from quotaapi.console.web.visit import Screen, Visit
 
 _MAX_TRIED: Final = 40
@@ -29,8 +31,10 @@ _MAX_TRIED: Final = 40
 async def start(visit: Visit) -> Screen:
     """Shows the start page, which begins with the issues that need attention.
 
-    Administrators see the overview, and team members see their own namespace.
+    Administrators see the overview, team members see their own namespace, and finance is sent to the bill.
     """
+    if visit.only_bills:
+        raise web.HTTPSeeOther(f"/bill?namespace={visit.home}" if visit.home else "/bill")
     chosen = visit.query.get("namespace", "")
     if not visit.everywhere:
         if not visit.home and not chosen and len(found := await _own_namespaces(visit)) == 1:
@@ -54,20 +58,18 @@ async def _overview(
     visit: Visit, namespace: str, quotas: Sequence[RawQuota], *, may_create: bool
 ) -> Screen:
     """Shows the overview of all quotas, or of the quotas that are stored in `namespace`."""
-    # Don't show the whole company's bill here, where it would be mistaken for the bill of one namespace's
-    # quotas.
-    found = None if visit.everywhere and namespace else await read_teams(visit, quotas)
-    has_teams = found is not None and not found.table.part.empty
+    # The whole company's bill would be mistaken for the bill of one namespace's quotas.
+    only_own = visit.everywhere and bool(namespace)
+    found = await read_overview(visit, quotas, only_own=only_own)
+    has_usage = any(row.used or row.spent for row in found.rows)
     is_new = not namespace and all(map(_only_counts, quotas))
     return Screen(
         "overview",
         namespace=namespace,
-        attention=await attention.for_administrator(visit, quotas, everything=not namespace),
-        steps=await read_first_steps(visit, has_usage=has_teams) if is_new else None,
+        attention=await attention.for_administrator(visit, found, only_own=only_own),
+        steps=await read_first_steps(visit, has_usage=has_usage) if is_new else None,
         found=found,
-        teams=found.table if found and has_teams else None,
-        quotas=await quota_table(visit, quotas) if quotas and not has_teams else None,
-        departments=await read_departments(visit, quotas),
+        quotas=quota_table(found.rows, found.bill, visit.query, visit.currency),
         may_create=may_create,
         may_correct=await visit.may("create", "corrections"),
         may_price=await _may_price(visit),
@@ -88,7 +90,7 @@ async def _may_price(visit: Visit) -> bool:
 async def _for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Screen:
     found = await attention.for_user(visit, applied)
     detail = await usage.namespace_detail(visit, visit.home)
-    summary = await consumers.summary(visit, await consumers.this_month(visit, visit.home))
+    summary = await consumers.summary(visit, visit.home)
     return Screen("namespace_start", attention=found, summary=summary, **detail.variables)
 
 

@@ -3,16 +3,20 @@
 from collections.abc import Sequence
 from typing import cast
 
+from admission.meter_pricing.charged_metrics import meter_for
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.meter_status import ready_condition
-from apis.garden.v1beta1.quota import parent_of, selector_of
+from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.quota import Scope, parent_of, selector_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
+from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
-from quotaapi.console.bill_values import Bill
+from quotaapi.console.calls import if_allowed
 from quotaapi.console.charged import ChargedObject
 from quotaapi.console.display import missing_quotas
 from quotaapi.console.division import read_trees
@@ -27,6 +31,8 @@ from quotaapi.console.limits import applied_budgets, is_shared, tightest_budgets
 from quotaapi.console.names import namespace_and_name
 from quotaapi.console.object_reader import ChargedObjects
 from quotaapi.console.refusals import RefusalQuery
+from quotaapi.console.usage_reports import UsageQuery
+from quotaapi.console.usage_values import UsageReport
 from quotaapi.console.web.models.columns import charged_columns, first_order, largest_by
 from quotaapi.console.web.models.detail_columns import namespace_columns
 from quotaapi.console.web.models.object_columns import BINDING_COLUMNS
@@ -41,26 +47,22 @@ from quotaapi.console.web.readers import (
     pickers,
     present_usage,
 )
-from quotaapi.console.web.views import quotas
 from quotaapi.console.web.visit import Screen, Visit
+from quotaapi.kube.errors import Forbidden
 
 
 async def quota_detail(visit: Visit) -> Screen:
     """Shows one quota, with its usage, its namespaces, its child quotas and its quota requests."""
-    quota = cast("RawQuota", await visit.named("quotas"))
+    quota = await _readable_quota(visit)
     now = visit.clock()
     usages = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     selects = selector_of(quota) is not None
     bindings = None if selects else await reader.bindings_for(visit, quota)
     requests = await reader.requests_for(visit, [quota])
-    reportable = await visit.may("get", "quotas/usage", visit.namespace, visit.name)
     fullness = of_quota(quota, usages, now, visit.currency)
     present = await present_usage.of_quota(visit, namespace_and_name(quota))
-    charged = await object_reader.charged(
-        visit,
-        quotas=[quota] if reportable else [],
-        largest_by=largest_by(visit.query, "objects"),
-    )
+    scope = UsageQuery(quota=namespace_and_name(quota), sort_by=largest_by(visit.query, "objects"))
+    charged = await object_reader.charged(visit, scope) if present else None
     namespaces = await pickers.namespaces(visit) if selects else None
     trees = await read_trees(visit, [quota])
     return Screen(
@@ -69,18 +71,17 @@ async def quota_detail(visit: Visit) -> Screen:
         unknown_labels=list(unknown_labels(selector_of(quota) or {}, namespaces))
         if namespaces
         else [],
-        meters=await quotas.meters_of(visit, quota) if selects else None,
-        trees=[await quotas.shown(visit, tree) for tree in trees],
-        in_use_by_quota=await present_usage.of_trees(visit, trees),
-        may_divide=await quotas.may_divide(visit, quota),
+        meters=await _meters_of(visit, quota) if selects else None,
+        trees=[(tree, await visit.may("divide", "quotas", *tree.root.key)) for tree in trees],
+        may_divide=await _may_divide(visit, quota),
         quota=fullness,
-        in_use=present.in_use_total if present and is_shared(quota) else None,
+        in_use=present.total if present and is_shared(quota) else None,
         budget_charts=await budget_charts.of_budgets(visit, fullness.budgets),
         refusals=await enforcement.refusals(visit, RefusalQuery(quota=namespace_and_name(quota))),
         evictions=await enforcement.evictions(visit, [quota], namespace=True),
         history=await charts.of_quota(visit, quota),
         namespaces=None if usages is None else _namespaces(visit, fullness, usages, present),
-        objects=_table(visit, "objects", charged, show_namespace=True) if reportable else None,
+        objects=_table(visit, "objects", charged, show_namespace=True) if charged else None,
         bindings=None
         if bindings is None
         else table("bindings", BINDING_COLUMNS, bindings, visit.query, order="namespace"),
@@ -92,12 +93,41 @@ async def quota_detail(visit: Visit) -> Screen:
     )
 
 
+async def _readable_quota(visit: Visit) -> RawQuota:
+    """Returns the Quota that the URL names. A department admin gets their department's from its usage report."""
+    try:
+        return cast("RawQuota", await visit.named("quotas"))
+    except Forbidden:
+        if quota := await reader.quota_in_report(visit, (visit.namespace, visit.name)):
+            return quota
+        raise
+
+
+async def _may_divide(visit: Visit, quota: RawQuota) -> bool:
+    """Returns whether the user may create child quotas under `quota`."""
+    is_divisible = quota["spec"]["scope"] == Scope.SHARED
+    return is_divisible and await visit.may("divide", "quotas", *namespace_and_name(quota))
+
+
+async def _meters_of(visit: Visit, quota: RawQuota) -> list[RawMeter] | None:
+    """Returns the Meters that measure a quota's metrics, or None if the user may not list Meters.
+
+    It assumes that each Meter is named after the resource that it counts. For example, for `requests.cpu` it
+    looks for a Meter called `pods`.
+    """
+    meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters")))
+    needed = {
+        PODS if metric == COST else meter_for(metric) for metric in limited_metrics(quota["spec"])
+    }
+    return meters and [meter for meter in meters if meter["metadata"]["name"] in needed]
+
+
 def _namespaces(
-    visit: Visit, quota: Fullness, applied: Sequence[RawAppliedQuota], present: Bill | None
+    visit: Visit, quota: Fullness, applied: Sequence[RawAppliedQuota], present: UsageReport | None
 ) -> Table[Fullness]:
     """Returns the table of the namespaces that use a quota, with the highest usage first."""
     rows = [of_namespace(usage, visit.clock()) for usage in in_use(applied)]
-    by_name = {row.name: row for row in present.in_use} if present else {}
+    by_name = {row.name: row for row in present.rows} if present else {}
     columns = namespace_columns(quota, by_name, shared=is_shared(quota.source))
     return table("namespaces", columns, sorted(rows, key=Fullness.urgency), visit.query)
 
@@ -113,19 +143,11 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
     complete = seen.complete
     bindings = await reader.bindings(visit, namespace)
     requests = await reader.requests(visit, namespace)
-    clusters = await object_reader.charged(
-        visit,
-        [object_reader.CLUSTERS],
-        namespace=namespace,
-        largest_by=largest_by(visit.query, "clusters"),
-    )
-    words = visit.query.get("claims", "")
+    scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "clusters"))
+    clusters = await object_reader.charged(visit, scope, [object_reader.CLUSTERS])
+    scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "claims"))
     claims = await object_reader.findable(
-        visit,
-        words,
-        object_reader.CLAIMS,
-        namespace=namespace,
-        largest_by=largest_by(visit.query, "claims"),
+        visit, visit.query.get("claims", ""), scope, object_reader.CLAIMS
     )
     quota_namespaces = {quota_of(quota)[0] for quota in applied}
     budgets = tightest_budgets(applied_budgets(applied, visit.clock()))
@@ -134,7 +156,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         "namespace",
         namespace=namespace,
         quotas=applied,
-        in_use=present.in_use_total if present else None,
+        in_use=present.total if present else None,
         budget_charts=await budget_charts.of_budgets(visit, budgets, namespace),
         refusals=await enforcement.refusals(visit, RefusalQuery(namespace=namespace)),
         evictions=await enforcement.evictions(visit, applied, namespace=False),
@@ -169,10 +191,8 @@ async def _observed(
     """
     if any(limited_metrics(quota["spec"]) for quota in applied):
         return None
-    bills = await consumers.this_month(visit, namespace)
-    if not applied and not any(bill.rows or bill.in_use for bill in bills):
-        return None
-    return await consumers.summary(visit, bills)
+    summary = await consumers.summary(visit, namespace)
+    return summary if summary and (applied or summary.bill.rows or summary.has_usage) else None
 
 
 def _selected(

@@ -16,7 +16,7 @@ NOW = datetime(2026, 12, 20, 6, tzinfo=UTC)
 
 def history_of(rows: list[Object]) -> History:
     """Returns the history of a bill by day for two days and a quarter."""
-    heading = {"from": "2026-12-18", "to": "2026-12-20", "asOf": "2026-12-20T06:00:00Z"}
+    heading = {"from": "2026-12-18", "to": "2026-12-20", "observedTime": "2026-12-20T06:00:00Z"}
     bill = parse_bill(heading | {"groupBy": "namespace", "rows": rows})
     return History(bill.period, [bill])
 

@@ -1,4 +1,4 @@
-"""Reads of charged objects are bounded, whether they are lists or reports."""
+"""Reads of charged objects are bounded, in whichever scope the user may read them."""
 
 from dataclasses import replace
 from typing import cast
@@ -8,6 +8,7 @@ from aiohttp.test_utils import make_mocked_request
 
 from apis.meta.values import Object
 from quotaapi.console import object_reader
+from quotaapi.console.usage_reports import UsageQuery
 from quotaapi.console.web.readers import listings
 from quotaapi.console.web.visit import Visit
 from quotaapi.console.web.visitors import Visitor
@@ -24,27 +25,42 @@ class ManyPods:
         self._may_list = may_list
 
     async def request(self, _method, path: str, _body, *, query, **_options) -> KubeResponse:
-        if path.endswith("/appliedquotas"):
+        if path.endswith("/divisiblequotas") or (
+            path.endswith("/usagereports") and not self._may_list
+        ):
             raise error_of(KubeResponse(403, {}))
         if path.endswith("/quotas"):
             quotas = [{"metadata": {"namespace": "lab", "name": name}} for name in "ab"]
             return KubeResponse(200, {"metadata": {"resourceVersion": "1"}, "items": quotas})
-        _, narrowed, wanted = query["fieldSelector"].partition(".name=")
+        _, narrowed, wanted = query["objectFieldSelector"].partition(".name=")
         names = [f"pod-{n}" for n in range(10) if not narrowed or wanted == f"pod-{n}"]
-        limit = int(query["limit"])
-        pods = list(map(pod, names[:limit]))
-        more = {"continue": "more" if names[limit:] else ""}
-        if path.endswith("/usage"):
-            return KubeResponse(200, {"objects": [pod | pod["spec"] for pod in pods], **more})
-        if not self._may_list:
-            raise error_of(KubeResponse(403, {"message": "forbidden"}))
-        return KubeResponse(200, {"metadata": {"resourceVersion": "1", **more}, "items": pods})
+        page = report(names, int(query["limit"]))
+        return KubeResponse(
+            200, page if path.endswith("/usage") else {"metadata": {}, "items": [page]}
+        )
 
 
-def pod(name: str) -> Object:
+def report(pods: list[str], limit: int) -> Object:
+    """Returns the first page of a usage report by object."""
+    heading = {
+        "kind": "UsageReport",
+        "observedTime": "2090-01-01T00:00:00Z",
+        "groupBy": "object",
+        "total": {},
+    }
+    more = (
+        {"continue": "more", "remainder": {"rowCount": len(pods) - limit}} if pods[limit:] else {}
+    )
+    return {**heading, **more, "rows": [row(name) for name in pods[:limit]]}
+
+
+def row(name: str) -> Object:
     metadata = {"namespace": "ci", "name": "claim", "uid": name, "creationTimestamp": ""}
-    spec = {"objectRef": {"resource": "pods", "name": name}}
-    return {"kind": "QuotaClaim", "metadata": metadata, "spec": spec, "charged": {}}
+    reference = {"resource": "pods", "name": name}
+    return {
+        "name": name,
+        "object": {"kind": "QuotaClaim", "metadata": metadata, "objectRef": reference},
+    }
 
 
 @pytest.mark.parametrize("may_list", [True, False])
@@ -52,8 +68,10 @@ async def test_pods_beyond_the_limit_are_reported_missing_and_found_by_name(may_
     visitor = Visitor("token", cast("KubeClient", ManyPods(may_list=may_list)))
     visit = Visit(make_mocked_request("GET", "/"), visitor, home="lab")
 
-    few = await object_reader.findable(visit, "pod-7", [replace(object_reader.PODS, limit=2)])
-    everything = await object_reader.findable(visit, "", [object_reader.PODS])
+    few = await object_reader.findable(
+        visit, "pod-7", UsageQuery(), [replace(object_reader.PODS, limit=2)]
+    )
+    everything = await object_reader.findable(visit, "", UsageQuery(), [object_reader.PODS])
 
     assert [obj.name for obj in few.objects] == ["pod-0", "pod-1", "pod-7"]
     assert list(few.cut) == ["pods"]
@@ -64,11 +82,12 @@ async def test_pods_beyond_the_limit_are_reported_missing_and_found_by_name(may_
 class EndlessLists:
     """An API whose lists never end."""
 
-    async def request(self, _method, _path, _body, *, query, **_options) -> KubeResponse:
-        items = [pod("web")] * int(query["limit"])
-        return KubeResponse(
-            200, {"metadata": {"resourceVersion": "1", "continue": "more"}, "items": items}
-        )
+    async def request(self, method, _path, _body, **options) -> KubeResponse:
+        if method == "POST":
+            return KubeResponse(201, {"status": {"allowed": True}})
+        limit = int(options["query"]["limit"])
+        items = [report(["web"] * (limit + 1), limit)]
+        return KubeResponse(200, {"metadata": {"resourceVersion": "1"}, "items": items})
 
 
 async def test_the_users_of_a_binding_are_not_counted_if_there_are_too_many() -> None:

@@ -1,0 +1,285 @@
+"""Builds the overview's table, which has a row for each quota, and one for the namespaces without a quota.
+
+A row covers all of its quota's namespaces, so a parent's row includes its children. Other quotas can overlap
+too, which is why the table has no total.
+
+The rows form a tree until the user sorts or searches them. Then they are a plain list, so that the first row is
+the largest one at any depth.
+"""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from decimal import Decimal
+from functools import partial
+from typing import Final
+
+from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title, rounded_parts
+from apis.garden.v1beta1.metric_names import COST, counts_as, measured
+from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.quota import parent_of
+from apis.garden.v1beta1.wire.quota import RawQuota
+from apis.meta.types.quantity import NANOS
+from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import text_at
+from quotaapi.console.bill_values import Bill
+from quotaapi.console.display import day_text, estimate_text
+from quotaapi.console.division import in_tree_order
+from quotaapi.console.limits import AppliedBudget, AppliedLimit, is_shared
+from quotaapi.console.refusals import RefusalCount
+from quotaapi.console.web.models.attention import ends_soon
+from quotaapi.console.web.models.columns import NO_QUOTA, pending_note
+from quotaapi.console.web.models.form_fields import selector_text
+from quotaapi.console.web.models.object_columns import enforcement
+from quotaapi.console.web.models.paging import LONG_PAGE
+from quotaapi.console.web.models.tables import Cell, Gauge, Table, TableColumn, table
+
+_KEY: Final = "quotas"
+_MEASURES: Final = ("gpu", "cpu", "memory")
+_CENT: Final = NANOS // 100
+_MONEY: Final = PlainUnit.of(COST)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class QuotaRow:
+    """A quota with its usage, this month's cost and its recent refusals. Amounts are in nanos.
+
+    * `name` is empty, and `quota` is None, in the row for the namespaces without a quota.
+    * `link` is empty if the user can't open the quota.
+    * `budget` is the one that runs out first.
+    * `depth` is the number of ancestors that are shown above the row.
+    """
+
+    name: str
+    quota: RawQuota | None
+    link: str
+    limits: Sequence[AppliedLimit]
+    budget: AppliedBudget | None
+    used: Mapping[str, int]
+    pending: Mapping[str, int]
+    spent: int
+    forecast: int
+    refusals: RefusalCount
+    depth: int = 0
+
+    @property
+    def parent(self) -> str:
+        return "/".join(parent_of(self.quota) or ()) if self.quota else ""
+
+
+def quota_table(
+    rows: Sequence[QuotaRow], bill: Bill | None, query: Mapping[str, str], currency: str
+) -> Table[QuotaRow]:
+    """Returns the table of quotas, sorted and filtered according to the URL's `query`.
+
+    `bill` is the one whose totals are shown above the table, if any.
+    """
+    rows = sorted(rows, key=lambda row: (-row.forecast, not row.name, row.name))
+    tree = as_tree(rows)
+    spent = rounded_in_tree(
+        tree, [row.spent for row in tree], bill.total.rounded_cost if bill else 0, _CENT
+    )
+    expected = bill.forecast.cost if bill and bill.forecast else 0
+    forecasts = rounded_in_tree(tree, [row.forecast for row in tree], expected, NANOS)
+    monthly = f"{currency} a month".strip()
+    columns: list[TableColumn[QuotaRow]] = [
+        TableColumn("name", "Quota", _name_cell),
+        TableColumn("parent", "Parent", lambda row: Cell(row.parent), shown=False),
+        TableColumn("selects", "Applies to", _selector_cell, shown=False),
+        *(column for measure in _MEASURES for column in _measure_columns(measure)),
+        TableColumn(
+            "other", "Other limits", _other_cell, "number", style="gauged", is_percentage=True
+        ),
+        TableColumn("spent", "Spent", partial(_spent_cell, spent), "number", currency),
+        TableColumn("forecast", "Forecast", partial(_forecast_cell, forecasts), "number", currency),
+        TableColumn(
+            "budget", "Budget", _budget_cell, "number", monthly, style="gauged", is_percentage=True
+        ),
+        TableColumn("runs-out", "Runs out", _end_cell, "expiry"),
+        TableColumn("refusals", "Refusals", _refusals_cell, "number", "7 days"),
+        TableColumn("enforced", "Enforcement", _enforcement_cell, shown=False),
+        TableColumn(
+            "contact",
+            "Contact",
+            lambda row: Cell(text_at(row.quota, "spec", "contact")),
+            shown=False,
+        ),
+    ]
+    is_list = query.get(_KEY) or query.get(f"{_KEY}-sort")
+    return table(_KEY, columns, rows if is_list else tree, query, page_size=LONG_PAGE)
+
+
+def as_tree(rows: Sequence[QuotaRow]) -> list[QuotaRow]:
+    """Returns each row once, with its depth, followed by its descendants. Siblings keep their order."""
+    named = {row.name: row for row in rows}
+    order = in_tree_order({row.name: row.parent or None for row in rows})
+    return [replace(named[name], depth=depth) for name, depth in order]
+
+
+def rounded_in_tree(
+    tree: Sequence[QuotaRow], amounts: Sequence[int], total: int, step: int
+) -> dict[str, int]:
+    """Rounds the rows' amounts to multiples of `step`, and returns them by name.
+
+    Children that add up to their parent still do afterwards, and so do top-level rows that add up to `total`.
+    """
+    exact: dict[str | None, int] = {None: total}
+    children = defaultdict[str | None, list[str]](list)
+    for row, amount in zip(tree, amounts, strict=True):
+        exact[row.name] = amount
+        children[row.parent if row.depth else None].append(row.name)
+    rounded = {name: (amount + step // 2) // step * step for name, amount in exact.items()}
+    for parent, names in children.items():
+        parts = [exact[name] for name in names]
+        together = rounded_parts(parts, step, rounded[parent])
+        # The server has already rounded some of the amounts to cents.
+        if (
+            abs(sum(parts) - exact[parent]) <= _CENT * len(parts)
+            and sum(together) == rounded[parent]
+        ):
+            rounded.update(zip(names, together, strict=True))
+    return {row.name: rounded[row.name] for row in tree}
+
+
+def _name_cell(row: QuotaRow) -> Cell:
+    if row.quota is None:
+        return Cell(NO_QUOTA, link=row.link)
+    notes = [f"within {row.parent}"] if row.parent and not row.depth else []
+    if not is_shared(row.quota):
+        notes.append("limits each namespace")
+    return Cell(
+        row.name,
+        link=row.link,
+        note=" · ".join(notes),
+        badge=_enforcement_cell(row),
+        depth=row.depth,
+    )
+
+
+def _selector_cell(row: QuotaRow) -> Cell:
+    return Cell(selector_text(row.quota["spec"])) if row.quota else Cell()
+
+
+def _enforcement_cell(row: QuotaRow) -> Cell:
+    return enforcement(row.quota) if row.quota else Cell()
+
+
+def _measure_columns(measure: str) -> list[TableColumn[QuotaRow]]:
+    """Returns a measure's column, and two more for the CSV export, which can't show a note or a bar."""
+    unit = PlainUnit.of(measure)
+    title = metric_title(measure)
+
+    def pending(row: QuotaRow) -> Cell:
+        return Cell(number=unit.number(_used_and_pending(measure, row)[1]))
+
+    def hard(row: QuotaRow) -> Cell:
+        limit = _fullest_limit(measure, row)
+        return Cell(number=unit.number(limit.limit.nanos)) if limit else Cell()
+
+    return [
+        TableColumn(
+            measure, title, partial(_measure_cell, measure), "number", unit.name, style="gauged"
+        ),
+        TableColumn(
+            f"{measure}-pending", f"{title} pending", pending, "number", unit.name, shown=False
+        ),
+        TableColumn(f"{measure}-limit", f"{title} limit", hard, "number", unit.name, shown=False),
+    ]
+
+
+def _fullest_limit(measure: str, row: QuotaRow) -> AppliedLimit | None:
+    limits = (limit for limit in row.limits if counts_as(limit.metric, measure))
+    return max(limits, key=lambda limit: limit.percent, default=None)
+
+
+def _used_and_pending(measure: str, row: QuotaRow) -> tuple[int, int]:
+    """Returns the usage of a measure and its pending part. Under a shared limit, only that limit's metric counts."""
+    limit = _fullest_limit(measure, row)
+    if limit and limit.shared:
+        return limit.used_nanos, limit.pending_nanos(row.pending)
+    return measured(row.used, measure), measured(row.pending, measure)
+
+
+def _measure_cell(measure: str, row: QuotaRow) -> Cell:
+    unit = PlainUnit.of(measure)
+    limit = _fullest_limit(measure, row)
+    used, pending = _used_and_pending(measure, row)
+    if not (used or (limit and limit.limit.nanos)):
+        return Cell(number=Decimal(0))
+    cell = Cell(unit.text(used), unit.number(used), note=pending_note(pending, unit.text(pending)))
+    if limit is None:
+        return cell
+    hard = unit.text(limit.limit.nanos)
+    if limit.shared:
+        return replace(cell, gauge=_gauge(limit, row, hard))
+    return replace(cell, note=", ".join(filter(None, (cell.note, f"up to {hard} each"))))
+
+
+def _gauge(limit: AppliedLimit, row: QuotaRow, hard: str) -> Gauge:
+    return Gauge(limit.percent, limit.level, hard, limit.pending_share(row.pending))
+
+
+def _other_cell(row: QuotaRow) -> Cell:
+    """Returns the fullest of the shared limits that have no column of their own.
+
+    The cell is sorted by percentage, because the limits have different units.
+    """
+    others = [
+        limit
+        for limit in row.limits
+        if limit.shared and not any(counts_as(limit.metric, measure) for measure in _MEASURES)
+    ]
+    if not others:
+        return Cell()
+    limit = max(others, key=lambda limit: limit.percent)
+    pending = limit.pending_nanos(row.pending)
+    noun = metric_noun(limit.name).rpartition("/")[2]
+    note = ", ".join(filter(None, (noun, pending_note(pending, limit.texts(pending)[-1]))))
+    return Cell(limit.used, Decimal(limit.percent), note=note, gauge=_gauge(limit, row, limit.hard))
+
+
+def _spent_cell(rounded: Mapping[str, int], row: QuotaRow) -> Cell:
+    nanos = rounded[row.name] or row.spent
+    return Cell(_MONEY.text(nanos), _MONEY.number(nanos)) if nanos else Cell()
+
+
+def _forecast_cell(rounded: Mapping[str, int], row: QuotaRow) -> Cell:
+    nanos = rounded[row.name] or row.forecast
+    return Cell(estimate_text(nanos), _MONEY.number(nanos)) if nanos else Cell()
+
+
+def _budget_cell(row: QuotaRow) -> Cell:
+    """Returns how much of a budget is spent. A note names its metric and period, unless it is a monthly cost."""
+    if (budget := row.budget) is None:
+        return Cell()
+    unit = budget.use.unit
+    notes = [] if unit.is_money else [metric_noun(budget.name, before=unit.name_over_time)]
+    if notes or budget.period is not Period.MONTH:
+        notes.append(budget.period.phrase)
+    hard = budget.hard.removesuffix(".00")
+    if not budget.shared:
+        return Cell(f"{hard} each", note=" ".join(notes))
+    level = "near" if budget.falls_short and budget.level == "ok" else budget.level
+    gauge = Gauge(budget.percent, level, hard)
+    return Cell(f"{budget.percent}%", Decimal(budget.percent), note=" ".join(notes), gauge=gauge)
+
+
+def _end_cell(row: QuotaRow) -> Cell:
+    budget = row.budget
+    if budget is None or not ends_soon(budget):
+        return Cell()
+    if budget.use.is_exhausted:
+        return Cell(format_rfc3339(budget.now), level="over", label="Spent")
+    if (end := budget.use.runs_out) is None:
+        return Cell()
+    label = f"{end:%H:%M} UTC" if end.date() == budget.now.date() else day_text(end, budget.now)
+    return Cell(format_rfc3339(end), level="near", label=label)
+
+
+def _refusals_cell(row: QuotaRow) -> Cell:
+    count = row.refusals
+    if not count.total:
+        return Cell()
+    note = f"{count.warned:,} warned" if count.denied else "warned"
+    link = row.link and f"{row.link}#refusals"
+    return Cell(f"{count.total:,}", Decimal(count.total), link, note if count.warned else "")

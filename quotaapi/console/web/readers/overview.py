@@ -1,0 +1,136 @@
+"""Reads the overview's quotas, with their usage, their spending in this month and their refusals.
+
+Each of the three reports is read once, grouped by quota. For an administrator, the number of API requests
+therefore doesn't depend on the number of quotas.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from urllib.parse import urlencode
+
+from apis.garden.v1beta1.appliedquota import with_currency
+from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.reports import BY_QUOTA
+from apis.garden.v1beta1.wire.quota import RawQuota
+from quotaapi.console import reader
+from quotaapi.console.bill_values import Bill
+from quotaapi.console.bills import BillQuery, read_bills
+from quotaapi.console.calls import if_allowed
+from quotaapi.console.limits import AppliedBudget, applied_budgets, applied_limits, declared_budgets
+from quotaapi.console.names import full_name
+from quotaapi.console.refusals import RefusalCount, RefusalQuery, count_by_quota
+from quotaapi.console.usage_reports import UsageQuery, read_usages
+from quotaapi.console.usage_values import UsageReport, UsageRow
+from quotaapi.console.web.models.columns import NO_QUOTA
+from quotaapi.console.web.models.month_chart import MonthChart
+from quotaapi.console.web.models.quota_table import QuotaRow
+from quotaapi.console.web.readers import consumers
+from quotaapi.console.web.visit import Visit
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Overview:
+    """The content of the overview at the time `now`.
+
+    * `own` are the Quotas that the user has listed.
+    * `departments` are the ones that they can't list, but whose reports they may read.
+    * `divisible` names the quotas that they can't list, but may divide.
+    * `choices` are the bills that they may read, and `bill` is the one that `chart` shows.
+    * `warnings` say what is missing from the usage.
+    """
+
+    now: datetime
+    own: Sequence[RawQuota]
+    departments: Sequence[RawQuota]
+    divisible: Sequence[str]
+    rows: Sequence[QuotaRow]
+    choices: Sequence[Bill]
+    bill: Bill | None
+    chart: MonthChart | None
+    warnings: Sequence[str]
+
+
+async def read_overview(visit: Visit, own: Sequence[RawQuota], *, only_own: bool) -> Overview:
+    """Reads as much of the overview as the user may see. Raises KubeError.
+
+    Set `only_own` to leave out everything except the Quotas in `own`.
+    """
+    usages = await if_allowed(read_usages(visit, UsageQuery(BY_QUOTA))) or []
+    query = BillQuery(group_by=BY_QUOTA, metrics=(COST,))
+    bills = await if_allowed(read_bills(visit, query, past=True)) or []
+    now = max([visit.clock(), *(usage.as_of for usage in usages)])
+    listed = {full_name(quota): quota for quota in own}
+    reported = {row.name: row.body["quota"] for row in _rows(usages) if "quota" in row.body}
+    departments = [
+        reported[usage.quota] for usage in usages if usage.quota in reported.keys() - listed
+    ]
+    # The list is watched, so it is newer than the reports, which may still have a deleted quota.
+    unlisted = (
+        {}
+        if visit.everywhere
+        else {
+            name: quota
+            for name, quota in reported.items()
+            if quota["metadata"]["namespace"] != visit.home
+        }
+    )
+    links = {name: f"/quotas/{name}" for name in (*listed, *map(full_name, departments))}
+    links[""] = f"/usage?{urlencode({'usage': NO_QUOTA})}"
+    rows = await _quota_rows(visit, unlisted | listed, links, usages, bills, now)
+    bill = consumers.chosen(visit, bills) if bills and not only_own else None
+    usage = next((usage for usage in usages if bill and usage.subject == bill.subject), None)
+    return Overview(
+        now=now,
+        own=own,
+        departments=departments,
+        divisible=sorted(set(map("/".join, await reader.divisible_quotas(visit))) - listed.keys()),
+        rows=[row for row in rows if row.name or (not only_own and (row.used or row.spent))],
+        choices=bills,
+        bill=bill,
+        chart=await consumers.month(visit, bill, usage) if bill and usage else None,
+        warnings=[] if only_own else sorted({text for usage in usages for text in usage.warnings}),
+    )
+
+
+def _rows(usages: Sequence[UsageReport]) -> list[UsageRow]:
+    """Returns the rows that cover a whole quota, and not just one namespace's share of it."""
+    return [row for usage in usages if not usage.namespace for row in usage.rows]
+
+
+async def _quota_rows(
+    visit: Visit,
+    quotas: Mapping[str, RawQuota],
+    links: Mapping[str, str],
+    usages: Sequence[UsageReport],
+    bills: Sequence[Bill],
+    now: datetime,
+) -> list[QuotaRow]:
+    """Returns a row for each of the quotas, and one for the namespaces without a quota."""
+    bills = [bill for bill in bills if not bill.namespace]
+    in_use = {row.name: row for row in _rows(usages)}
+    spent = {
+        row.name: row.net.get(COST, 0) for bill in bills for row in bill.rows if not row.correction
+    }
+    forecasts = {
+        name: cost for bill in bills if bill.forecast for name, cost in bill.forecast.rows.items()
+    }
+    refusals = await if_allowed(count_by_quota(visit, RefusalQuery())) or {}
+
+    def row(name: str) -> QuotaRow:
+        quota = with_currency(quotas[name], visit.currency) if name else None
+        budgets = (applied_budgets([quota], now) or declared_budgets(quota, now)) if quota else ()
+        return QuotaRow(
+            name=name,
+            quota=quota,
+            link=links.get(name, ""),
+            limits=applied_limits([quota]) if quota else (),
+            budget=min(budgets, key=AppliedBudget.urgency, default=None),
+            used=in_use[name].used if name in in_use else {},
+            pending=in_use[name].pending if name in in_use else {},
+            spent=spent.get(name, 0),
+            forecast=forecasts.get(name, 0),
+            refusals=refusals.get(name, RefusalCount()),
+        )
+
+    return [row(name) for name in (*quotas, "")]
