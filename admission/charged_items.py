@@ -1,36 +1,36 @@
-"""Builds and groups the entries in a UsageReport's `objects` list. Each entry describes one Shoot or claim.
+"""Describes a Shoot or a claim for a UsageReport, and finds the row that it belongs to.
 
 Both the server and the console use this module.
 """
 
-from collections.abc import Mapping
-
 from admission.plugins.created_by import CREATED_BY
 from admission.shoots.lifetimes import expiration_of
-from apis.garden.v1beta1.bill import LABEL_PREFIX
-from apis.garden.v1beta1.quotaclaim import charged_of, running_of, state_of
+from apis.garden.v1beta1.quotaclaim import state_of
 from apis.garden.v1beta1.register import SHOOT
-from apis.garden.v1beta1.usagereport import CREATOR, WORKLOAD, revealed
+from apis.garden.v1beta1.usagereport import (
+    BY_CREATOR,
+    BY_OBJECT,
+    BY_WORKLOAD,
+    OBJECT_LABEL_PREFIX,
+    revealed,
+)
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
 
-def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
-    """Returns the UsageReport entry that describes a Shoot or a claim.
-
-    `charge` contains the amounts that the object is charged. `obj` must have its `kind` set.
-    """
+def charged_item(obj: Object) -> Object:
+    """Returns the field `object` of the row for a Shoot or a claim. `obj` must have its `kind` set."""
     if obj["kind"] == SHOOT.kind:
         expires = expiration_of(obj)
         fields = {
             "binding": text_at(obj, "spec", "cloud", "secretBindingRef", "name"),
-            "expires": expires and format_rfc3339(expires),
+            "expirationTime": expires and format_rfc3339(expires),
         }
     else:
         fields = {
             "binding": text_at(obj, "spec", "secretBindingRef", "name"),
-            "expires": text_at(obj, "spec", "expirationTime"),
+            "expirationTime": text_at(obj, "spec", "expirationTime"),
             "eviction": at(obj, "status", "eviction"),
             "objectRef": at(obj, "spec", "objectRef"),
             "shootRef": at(obj, "spec", "shootRef"),
@@ -38,22 +38,17 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
         }
     fields["createdBy"] = text_at(obj, "metadata", "annotations", CREATED_BY)
     present = {name: value for name, value in fields.items() if value}
-    item = revealed(obj, "kind") | present | {"charged": dict(charge)}
-    running = running_of(obj)
-    if running is not None and running != charged_of(obj):
-        item["running"] = running
-    return item
+    return revealed(obj, "kind") | present
 
 
 def group_of(item: ReadOnlyObject, group_by: str) -> str:
-    """Returns the name of the group that a UsageReport entry belongs to.
-
-    `group_by` says whether entries are grouped by workload, by creator or by a label.
-    """
-    if group_by == CREATOR:
+    """Returns the name of the row that an object belongs to. `item` is the result of `charged_item`."""
+    if group_by == BY_OBJECT:
+        return f"{item['metadata']['namespace']}/{item['kind']}/{item['metadata']['name']}"
+    if group_by == BY_CREATOR:
         return text_at(item, "createdBy")
-    if group_by != WORKLOAD:
-        return text_at(item, "objectRef", "labels", group_by.removeprefix(LABEL_PREFIX))
+    if group_by != BY_WORKLOAD:
+        return text_at(item, "objectRef", "labels", group_by.removeprefix(OBJECT_LABEL_PREFIX))
     if not (workload := text_at(item, "objectRef", "workload")):
         return ""
     charged_in = item["metadata"]["namespace"]
@@ -63,6 +58,6 @@ def group_of(item: ReadOnlyObject, group_by: str) -> str:
 
 
 def is_within(item: ReadOnlyObject, group: str) -> bool:
-    """Reports whether an item is in a group, such as `label:owner=ada`. An empty `group` includes every item."""
+    """Reports whether an item is in a group, such as `creator=ada`. An empty `group` includes every item."""
     group_by, _, name = group.partition("=")
     return not group or group_of(item, group_by) == name

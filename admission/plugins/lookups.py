@@ -6,7 +6,7 @@ All methods are called while a request is being handled, possibly several times.
 storage layer's Unavailable if they cannot answer, so a request that cannot be checked is refused.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from typing import Any, Protocol
 
 from admission.enforcement import Metering
@@ -23,6 +23,11 @@ SHOOTS = "shoots"
 class Profiles(Protocol):
     async def profile(self, name: str) -> Record | None:
         """Returns the latest version of the CloudProfile with this name, or None if it doesn't exist."""
+
+
+class AllClaims(Protocol):
+    def claims(self) -> AsyncIterator[Object]:
+        """Yields the QuotaClaims of all namespaces. They may be slightly out of date."""
 
 
 class AllProfiles(Protocol):

@@ -32,6 +32,7 @@ from admission.plugins.meter_expressions import MeterExpressions
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.namespace_selectors import NamespaceSelectors
 from admission.plugins.omitted_quotas import OmittedQuotaWarnings
+from admission.plugins.price_change_warnings import PriceChangeWarnings
 from admission.plugins.protected_finalizers import ProtectedFinalizers
 from admission.plugins.quota_removal_warnings import QuotaRemovalWarnings
 from admission.plugins.quota_requests import QuotaRequests
@@ -186,6 +187,7 @@ def _clients_only(
         EvictionRights(newest, access.references),
         ChildQuotas(newest, metered, access.references),
         QuotaRemovalWarnings(newest),
+        PriceChangeWarnings(newest, access.references, config.currency),
         ExceededLimitWarnings(usage, metered, access.references, config.currency),
     )
 

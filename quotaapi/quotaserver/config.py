@@ -12,6 +12,7 @@ OPTIONAL_PLUGINS: Final = (
     "LimitRanger",
     "MutatingAdmissionWebhook",
     "NamespaceLifecycle",
+    "PriceChangeWarnings",
     "ProtectedFinalizers",
     "QuotaRemovalWarnings",
     "ResourceQuota",

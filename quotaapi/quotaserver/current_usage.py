@@ -26,7 +26,7 @@ from apis.garden.v1beta1.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import NO_HEADER, Header
 from apis.meta.storage.transactor import Transactor
 from apis.meta.values import Object
-from quotaapi.quotaserver.computed.ledger_indexes import IDLE_BY_USAGE, selected_ledgers
+from quotaapi.quotaserver.ledger_indexes import IDLE_BY_USAGE, selected_ledgers
 from quotaapi.quotaserver.lookups import CacheReferenceIndex
 from storage.interface import Reader
 

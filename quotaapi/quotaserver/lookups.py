@@ -1,6 +1,6 @@
 """Looks up stored objects for admission plugins, and for quota admission's error messages."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -27,14 +27,21 @@ from apis.garden.storage_keys import (
 from apis.garden.v1beta1.claim_owners import Owner
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quota import PARENT_INDEX, QUOTA, Scope, ready_condition
-from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, METER, SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.register import (
+    BY_KIND,
+    CLOUD_PROFILE,
+    METER,
+    QUOTA_CLAIM,
+    SHOOT_LIMIT_RANGE,
+)
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Committed, Unavailable
 from apis.meta.storage.transactor import Transactor
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.quotaserver.computed.reported_sums import read_share
+from quotaapi.apiserver.offload import in_parts
+from quotaapi.quotaserver.shares import read_share
 from storage.interface import ListOptions, Reader, StorageError
 
 _SAMPLED_BINDINGS = 100
@@ -106,6 +113,13 @@ class NewestRecords:
 
     def share(self, quota: QuotaView) -> Share:
         return read_share(self._reader, self._views, quota)
+
+    async def claims(self) -> AsyncIterator[Object]:
+        if (records := self._reader.cached(resource_prefix(QUOTA_CLAIM.plural))) is None:
+            raise Unavailable("the watch cache has not been loaded")
+        async for some in in_parts(records):
+            for record in some:
+                yield record.object()
 
     async def if_not_ready(self, quota: QuotaView) -> Object | None:
         record = await self._newest(quota.key)

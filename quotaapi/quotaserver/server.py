@@ -23,10 +23,8 @@ from admission.quota.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer
 from apis.garden.v1beta1.register import (
     APPLIED_QUOTA,
-    BILL,
     DIVISIBLE_QUOTA,
     QUOTA_REVIEW,
-    REFUSAL,
     SHOOT,
     api_group,
 )
@@ -40,13 +38,8 @@ from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions
 from quotaapi.quotaserver.admission_plugins import build_plugins
 from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
-from quotaapi.quotaserver.computed.bill_rest import BillRest
-from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.computed.divisible_quota_rest import DivisibleQuotaRest
 from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
-from quotaapi.quotaserver.computed.refusal_reader import RefusalReader
-from quotaapi.quotaserver.computed.refusal_rest import RefusalRest
-from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
 from quotaapi.quotaserver.config import QuotaConfig
 from quotaapi.quotaserver.lookups import (
     CacheReferenceIndex,
@@ -58,10 +51,11 @@ from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from quotaapi.quotaserver.quota_metrics import quota_metrics
 from quotaapi.quotaserver.refusal_recorder import RefusalRecorder
+from quotaapi.quotaserver.reports.registry import reports
+from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
 from quotaapi.quotaserver.restore_guard import GuardedClaimKind
 from quotaapi.quotaserver.subresources.approval import approval
-from quotaapi.quotaserver.subresources.usage import own_usage, quota_usage
 
 _VIEWS_PER_QUOTA = 10
 """The size of the cache for decoded bindings and charge targets, as a multiple of the quota cache's size."""
@@ -143,7 +137,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     controllers = server.registry.store_options(
         plugins.for_controllers, quota, for_controllers=True
     )
-    biller = _biller(config, server, metered, dependencies)
+    sources = _report_sources(config, server, metered, dependencies)
     computed = computed_kinds(
         clients[SHOOT.plural],
         newest,
@@ -151,17 +145,16 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         resolver,
         metered,
         views,
-        biller,
+        sources,
         server.serving.access.references,
         max_object_bytes=config.etcd_max_request_bytes,
         limit_ranges=config.enables("LimitRanger"),
     )
-    reporter = UsageReporter(biller, dependencies, resolver)
     parts = QuotaServer(server, config, evaluator, resolver, controllers, resource_quotas)
     return Implementation(
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
         post_start=partial(post_start, parts),
-        subresources=_subresources(reporter, server.serving.access.references),
+        subresources=_subresources(sources, server.serving.access.references),
         admission=partial(_run_admission, evaluator, recorder),
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator)],
@@ -195,10 +188,10 @@ def _evaluator(
     )
 
 
-def _biller(
+def _report_sources(
     config: QuotaConfig, server: Server, metered: MeteredClusterReader, dependencies: Dependencies
-) -> Biller:
-    return Biller(
+) -> ReportSources:
+    return ReportSources(
         reader=server.storage.stack.reader,
         backend=server.storage.store,
         namespaces=server.sources.namespaces,
@@ -206,7 +199,6 @@ def _biller(
         # Don't share admission's cache, because a report on all namespaces would evict everything from it.
         views=ViewCache(_REPORT_VIEWS),
         dependencies=dependencies,
-        currency=config.currency,
         billing_labels=config.billing_labels,
     )
 
@@ -226,10 +218,12 @@ def _resource_quotas(server: Server) -> ClusterResourceQuotas | None:
     return ClusterResourceQuotas(source.require(RESOURCE_QUOTAS), delegated.health.check)
 
 
-def _subresources(reporter: UsageReporter, rights: Rights) -> Mapping[str, Verb]:
+def _subresources(sources: ReportSources, rights: Rights) -> Mapping[str, Verb]:
     return {
-        "appliedquotas/usage": partial(own_usage, reporter),
-        "quotas/usage": partial(quota_usage, reporter),
+        **{
+            f"quotas/{rest.subresource.name}": rest.handle_subresource
+            for rest in reports(sources).values()
+        },
         "quotarequests/approval": partial(approval, rights),
     }
 
@@ -241,7 +235,7 @@ def computed_kinds(
     resolver: SelectionResolver,
     metered: MeteredClusterReader,
     views: ViewCache,
-    biller: Biller,
+    sources: ReportSources,
     rights: Rights,
     *,
     max_object_bytes: int,
@@ -256,13 +250,13 @@ def computed_kinds(
         shoots.transactor, dependencies, views, max_object_bytes=max_object_bytes
     )
     bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
-    refusals = RefusalReader(biller)
     return {
         APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver, metered),
-        BILL.plural: BillRest(biller, dependencies.clock),
-        DIVISIBLE_QUOTA.plural: DivisibleQuotaRest(shoots.reader, biller.views, rights),
+        DIVISIBLE_QUOTA.plural: DivisibleQuotaRest(shoots.reader, sources.views, rights),
         QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
-        REFUSAL.plural: RefusalRest(shoots.reader, refusals, dependencies.clock),
+        **{
+            plural: rest for plural, rest in reports(sources).items() if not rest.resource.is_stored
+        },
     }
 
 

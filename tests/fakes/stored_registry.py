@@ -20,11 +20,11 @@ from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions, Validate
-from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.lookups import CacheReferenceIndex, NewestRecords
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from quotaapi.quotaserver.refusal_recorder import RefusalRecorder
+from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.server import computed_kinds
 from storage.interface import Reader
 from storage.stack import build
@@ -50,7 +50,7 @@ class StoredRegistry:
     dependencies: Dependencies
     namespaces: FakeNamespaces
     resolver: SelectionResolver
-    biller: Biller
+    sources: ReportSources
     evaluator: QuotaEvaluator
     recorder: RefusalRecorder
     """The recorder only stores refusals when the test calls its `flush` method."""
@@ -106,7 +106,7 @@ async def a_stored_registry(
         if resource.is_stored
     }
     metered = MeteredClusterReader(stack.reader, resolver, namespaces, clock)
-    biller = Biller(
+    sources = ReportSources(
         reader=stack.reader,
         backend=backend,
         namespaces=namespaces,
@@ -122,7 +122,7 @@ async def a_stored_registry(
         resolver,
         metered,
         evaluator.views,
-        biller,
+        sources,
         UncheckedReferences(),
         max_object_bytes=1024 * 1024,
     )
@@ -137,7 +137,7 @@ async def a_stored_registry(
             dependencies,
             namespaces,
             resolver,
-            biller,
+            sources,
             evaluator,
             recorder,
         )

@@ -39,18 +39,14 @@ class ClockSkew(Exception):
 async def read_spent(context: MeterContext, quota: Key) -> dict[str, Spent]:
     """Returns a quota's spent budgets by namespace. Raises KubeError and ClockSkew."""
     path = f"{QUOTAS.path(quota.namespace)}/{quota.name}/{SUBRESOURCE}"
-    query = {"include": "projects"}
+    query: dict[str, str] = {}
     found: dict[str, Spent] = {}
     while True:
         report: RawUsageReport = (await context.server.request("GET", path, query=query)).body
         now_seconds = context.settings.unix_time()
-        for namespace in report["projects"]:
-            applied: RawAppliedQuota = {
-                "spec": report["spec"],
-                "status": namespace.get("applied", {}),
-            }
-            if spent := _spent(quota, applied, now_seconds):
-                found[namespace["name"]] = spent
+        for row in report["rows"]:
+            if spent := _spent(quota, row["appliedQuota"], now_seconds):
+                found[row["name"]] = spent
         if "continue" not in report:
             return found
         query["continue"] = report["continue"]

@@ -1,27 +1,24 @@
 """A registry with a clock that only the test moves, for tests of usage reports and bills."""
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from urllib.parse import urlencode
+from urllib.parse import parse_qsl, urlencode
 
 from admission.interface import FencingToken
 from admission.quota.spending import millis_of
 from admission.quota.write_rules.namespace_change import NamespaceChange
-from apis.garden.v1beta1.register import BILL, BY_KIND
-from apis.garden.v1beta1.usagereport import LISTS
+from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding.codec import Decoded
 from apis.meta.storage.transaction import Put, Transaction
 from apis.meta.values import Object
-from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.list_options import list_query
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.controllers.bookkeeping import record_days
 from quotaapi.controllers.context import ControllerContext
-from quotaapi.quotaserver.computed.bill_rest import BillRest
-from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
-from quotaapi.quotaserver.subresources.usage import usage_query
+from quotaapi.quotaserver.reports.registry import reports
+from storage.interface import Page
 from tests.builders import a_claim, an_object
 from tests.fakes.controllers import context_of
 from tests.fakes.registry_rig import USER
@@ -34,14 +31,13 @@ _LEADER = ".internal/leader"
 
 
 class World:
-    """The registry, the leader's work on it, and its reports. `pages` has the lists of each page that was read."""
+    """The registry, the leader's work on it, and its reports."""
 
     registry: StoredRegistry
     token: FencingToken
 
     def __init__(self) -> None:
         self.now = START
-        self.pages: list[Object] = []
 
     def wait(self, *, days: int = 0, hours: int = 0) -> None:
         self.now += timedelta(days=days, hours=hours)
@@ -82,52 +78,46 @@ class World:
         spec = {"namespace": namespace, "date": day, "metrics": {"cost": cost}}
         await self.have(an_object("Correction", name=name, spec=spec | {"reason": f"why {name}"}))
 
-    async def bill_pages(self, within: str, parameters: str, page_rows: int) -> list[Object]:
-        """Lists the bills of all namespaces, or `within` one. `parameters` is the query of the URL."""
-        rest = BillRest(replace(self.registry.biller, page_rows=page_rows), lambda: self.now)
-        asked = list_query(BILL, parameters)
-        bills = []
-        while True:
-            page = await rest.list(within, asked)
-            bills += [record.object() for record in page.records]
-            if not page.continue_token:
-                return bills
-            asked = replace(asked, continue_token=page.continue_token)
+    async def read(
+        self, plural: str, parameters: str = "", *, within: str = "", quota: str = ""
+    ) -> Page:
+        """Reads a page of a report for the cluster, `within` a namespace, or for the `quota` `namespace/name`.
 
-    async def bill(self, parameters: str = "", *, within: str = "") -> Object:
+        `parameters` is the query of the URL.
+        """
+        rest = reports(self.registry.sources)[plural]
+        if quota:
+            namespace, name = quota.split("/")
+            return await rest.of_quota(namespace, name, parameters)
+        return await rest.list(within, list_query(rest.resource, parameters))
+
+    async def pages(self, plural: str, parameters: str = "", **scope: str) -> list[Object]:
+        """Reads all pages of a usage report or a bill."""
+        pages: list[Object] = []
+        following = ""
+        while True:
+            (record,) = (await self.read(plural, parameters + following, **scope)).records
+            pages.append(record.object())
+            if "continue" not in pages[-1]:
+                return pages
+            following = f"&continue={pages[-1]['continue']}"
+
+    async def bill(self, parameters: str = "", **scope: str) -> Object:
         """Returns the cost of this year, unless `parameters` ask for something else."""
-        defaults = "&from=2026-01-01&metrics=cost"
-        (bill,) = await self.bill_pages(within, (parameters + defaults).lstrip("&"), 1000)
+        asked = {"from": "2026-01-01", "metrics": "cost"} | dict(
+            parse_qsl(parameters, keep_blank_values=True)
+        )
+        (bill,) = await self.pages("bills", urlencode(asked), **scope)
         return bill
 
     async def quota_bill(self, quota: str, **parameters: str) -> Object:
-        """Returns the bill of this year in the usage report of the quota `namespace/name`."""
-        page = await self.page(quota, {"include": "bill", "from": "2026-01-01"} | parameters)
-        bill: Object = page["bill"]
-        return bill
+        """Returns this year's bill of the quota `namespace/name`, with all metrics."""
+        return await self.bill(urlencode({"metrics": ""} | parameters), quota=quota)
 
-    async def report(self, name: str = "garden-trial/quota", **parameters: str) -> Object:
-        """Reads all pages of a usage report, and joins their lists."""
-        report = await self.page(name, parameters)
-        token = report.pop("continue", "")
-        while token:
-            page = await self.page(name, parameters | {"continue": token})
-            for field in report.keys() & LISTS:
-                report[field] += page[field]
-            token = page.get("continue", "")
-        return report
-
-    async def page(self, name: str, parameters: Mapping[str, str]) -> Object:
-        """Returns a page for the quota `namespace/name`, or for an AppliedQuota if the name has no slash."""
-        registry = self.registry
-        asked = usage_query(query.parse(urlencode(parameters)), self.now)
-        reporter = UsageReporter(registry.biller, registry.dependencies, registry.resolver)
-        namespace, _, quota = name.partition("/")
-        if not quota:
-            return await reporter.of_applied_quota(name, asked)
-        page = await reporter.of_quota(namespace, quota, asked)
-        self.pages.append({field: [*page.get(field, ())] for field in LISTS})
-        return page
+    async def usage(self, parameters: str = "", **scope: str) -> Object:
+        """Reads all pages of a usage report, and joins their rows."""
+        pages = await self.pages("usagereports", parameters, **scope)
+        return pages[-1] | {"rows": [row for page in pages for row in page["rows"]]}
 
     def _leader(self) -> ControllerContext:
         context = context_of(self.registry.served)

@@ -17,7 +17,7 @@ account, so:
   accounts are found in the watch cache, and past ones in an index that is stored for each month.
 
 This module only narrows down the data to read. It can return days that don't belong in the bill, such as the
-days before a quota selected a namespace. `billed_accounts.py` decides what is included.
+days before a quota selected a namespace. `reports/accounts.py` decides what is included.
 
 **Only one date is in memory at a time**, however long the range is. Dates that are in the future or are no
 longer retained aren't read at all.
@@ -44,12 +44,12 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import Unavailable
 from quotaapi.apiserver.offload import in_parts
-from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
-from quotaapi.quotaserver.computed.billed_accounts import is_about_quotas
-from quotaapi.quotaserver.computed.ledger_indexes import IDLE_BY_USAGE, LEDGERS_BY_QUOTA
-from storage.interface import Backend, Reader
+from quotaapi.quotaserver.ledger_indexes import IDLE_BY_USAGE, LEDGERS_BY_QUOTA
+from quotaapi.quotaserver.reports.accounts import is_about_quotas
+from quotaapi.quotaserver.reports.bill.query import BillQuery
+from quotaapi.quotaserver.reports.scope import hides_ledgers
+from quotaapi.quotaserver.reports.sources import ReportSources
 from storage.paging import read_pages
 
 _KEYS_PER_READ: Final = 500
@@ -64,26 +64,27 @@ class DaysReader:
     StorageError.
     """
 
-    def __init__(self, reader: Reader, backend: Backend, query: ParsedBillQuery) -> None:
-        self._reader = reader
-        self._backend = backend
+    def __init__(self, sources: ReportSources, query: BillQuery) -> None:
+        self._sources = sources
+        self._reader = sources.reader
+        self._backend = sources.backend
         self._query = query
+        self._scope = query.scope
 
-    async def ledgers(self) -> list[Record]:
+    def ledgers(self) -> list[Record]:
         """Returns the cached ledgers that the bill may need. Call this before `days`."""
-        # Give the cache a moment to catch up. If other applications share this etcd, the cache may never
-        # reach the newest revision.
-        await self._reader.current_version()
-        if not self._reader.synced:
-            raise Unavailable("the watch cache has not been loaded")
-        quota = self._query.quota
-        if self._query.namespace or not quota:
+        if hides_ledgers(self._sources, self._scope):
+            return []
+        quota = self._scope.quota
+        if self._scope.namespace or not quota:
             prefixes = (
-                namespace_ledgers_prefix(self._query.namespace),
-                resource_prefix(QUOTA_USAGE.plural, self._query.namespace),
-                idle_spending_prefix(self._query.namespace),
+                namespace_ledgers_prefix(self._scope.namespace),
+                resource_prefix(QUOTA_USAGE.plural, self._scope.namespace),
+                idle_spending_prefix(self._scope.namespace),
             )
-            return _with_books(record for prefix in prefixes for record in self._cached(prefix))
+            return _with_books(
+                record for prefix in prefixes for record in self._sources.cached(prefix)
+            )
         usages = self._reader.by_index(QUOTA_USAGE.plural, "quota", quota)
         idle = self._reader.by_hidden_index(IDLE_BY_USAGE, _usage_of(quota))
         bound = _with_books((*usages, *idle))
@@ -134,12 +135,16 @@ class DaysReader:
         Returns None if they aren't known in advance, as in a bill for the whole company. The caller then has
         to scan a range of keys.
         """
-        namespace = self._query.namespace
-        quota = self._query.quota
+        namespace = self._scope.namespace
+        quota = self._scope.quota
         if namespace and quota:
             return {namespace, f"{namespace}/{_usage_of(quota)}"}
         if not quota:
-            return {namespace} if namespace and not is_about_quotas(self._query) else None
+            return (
+                {namespace}
+                if namespace and not is_about_quotas(self._scope, self._query.group_by)
+                else None
+            )
         accounts = set(books)
         prefix = account_index_prefix(month, quota)
         async for page in read_pages(self._backend, prefix, revision=0, max_keys=_KEYS_PER_READ):
@@ -151,7 +156,7 @@ class DaysReader:
 
         It reads all accounts, unless the bill is restricted to one namespace.
         """
-        namespace = self._query.namespace
+        namespace = self._scope.namespace
         for when in dates:
             prefix = days_prefix(when)
             days = {}
@@ -196,17 +201,14 @@ class DaysReader:
         skipped. If the bill is for one namespace, the result is empty, because its ledger has
         already been read.
         """
-        if self._query.namespace:
+        if self._scope.namespace:
             return []  # `ledgers` has already returned it.
         namespaces = {account.partition("/")[0] for account in accounts if "/" in account}
         return [
-            ledger for name in namespaces for ledger in self._cached(namespace_ledgers_prefix(name))
+            ledger
+            for name in namespaces
+            for ledger in self._sources.cached(namespace_ledgers_prefix(name))
         ]
-
-    def _cached(self, prefix: str) -> Sequence[Record]:
-        if (records := self._reader.cached(prefix)) is None:
-            raise Unavailable("the watch cache has not been loaded")
-        return records
 
 
 class _OpenDays:

@@ -1,7 +1,7 @@
 """Adds up daily spending and corrections into the rows and totals of a bill. This module does no I/O.
 
 Amounts are integers that count billionths of a unit-hour, such as a CPU hour. Each day's amount was rounded
-once, when it was recorded, so every sum here is exact. The rows add up to the total in any grouping, and the
+once, when it was recorded, so every sum here is exact. The rows add up to the total unless they overlap, and the
 bills for two halves of a month add up to the bill for the month.
 
 Only the field `roundedCost` is rounded again, to whole cents. This is done in such a way that the rounded
@@ -14,15 +14,14 @@ from dataclasses import dataclass, field
 from datetime import date
 from typing import Final
 
-from admission.quota.books import Day, Owners
-from admission.quota.usage import Usage, pending_of, rate_of, without_adjustments
+from admission.quota.books import Day
 from apis.garden.v1beta1.amounts import decimal_text, rounded_parts
-from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object, valueclass
-from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
-from quotaapi.quotaserver.computed.billed_accounts import billed_accounts
+from quotaapi.quotaserver.reports.accounts import included_accounts
+from quotaapi.quotaserver.reports.bill.query import BillQuery
 
 _CENT: Final = NANOS // 100
 
@@ -49,7 +48,7 @@ class _Group:
 class BillSums:
     """Accumulates the sums for one page of a bill. Call `add` for each date in order, then `rows` and `totals`."""
 
-    def __init__(self, query: ParsedBillQuery) -> None:
+    def __init__(self, query: BillQuery) -> None:
         self._query = query
         self._groups: defaultdict[tuple[str, str], _Group] = defaultdict(_Group)
         self._days: dict[date, Amounts] = {}
@@ -72,16 +71,16 @@ class BillSums:
         """
         row_date = when.isoformat() if self._query.by_day else ""
         total: Amounts = {}
-        for billed in billed_accounts(
-            self._query, {account: day.owners for account, day in days.items()}
-        ):
+        owners = {account: day.owners for account, day in days.items()}
+        for billed in included_accounts(self._query.scope, self._query.group_by, owners):
             spent = self._wanted(days[billed.account].spent)
             lines = self._wanted_lines(corrections.get(billed.account, ()))
             if not spent and not lines:
                 continue
-            _add(total, spent)
-            for line in lines:
-                _add(total, line.spent)
+            if not billed.is_repeated:
+                _add(total, spent)
+                for line in lines:
+                    _add(total, line.spent)
             for name in billed.groups:
                 group = self._groups[row_date, name]
                 _add(group.spent, spent)
@@ -92,7 +91,8 @@ class BillSums:
 
     def metrics(self) -> set[str]:
         """Returns all metrics that appear in the rows."""
-        return {metric for total in self._days.values() for metric in total}
+        amounts = (*self._days.values(), *(group.spent for group in self._groups.values()))
+        return {metric for spent in amounts for metric in spent}
 
     def costs(self) -> dict[str, int]:
         """Returns the cost of each group of the bill, including the group's corrections.
@@ -105,9 +105,9 @@ class BillSums:
             for (_, name), group in self._groups.items()
         }
 
-    def daily_costs(self) -> dict[date, int]:
-        """Returns the total cost per day, leaving out days without any cost."""
-        return {when: spent[COST] for when, spent in self._days.items() if spent.get(COST)}
+    def total_cost(self) -> int:
+        """Returns the cost of the whole page, including corrections."""
+        return sum(spent.get(COST, 0) for spent in self._days.values())
 
     def rows(self) -> Iterator[Object]:
         """Yields the items of the bill's `rows` field."""
@@ -119,7 +119,7 @@ class BillSums:
             if COST in spent
         ]
         overlap = self._query.group_by == BY_QUOTA
-        rounded = iter(map(_nearest_cent, costs) if overlap else round_to_cents(costs))
+        rounded = iter(map(nearest_cent, costs) if overlap else round_to_cents(costs))
         for (row_date, name), group in groups:
             common: Object = {"name": name, "date": row_date} if row_date else {"name": name}
             if self._query.group_by == BY_NAMESPACE:
@@ -133,18 +133,12 @@ class BillSums:
                 yield common | _spending(line.spent, rounded) | {"correction": line.details}
 
     def totals(self) -> Object:
-        """Returns the bill's `total` and `days` fields.
-
-        A bill that is grouped by quota has neither field, because the same spending can appear
-        under several quotas.
-        """
-        if self._query.group_by == BY_QUOTA:
-            return {}
+        """Returns the bill's `total` and `days` fields."""
         total = _sum(self._days.values())
         days = [
             {"date": when.isoformat(), "spent": _texts(spent)} for when, spent in self._days.items()
         ]
-        return {"total": _spending(total, iter([_nearest_cent(total.get(COST, 0))])), "days": days}
+        return {"total": _spending(total, iter([nearest_cent(total.get(COST, 0))])), "days": days}
 
     def _wanted(self, spent: Mapping[str, int]) -> Mapping[str, int]:
         if not self._query.metrics:
@@ -159,76 +153,16 @@ class BillSums:
         ]
 
 
-class PresentUsage:
-    """Computes a bill's `inUse` field, which shows the current usage.
-
-    The constructor takes three mappings. They are keyed by *account*, which is either a namespace or a
-    namespace's use of one quota.
-
-    * `owners` contains the quotas and namespace labels under which the account is currently billed.
-    * `charges` contains the stored usage.
-    * `inside_shoots` contains the resource requests of pods that run inside Shoots (Gardener's clusters).
-      These are subtracted from the usage, because the machines on which the pods run are already counted.
-    """
-
-    def __init__(
-        self,
-        query: ParsedBillQuery,
-        owners: Mapping[str, Owners],
-        charges: Mapping[str, Usage],
-        inside_shoots: Mapping[str, Usage],
-    ) -> None:
-        self._query = query
-        self._total: Usage = {}
-        self._groups: defaultdict[str, Usage] = defaultdict(dict)
-        self._owners: dict[str, Object] = {}
-        for billed in billed_accounts(query, owners):
-            # A stored charge also contains adjustments, such as `-cpu`, which are added up like metrics.
-            inside = inside_shoots.get(billed.account, {})
-            charge = {
-                name: nanos - inside.get(name, 0)
-                for name, nanos in charges[billed.account].items()
-                if query.has_metric(name.lstrip("+-")) and nanos > inside.get(name, 0)
-            }
-            _add(self._total, charge)
-            for name in billed.groups:
-                _add(self._groups[name], charge)
-                if query.group_by == BY_NAMESPACE:
-                    quotas = [quota.name for quota in billed.quotas]
-                    self._owners[name] = {"quotas": quotas, "labels": dict(billed.labels)}
-
-    def metrics(self) -> set[str]:
-        """Returns all metrics that appear in the rows."""
-        return {name.lstrip("+-") for name in self._total}
-
-    def charged(self, group: str) -> Usage:
-        """Returns the amounts that a group has in use, both running and pending."""
-        return without_adjustments(self._groups.get(group, {}))
-
-    def hourly_costs(self) -> dict[str, int]:
-        """Returns each group's current cost per hour."""
-        return {name: rate_of(charge).get(COST, 0) for name, charge in self._groups.items()}
-
-    def rows(self) -> Iterator[Object]:
-        """Yields the items of the bill's `inUse.rows` field."""
-        for name, charge in sorted(self._groups.items()):
-            yield {"name": name} | _in_use(charge) | self._owners.get(name, {})
-
-    def totals(self) -> Object:
-        """Returns the bill's `inUse.total` field. A bill grouped by quota has no total, so the result is then empty."""
-        return {} if self._query.group_by == BY_QUOTA else {"total": _in_use(self._total)}
-
-
 def round_to_cents(amounts: Sequence[int]) -> list[int]:
-    """Rounds amounts in nanos to whole cents, in such a way that the rounded amounts add up to the rounded
-    total.
+    """Rounds amounts in nanos to whole cents, in such a way that they add up to the rounded total.
 
     The amounts may be negative. The total is rounded half up.
     """
     return rounded_parts(amounts, _CENT)
 
 
-def _nearest_cent(nanos: int) -> int:
+def nearest_cent(nanos: int) -> int:
+    """Rounds an amount in nanos to whole cents, half up."""
     return (nanos + _CENT // 2) // _CENT * _CENT
 
 
@@ -241,14 +175,6 @@ def _spending(spent: Mapping[str, int], rounded: Iterator[int]) -> Object:
     if COST in spent:
         fields["roundedCost"] = _text(next(rounded), is_money=True)
     return fields
-
-
-def _in_use(charge: Usage) -> Object:
-    return {
-        "charged": _texts(without_adjustments(charge)),
-        "running": _texts(rate_of(charge)),
-        "pending": _texts(pending_of(charge)),
-    }
 
 
 def _add(sums: Amounts, amounts: Mapping[str, int]) -> None:

@@ -1,0 +1,1 @@
+"""Computes Bills, which say what was spent. Start reading in `report.py`."""

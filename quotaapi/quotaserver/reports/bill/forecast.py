@@ -1,0 +1,80 @@
+"""Computes a bill's forecast for the current month.
+
+The forecast assumes that everything that is running now keeps running, just as a budget's `exhaustionTime` does.
+Amounts of money are in nanos (billionths of the currency unit). This module does no I/O.
+"""
+
+from collections.abc import Mapping
+from datetime import UTC, date, datetime, time, timedelta
+
+from admission.quota.books import Books
+from admission.quota.usage import rate_of
+from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.reports import BY_QUOTA
+from apis.meta.types.times import next_month
+from apis.meta.values import Object
+from quotaapi.quotaserver.reports.accounts import included_accounts
+from quotaapi.quotaserver.reports.bill.query import BillQuery
+from quotaapi.quotaserver.reports.bill.sums import BillSums, nearest_cent, round_to_cents
+
+
+def has_forecast(query: BillQuery) -> bool:
+    """Reports whether a bill has each group's cost for exactly the current month so far."""
+    today = query.now.date()
+    is_this_month = (
+        query.first == today.replace(day=1) and today <= query.last < next_month(query.now).date()
+    )
+    return is_this_month and query.has_metric(COST) and not query.by_day
+
+
+def forecast(query: BillQuery, sums: BillSums, books: Mapping[str, Books]) -> Object:
+    """Returns a bill's `forecast` field. `sums` has the cost so far, and `books` each account's current usage."""
+    end = next_month(query.now)
+    costs = sums.costs()
+    total = sums.total_cost()
+    total_hourly = 0
+    owners = {
+        account: of_account.owners for account, of_account in books.items() if of_account.used
+    }
+    for included in included_accounts(query.scope, query.group_by, owners):
+        hourly = rate_of(books[included.account].used).get(COST, 0)
+        to_come = _cost(hourly, query.now, end)
+        for name in included.groups:
+            costs[name] = costs.get(name, 0) + to_come
+        if not included.is_repeated:
+            total += to_come
+            total_hourly += hourly
+    names = sorted(costs)
+    exact = [costs[name] for name in names]
+    rounded = map(nearest_cent, exact) if query.group_by == BY_QUOTA else round_to_cents(exact)
+    return {
+        "cost": _money(nearest_cent(total)),
+        "rows": [
+            {"name": name, "cost": _money(cost)} for name, cost in zip(names, rounded, strict=True)
+        ],
+        "days": _days(_remaining_days(total_hourly, query.now, end)),
+    }
+
+
+def _remaining_days(hourly: int, now: datetime, end: datetime) -> dict[date, int]:
+    days = {}
+    start = now
+    while hourly and start < end:
+        midnight = datetime.combine(start.date() + timedelta(1), time(), UTC)
+        days[start.date()] = _cost(hourly, start, midnight)
+        start = midnight
+    return days
+
+
+def _cost(hourly: int, start: datetime, end: datetime) -> int:
+    return hourly * ((end - start) // timedelta(milliseconds=1)) // 3_600_000
+
+
+def _days(costs: Mapping[date, int]) -> list[Object]:
+    rounded = zip(costs, round_to_cents(list(costs.values())), strict=True)
+    return [{"date": day.isoformat(), "cost": _money(cost)} for day, cost in rounded]
+
+
+def _money(nanos: int) -> str:
+    return decimal_text(nanos, is_money=True)

@@ -1,0 +1,153 @@
+"""Computes the pages of a bill. It reads the daily spending with `days_reader.py`, and adds it up with `sums.py`.
+
+Only a bill that is split by day can have several pages. A page ends once it has `PAGE_ROWS` rows, but never in the
+middle of a day.
+"""
+
+import asyncio
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import aclosing
+from datetime import date, timedelta
+from typing import Final
+
+from admission.quota.books import Books
+from admission.quota.history import KEPT_DAYS
+from admission.quota.views import QuotaView
+from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.bill import PAGE_ROWS
+from apis.garden.v1beta1.correction import CORRECTION, DATE_INDEX, DAY_INDEX, amounts_of
+from apis.garden.v1beta1.quota import QUOTA
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+from quotaapi.quotaserver.reports.accounts import visible_quotas
+from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
+from quotaapi.quotaserver.reports.bill.forecast import forecast, has_forecast
+from quotaapi.quotaserver.reports.bill.query import BillQuery, bill_query
+from quotaapi.quotaserver.reports.bill.sums import BillSums, CorrectionLine
+from quotaapi.quotaserver.reports.heading import heading, limits_of, warnings
+from quotaapi.quotaserver.reports.scope import ReportScope
+from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
+from quotaapi.quotaserver.reports.sources import ReportSources
+
+_ROWS_PER_STEP: Final = 250
+"""The number of rows to format before yielding to other tasks. This is a few milliseconds of work."""
+
+
+async def read_bill(sources: ReportSources, request: ReportRequest) -> ReportPage:
+    """Computes one page of a Bill. Raises StatusError and storage errors."""
+    query = bill_query(request)
+    days = DaysReader(sources, query)
+    books = await days.books(days.ledgers())
+    quotas = await _quotas(sources, query.scope, books)
+    sums, last = await _sums(sources, query, days, books)
+    restricted = {limit.metric for quota in quotas for limit in limits_of(quota)}
+    bill = {
+        **heading(sources, request, f"{query.first}.{last}", sums.metrics(), quotas),
+        "from": query.first.isoformat(),
+        "to": last.isoformat(),
+        "groupBy": query.group_by,
+        "restricted": sorted(filter(query.has_metric, restricted)),
+        "warnings": [
+            *_missing_days(query),
+            *await warnings(sources, request, query.group_by, last),
+        ],
+        "rows": await _collected(sums.rows()),
+        **sums.totals(),
+    }
+    if has_forecast(query):
+        bill["forecast"] = forecast(query, sums, books)
+    if last < query.last:
+        bill["continue"] = (last + timedelta(1)).isoformat()
+    return ReportPage([bill])
+
+
+async def _sums(
+    sources: ReportSources, query: BillQuery, reader: DaysReader, books: Mapping[str, Books]
+) -> tuple[BillSums, date]:
+    """Adds up one page of the bill, and returns the sums and the page's last date."""
+    today = query.now.date()
+    first = max(query.first, query.scope.since, today - timedelta(KEPT_DAYS))
+    last = min(query.last, today)
+    sums = BillSums(query)
+    corrected = set(sources.reader.index_values(CORRECTION.plural, DATE_INDEX))
+    async with aclosing(reader.days(books, first, last)) as dates:
+        async for when, days in dates:
+            has_corrections = when.isoformat() in corrected
+            sums.add(when, days, _corrections(sources, when, days if has_corrections else ()))
+            if query.by_day and sums.group_count >= PAGE_ROWS and when < last:
+                return sums, when
+    return sums, query.last
+
+
+def _corrections(
+    sources: ReportSources, when: date, accounts: Iterable[str]
+) -> dict[str, list[CorrectionLine]]:
+    """Returns the corrections of the accounts on a date, oldest first."""
+    found = {}
+    for account in accounts:
+        records = sources.reader.by_index(CORRECTION.plural, DAY_INDEX, f"{when}/{account}")
+        corrections = sorted((record.object() for record in records), key=_creation)
+        found[account] = [_correction_line(correction) for correction in corrections]
+    return found
+
+
+async def _quotas(
+    sources: ReportSources, scope: ReportScope, books: Mapping[str, Books]
+) -> list[QuotaView]:
+    """Returns the quotas that currently apply to the spending in `books`.
+
+    A quota is left out if it has been deleted, or if the bill isn't allowed to show it.
+    """
+    quotas = {
+        (quota.name, quota.uid)
+        for of_account in books.values()
+        for quota in visible_quotas(scope, of_account.owners)
+    }
+    if scope.quota_uid:
+        quotas.add((scope.quota, scope.quota_uid))
+    found: list[QuotaView] = []
+    for name, uid in quotas:
+        key = object_key(QUOTA.plural, *name.split("/"))
+        record = await sources.reader.get(key, resource_version=0)
+        if record is not None and (view := sources.views.quota(record)).uid == uid:
+            found.append(view)
+    return found
+
+
+def _missing_days(query: BillQuery) -> Iterator[str]:
+    """Yields warnings about the days that the client has asked for, but can't get."""
+    scope = query.scope
+    if scope.is_missing:
+        yield (
+            f"the namespace {scope.namespace} does not exist, so its past spending appears only in the bill of "
+            "all namespaces"
+        )
+    elif query.first < scope.since:
+        yield f"this bill begins on {scope.since}, when the namespace {scope.namespace} was created"
+    oldest = query.now.date() - timedelta(KEPT_DAYS)
+    if query.first < oldest:
+        yield f"the days before {oldest} are no longer stored"
+
+
+def _creation(correction: Object) -> str:
+    return text_at(correction, "metadata", "creationTimestamp")
+
+
+def _correction_line(correction: Object) -> CorrectionLine:
+    spec = correction["spec"]
+    details = {
+        "name": correction["metadata"]["name"],
+        **{name: spec[name] for name in ("namespace", "date", "reason")},
+        "createdBy": text_at(correction, "status", "createdBy"),
+    }
+    return CorrectionLine(amounts_of(correction), details)
+
+
+async def _collected(rows: Iterable[Object]) -> list[Object]:
+    """Returns the rows as a list, and lets other tasks run while they are formatted."""
+    collected = []
+    for row in rows:
+        collected.append(row)
+        if len(collected) % _ROWS_PER_STEP == 0:
+            await asyncio.sleep(0)
+    return collected

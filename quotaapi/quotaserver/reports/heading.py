@@ -1,0 +1,98 @@
+"""Builds the fields that a UsageReport and a Bill both have."""
+
+from collections.abc import Iterable
+from datetime import date
+
+from admission.enforcement import UNREADY_GRACE_PERIOD
+from admission.quota.usage import QuotaLimit
+from admission.quota.views import QuotaView
+from apis.garden.v1beta1.metric_names import COST, is_fixed_name
+from apis.garden.v1beta1.reports import LABEL_PREFIX, Unit, unit_of
+from apis.meta.types.times import format_rfc3339
+from apis.meta.values import Object
+from quotaapi.quotaserver.reports.scope import Access, ReportScope
+from quotaapi.quotaserver.reports.serving import ReportRequest
+from quotaapi.quotaserver.reports.sources import ReportSources
+
+
+def heading(
+    sources: ReportSources,
+    request: ReportRequest,
+    name: str,
+    metrics: Iterable[str],
+    quotas: Iterable[QuotaView],
+) -> Object:
+    """Returns a report's metadata, and the fields that explain its amounts.
+
+    The report is called `name`, unless it is a subresource, which is named after its quota. `quotas` are the quotas
+    that apply to the report's namespaces.
+    """
+    scope = request.scope
+    namespace = scope.namespace if scope.access is Access.NAMESPACE else ""
+    if scope.access is Access.QUOTA:
+        namespace, name = scope.quota.split("/")
+    sizes = _declared_sizes(scope, quotas)
+    ordered = sorted(metrics, key=lambda metric: (metric != COST, metric))
+    currency = sources.dependencies.currency
+    return {
+        "metadata": {"name": name, "namespace": namespace} if namespace else {"name": name},
+        "observedTime": format_rfc3339(request.now),
+        **({"currency": currency} if currency else {}),
+        "units": {
+            metric: str(Unit.BYTES if metric in sizes else unit_of(metric)) for metric in ordered
+        },
+        "billingLabels": list(sources.billing_labels),
+    }
+
+
+async def warnings(
+    sources: ReportSources, request: ReportRequest, group_by: str, last_day: date
+) -> list[str]:
+    """Returns warnings about labels that aren't recorded, and Meters that became unready by `last_day`.
+
+    They don't depend on anyone's usage, so they reveal nothing about it.
+    """
+    keys = {request.scope.label[0]} if request.scope.label else set()
+    if group_by.startswith(LABEL_PREFIX):
+        keys.add(group_by.removeprefix(LABEL_PREFIX))
+    known = ", ".join(sources.billing_labels) or "none"
+    found = [
+        f"{key} is not a billing label, so it is not being recorded. The billing labels are: {known}. "
+        "An administrator can add others with the server's flag --billing-labels"
+        for key in sorted(keys.difference(sources.billing_labels))
+    ]
+    metering = await sources.metered.metering(cached=True)
+    return found + [
+        f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so usage and "
+        f"spending from then on may be wrong: run `kubectl describe meter {meter.name}` for details"
+        for meter in metering.meters.values()
+        if (since := meter.unready_since) is not None
+        and since + UNREADY_GRACE_PERIOD <= request.now
+        and since.date() <= last_day
+    ]
+
+
+def limits_of(quota: QuotaView) -> tuple[QuotaLimit, ...]:
+    """Returns a quota's limits, followed by the amounts of its budget."""
+    return (*quota.limits, *(quota.budget.limits if quota.budget else ()))
+
+
+def _declared_sizes(scope: ReportScope, quotas: Iterable[QuotaView]) -> set[str]:
+    """Returns the custom metrics, such as example.com/disk, that should be displayed as sizes in bytes.
+
+    A metric counts as a size if a quota's limit for it has a binary suffix, such as Gi.
+
+    Clients divide sizes by 2^30, so a metric that is mistaken for a size looks like zero in every row of the
+    report. A department admin could cause that for other departments, by putting such a suffix into a child
+    quota. So a report for several namespaces only considers the top-level quotas, and the quota by which the
+    report is filtered.
+    """
+    return {
+        limit.metric
+        for quota in quotas
+        if scope.namespace
+        or scope.quota == f"{quota.namespace}/{quota.name}"
+        or (quota.selects and quota.parent is None)
+        for limit in limits_of(quota)
+        if limit.format == "BinarySI" and not is_fixed_name(limit.metric)
+    }

@@ -1,0 +1,1 @@
+"""Computes UsageReports, which say what is in use now. Start reading in `report.py`."""

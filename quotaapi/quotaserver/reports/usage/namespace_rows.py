@@ -1,0 +1,125 @@
+"""Adds up the usage of namespaces by name, quota or billing label, without reading their objects.
+
+A quota's owner can read these rows without any permission in the namespaces. So each function explicitly lists the
+fields that it reveals. A namespace's own report has no Quotas and no bindings, which require their own permissions.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from admission.charged_kinds import CHARGED_KINDS
+from admission.quota.applied_quotas import AppliedQuotas, applied_spec
+from admission.quota.usage import add
+from apis.garden.storage_keys import idle_spending_prefix, resource_prefix
+from apis.garden.v1beta1.appliedquota import with_currency
+from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.register import QUOTA_USAGE
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.usagereport import revealed
+from apis.meta.storage.record import Record
+from apis.meta.values import Object
+from quotaapi.quotaserver.reports.accounts import IncludedAccount
+from quotaapi.quotaserver.reports.scope import Access
+from quotaapi.quotaserver.reports.sources import ReportSources
+from quotaapi.quotaserver.reports.usage.coverage import Coverage
+from quotaapi.quotaserver.reports.usage.inside_shoots import requests_inside_shoots
+from quotaapi.quotaserver.reports.usage.limits import reported_limits
+from quotaapi.quotaserver.reports.usage.page import RowSum, UsagePage
+from quotaapi.quotaserver.reports.usage.query import UsageQuery
+
+
+async def add_namespace_rows(
+    page: UsagePage, sources: ReportSources, query: UsageQuery, coverage: Coverage
+) -> None:
+    """Adds the rows and the total of a report that groups namespaces. Raises storage errors."""
+    charges = {
+        included.account: coverage.charges[included.account] for included in coverage.accounts
+    }
+    inside_shoots = await requests_inside_shoots(sources.reader, sources.views, charges)
+    for account, inside in inside_shoots.items():
+        charges[account] = dict(Counter(charges[account]) - Counter(inside))
+    groups: dict[str, list[IncludedAccount]] = {}
+    if query.group_by == BY_QUOTA:
+        groups = {name: [] for name in coverage.quotas}
+    for included in coverage.accounts:
+        if not included.is_repeated:
+            add(page.total.charge, charges[included.account])
+        for name in included.groups:
+            groups.setdefault(name, []).append(included)
+    details = _Details(sources, query, coverage)
+    for name, accounts in groups.items():
+        amounts = RowSum()
+        for included in accounts:
+            add(amounts.charge, charges[included.account])
+        await page.add(name, amounts, partial(details.of_row, name, accounts))
+
+
+@dataclass(frozen=True, slots=True)
+class _Details:
+    """Builds the fields that a row has besides its name and amounts."""
+
+    sources: ReportSources
+    query: UsageQuery
+    coverage: Coverage
+
+    def of_row(self, name: str, accounts: Sequence[IncludedAccount]) -> Object:
+        if self.query.group_by == BY_NAMESPACE:
+            return self._of_namespace(accounts[0])
+        if self.query.group_by == BY_QUOTA and self.query.scope.access is not Access.NAMESPACE:
+            return {"namespaceCount": len(accounts), **(self._of_quota(name) if name else {})}
+        return {}
+
+    def _of_namespace(self, included: IncludedAccount) -> Object:
+        scope = self.query.scope
+        names = (quota.name.split("/") for quota in included.quotas)
+        fields: Object = {
+            "labels": dict(included.labels),
+            "quotaRefs": [{"namespace": namespace, "name": name} for namespace, name in names],
+        }
+        if scope.quota:
+            fields["appliedQuota"] = self._applied_quota(
+                included, self.coverage.quotas[scope.quota]
+            )
+        if included.account != included.namespace and scope.access is not Access.NAMESPACE:
+            bindings = self.coverage.links[included.account]
+            fields["bindings"] = [
+                revealed(binding.object(), "kind", "secretRef", "quotas") for binding in bindings
+            ]
+        return fields
+
+    def _applied_quota(self, included: IncludedAccount, quota: Record) -> Object:
+        sources = self.sources
+        namespace = included.namespace
+        applied = AppliedQuotas(namespace, CHARGED_KINDS, sources.views, sources.dependencies)
+        for record in (
+            *self.coverage.links[included.account],
+            *sources.cached(resource_prefix(QUOTA_USAGE.plural, namespace)),
+            *sources.cached(idle_spending_prefix(namespace)),
+        ):
+            applied.add(record)
+        (obj,) = applied.objects({quota.key: quota})
+        return with_currency(revealed(obj, "spec", "status"), sources.dependencies.currency)
+
+    def _of_quota(self, name: str) -> Object:
+        scope = self.query.scope
+        record = self.coverage.quotas[name]
+        quota = record.object()
+        is_root = scope.access is Access.QUOTA and name == scope.quota
+        return {
+            "quota": _without_relatives(quota) if is_root else revealed(quota, "spec", "status"),
+            "limits": reported_limits(self.sources, record, self.query.now),
+        }
+
+
+def _without_relatives(quota: Object) -> Object:
+    """Returns a Quota with only its selector and what an AppliedQuota shows, so that it names no other quota."""
+    spec = {name: value for name, value in applied_spec(quota).items() if name != "quotaRef"}
+    if "namespaceSelector" in quota["spec"]:
+        spec["namespaceSelector"] = quota["spec"]["namespaceSelector"]
+    stored = quota.get("status", {})
+    status = {name: stored[name] for name in ("hard", "used", "budget") if name in stored}
+    if enforced := enforced_condition(quota):
+        status["conditions"] = [enforced]
+    return revealed(quota) | {"spec": spec, "status": status}

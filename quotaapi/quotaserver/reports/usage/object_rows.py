@@ -1,0 +1,120 @@
+"""Lists claims and Shoots, or adds them up by workload, creator or label.
+
+The objects can include both a Shoot (a Gardener cluster) and the pods that run inside it. Adding up both would count
+the same hardware twice. So the groups then show the pods' requests, and leave out the CPUs, memory and GPUs of the
+Shoot's machines. The Shoot's cost is still shown. A Shoot's own row always has its whole charge.
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncIterator, Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from admission.charged_items import charged_item, group_of, is_within
+from admission.charged_kinds import CHARGED_KINDS
+from admission.quota.usage import decode
+from apis.garden.storage_keys import resource_prefix, split_object_key
+from apis.garden.v1beta1.quotaclaim import PENDING, RUNNING
+from apis.garden.v1beta1.register import BY_PLURAL, SHOOT
+from apis.garden.v1beta1.usagereport import BY_OBJECT, OBJECT_FIELDS
+from apis.meta.storage.record import Record
+from apis.meta.types.selectors import FieldSelector
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+from quotaapi.apiserver.offload import in_parts
+from quotaapi.quotaserver.reports.accounts import IncludedAccount
+from quotaapi.quotaserver.reports.sources import ReportSources
+from quotaapi.quotaserver.reports.usage.coverage import Coverage
+from quotaapi.quotaserver.reports.usage.inside_shoots import MACHINE_METRICS, hardware_requests
+from quotaapi.quotaserver.reports.usage.page import RowSum, UsagePage
+from quotaapi.quotaserver.reports.usage.query import UsageQuery
+
+_FIELD_PATHS: Final = {name: name.split(".") for name in OBJECT_FIELDS}
+
+_Objects = AsyncIterator[tuple[Object, RowSum]]
+
+
+async def add_object_rows(
+    page: UsagePage, sources: ReportSources, query: UsageQuery, coverage: Coverage
+) -> None:
+    """Adds the rows and the total of a report that lists or groups objects. Raises storage errors."""
+    objects = _matching(sources, query, coverage)
+    if query.group_by == BY_OBJECT:
+        async for item, amounts in objects:
+            page.total.add(amounts)
+            await page.add(group_of(item, BY_OBJECT), amounts, partial(dict, object=item))
+        return
+    for name, amounts in (await _groups(objects, query.group_by)).items():
+        page.total.add(amounts)
+        await page.add(name, amounts)
+
+
+async def _groups(objects: _Objects, group_by: str) -> Mapping[str, RowSum]:
+    sums = defaultdict[str, RowSum](RowSum)
+    shoots: list[tuple[str, str, RowSum]] = []
+    shoots_with_pods: set[str] = set()
+    async for item, amounts in objects:
+        if item["kind"] == SHOOT.kind:
+            shoots.append((item["metadata"]["uid"], group_of(item, group_by), amounts))
+            continue
+        sums[group_of(item, group_by)].add(amounts)
+        if "shootRef" in item and hardware_requests(amounts.charge):
+            shoots_with_pods.add(text_at(item, "shootRef", "uid"))
+    for uid, name, amounts in shoots:
+        if uid in shoots_with_pods:
+            for metric in MACHINE_METRICS:
+                amounts.charge.pop(metric, None)
+        sums[name].add(amounts)
+    return sums
+
+
+async def _matching(sources: ReportSources, query: UsageQuery, coverage: Coverage) -> _Objects:
+    """Yields the description and the usage of each object that matches the query."""
+    selector = query.object_fields
+    plurals = [
+        plural
+        for plural in CHARGED_KINDS
+        if selector.exact("kind") in (None, BY_PLURAL[plural].kind)
+    ]
+    for included in coverage.accounts:
+        records = [
+            record for plural in plurals for record in _charged(sources, coverage, included, plural)
+        ]
+        async for some in in_parts(records):
+            for record in some:
+                item = charged_item(record.object())
+                if _matches(item, selector) and is_within(item, query.within):
+                    state = item.get("state", RUNNING)
+                    yield (
+                        item,
+                        RowSum(
+                            decode(record.header.charge),
+                            1,
+                            int(state == RUNNING),
+                            int(state == PENDING),
+                        ),
+                    )
+        await asyncio.sleep(0)
+
+
+def _matches(item: Object, selector: FieldSelector) -> bool:
+    return selector.empty or selector.matches(
+        {name: text_at(item, *path) for name, path in _FIELD_PATHS.items()}
+    )
+
+
+def _charged(
+    sources: ReportSources, coverage: Coverage, included: IncludedAccount, plural: str
+) -> Sequence[Record]:
+    """Returns the objects of one kind that are charged to an account."""
+    if included.account == included.namespace:
+        return sources.cached(resource_prefix(plural, included.namespace))
+    bindings = (
+        "/".join(split_object_key(binding.key)) for binding in coverage.links[included.account]
+    )
+    return [
+        record
+        for binding in bindings
+        for record in sources.reader.by_index(plural, "binding", binding)
+    ]

@@ -1,0 +1,36 @@
+"""Computes the pages of a UsageReport from the watch cache.
+
+`coverage.py` finds what the report covers, `namespace_rows.py` or `object_rows.py` adds it up, and `page.py` sorts
+the rows. Pages aren't tied to a revision. Each shows the current state, starting where the previous page ended.
+"""
+
+from apis.garden.v1beta1.reports import BY_QUOTA
+from apis.garden.v1beta1.usagereport import is_object_grouping
+from quotaapi.quotaserver.reports.heading import heading, limits_of, warnings
+from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
+from quotaapi.quotaserver.reports.sources import ReportSources
+from quotaapi.quotaserver.reports.usage.coverage import read_coverage
+from quotaapi.quotaserver.reports.usage.namespace_rows import add_namespace_rows
+from quotaapi.quotaserver.reports.usage.object_rows import add_object_rows
+from quotaapi.quotaserver.reports.usage.page import UsagePage
+from quotaapi.quotaserver.reports.usage.query import usage_query
+
+
+async def read_usage(sources: ReportSources, request: ReportRequest) -> ReportPage:
+    """Computes one page of a UsageReport. Raises StatusError and storage errors."""
+    query = usage_query(request)
+    coverage = await read_coverage(sources, query.scope, query.group_by)
+    page = UsagePage(query)
+    add_rows = add_object_rows if is_object_grouping(query.group_by) else add_namespace_rows
+    await add_rows(page, sources, query, coverage)
+    quotas = [sources.views.quota(record) for record in coverage.quotas.values()]
+    metrics = {name.lstrip("+-") for name in page.total.charge}
+    if query.group_by == BY_QUOTA:
+        metrics.update(limit.metric for quota in quotas for limit in limits_of(quota))
+    report = {
+        **heading(sources, request, "current", metrics, quotas),
+        "groupBy": query.group_by,
+        "warnings": await warnings(sources, request, query.group_by, request.now.date()),
+        **await page.fields(),
+    }
+    return ReportPage([report])
