@@ -172,8 +172,9 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
         found += _of_namespaces(meter, namespaces) if meter.uses_selector else ()
     found += _of_excluded(quota, meters, namespaces or {})
     found += _of_eviction(quota, meters, namespaces, metering)
-    # This comes last, so that the reason names any fault that would remain after switching to Deny.
     found += _of_action(quota)
+    # A deliberate Warn comes last, so that the reason names any fault that would remain after switching to Deny.
+    found.sort(key=lambda verdict: verdict.reason in (METER_ONLY_WARNS, QUOTA_ONLY_WARNS))
     for status in ("False", "Unknown"):
         if worst := [verdict for verdict in found if verdict.status == status][:_MAX_NAMED]:
             return worst[0]._replace(message="; ".join(verdict.message for verdict in worst))

@@ -169,3 +169,29 @@ def test_completion_offers_what_may_follow_and_never_complains(words, expected, 
     printed = capsys.readouterr()
     assert [line.partition("\t")[0] for line in printed.out.splitlines()] == expected.split()
     assert not printed.err
+
+
+@pytest.mark.parametrize("command", ["top", "report", "suggest"])
+def test_a_second_grouping_is_refused(command: str, capsys) -> None:
+    with pytest.raises(SystemExit):
+        parse([command, "--by", "namespace", "--by", "label:team"])
+
+    assert mentions(capsys.readouterr().err, "--by", "once")
+
+
+@pytest.mark.parametrize(
+    ("word", "limited", "meant"),
+    [
+        ("nvidia.com/gpu", ["requests.nvidia.com/gpu"], "requests.nvidia.com/gpu"),
+        ("gpu", ["requests.nvidia.com/gpu"], "requests.nvidia.com/gpu"),
+        ("gpu", ["requests.nvidia.com/gpu", "requests.amd.com/gpu"], "gpu"),
+        ("cpu", ["requests.cpu", "limits.cpu"], "requests.cpu"),
+        ("cpu", ["requests.cpu", "cpu"], "cpu"),
+    ],
+)
+def test_a_request_accepts_the_short_names_that_tables_print(word, limited, meant) -> None:
+    metrics = {"metrics": dict.fromkeys(limited, "1")}
+
+    terms = Terms({word: "2"}, {word: "3"}).spelled_out([metrics, {"budget": metrics}])
+
+    assert terms == Terms({meant: "2"}, {meant: "3"})
