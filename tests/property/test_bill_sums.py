@@ -12,16 +12,16 @@ from hypothesis import strategies as st
 from admission.quota.books import Day, Owners, OwningQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
-from quotaapi.quotaserver.computed.bill_sums import (
+from quotaapi.quotaserver.reports.bill.query import BillQuery
+from quotaapi.quotaserver.reports.bill.sums import (
     BillSums,
     CorrectionLine,
-    PresentUsage,
     round_to_cents,
 )
+from quotaapi.quotaserver.reports.scope import ReportScope
 
 DATES = [date(2026, 1, 30) + timedelta(number) for number in range(4)]
-WHOLE = ParsedBillQuery(datetime(2026, 3, 1, tzinfo=UTC), DATES[0], DATES[-1])
+WHOLE = BillQuery(ReportScope(), datetime(2026, 3, 1, tzinfo=UTC), DATES[0], DATES[-1])
 CENT = NANOS // 100
 
 ROOT = OwningQuota("p/root", "1")
@@ -47,7 +47,7 @@ queries = st.builds(
     st.just(WHOLE),
     group_by=st.sampled_from(["namespace", "label:team"]),
     by_day=st.booleans(),
-    quota=st.sampled_from(["", "p/root", "p/child", "p/other"]),
+    scope=st.builds(ReportScope, quota=st.sampled_from(["", "p/root", "p/child", "p/other"])),
     metrics=st.frozensets(metrics),
 )
 
@@ -67,7 +67,7 @@ def histories(draw: st.DrawFn) -> Dates:
     return history
 
 
-def bill_of(history: Dates, query: ParsedBillQuery) -> Object:
+def bill_of(history: Dates, query: BillQuery) -> Object:
     sums = BillSums(query)
     for when, (days, corrections) in history.items():
         if query.first <= when <= query.last:
@@ -84,9 +84,7 @@ def sum_of(items: Iterable[Object]) -> dict[str, Fraction]:
 
 
 @given(histories(), queries)
-def test_rows_days_and_rounded_costs_add_up_to_the_total(
-    history: Dates, query: ParsedBillQuery
-) -> None:
+def test_rows_days_and_rounded_costs_add_up_to_the_total(history: Dates, query: BillQuery) -> None:
     bill = bill_of(history, query)
 
     assert sum_of(bill["rows"]) == sum_of(bill["days"]) == sum_of([bill["total"]])
@@ -94,7 +92,7 @@ def test_rows_days_and_rounded_costs_add_up_to_the_total(
     assert rounded == Fraction(bill["total"].get("roundedCost", 0))
 
 
-@given(histories(), st.sampled_from(["namespace", "label:team"]))
+@given(histories(), st.sampled_from(["namespace", "quota", "label:team"]))
 def test_the_total_has_each_namespace_and_correction_once(history: Dates, group_by: str) -> None:
     expected = Counter[str]()
     for days, corrections in history.values():
@@ -108,7 +106,7 @@ def test_the_total_has_each_namespace_and_correction_once(history: Dates, group_
 
 
 @given(histories(), queries, st.sampled_from(DATES[1:]))
-def test_adjacent_ranges_add_up(history: Dates, query: ParsedBillQuery, cut: date) -> None:
+def test_adjacent_ranges_add_up(history: Dates, query: BillQuery, cut: date) -> None:
     earlier = bill_of(history, replace(query, last=cut - timedelta(1)))
     later = bill_of(history, replace(query, first=cut))
 
@@ -118,14 +116,14 @@ def test_adjacent_ranges_add_up(history: Dates, query: ParsedBillQuery, cut: dat
 @given(histories(), st.sampled_from([ROOT, CHILD, GRANDCHILD, OTHER]))
 def test_the_row_of_a_quota_is_the_total_of_its_bill(history: Dates, quota: OwningQuota) -> None:
     rows = bill_of(history, replace(WHOLE, group_by="quota"))["rows"]
-    own = bill_of(history, replace(WHOLE, quota=quota.name))
+    own = bill_of(history, replace(WHOLE, scope=ReportScope(quota=quota.name)))
 
     assert sum_of(row for row in rows if row["name"] == quota.name) == sum_of([own["total"]])
 
 
 @given(histories())
 def test_the_bill_of_a_quota_names_only_its_descendants(history: Dates) -> None:
-    bill = bill_of(history, replace(WHOLE, group_by="quota", quota=CHILD.name))
+    bill = bill_of(history, replace(WHOLE, group_by="quota", scope=ReportScope(quota=CHILD.name)))
 
     assert {row["name"] for row in bill["rows"]} <= {CHILD.name, GRANDCHILD.name}
 
@@ -137,14 +135,3 @@ def test_rounding_moves_each_amount_by_less_than_a_cent(exact: list[int]) -> Non
     assert all(nanos % CENT == 0 for nanos in rounded)
     assert all(abs(after - before) < CENT for before, after in zip(exact, rounded, strict=True))
     assert abs(sum(rounded) - sum(exact)) <= CENT // 2
-
-
-def test_pending_amounts_are_in_use_but_not_running() -> None:
-    charges = {"a": {"cpu": 4 * NANOS, "-cpu": 3 * NANOS}, "b": {"cpu": NANOS, "pods": NANOS}}
-    query = replace(WHOLE, metrics=frozenset({"cpu"}))
-
-    present = PresentUsage(query, dict.fromkeys(charges, Owners()), charges, {})
-
-    assert present.totals() == {
-        "total": {"charged": {"cpu": "5"}, "running": {"cpu": "2"}, "pending": {"cpu": "3"}}
-    }

@@ -1,4 +1,4 @@
-"""The names and team quotas that the tests of bills share."""
+"""The names and team quotas that the tests of reports share."""
 
 from apis.meta.values import Object
 from tests.builders import a_quota

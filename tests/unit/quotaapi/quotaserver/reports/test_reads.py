@@ -1,4 +1,4 @@
-"""A bill reads only the records that it needs."""
+"""A report reads only the records that it needs."""
 
 import re
 from collections.abc import Collection, Iterator
@@ -13,10 +13,10 @@ from admission.quota.history import KEPT_DAYS, books_of
 from apis.garden.storage_keys import DAYS
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
-from quotaapi.quotaserver.computed import days_reader
+from quotaapi.quotaserver.reports.bill import days_reader
 from storage.interface import RawPage
-from tests.unit.quotaapi.quotaserver.computed.bills.departments import RESEARCH
 from tests.unit.quotaapi.quotaserver.computed.world import World
+from tests.unit.quotaapi.quotaserver.reports.departments import RESEARCH, a_team
 
 
 @contextmanager
@@ -72,3 +72,38 @@ async def test_dates_that_can_have_no_spending_are_not_read(world: World) -> Non
     assert (ever["total"]["spent"], len(ever["warnings"])) == ({"cost": "113"}, 1)
     assert sum(key.startswith(DAYS) for key in keys) == KEPT_DAYS + 1
     assert not any(key.startswith(DAYS) for key in none)
+
+
+@pytest.mark.parametrize("grouping", ["namespace", "quota", "object"])
+async def test_a_usage_report_reads_no_history(world: World, grouping: str) -> None:
+    world.wait(days=4)
+    await world.record_days()
+
+    with accounts_read(world) as keys:
+        await world.usage(f"groupBy={grouping}")
+        await world.usage(f"groupBy={grouping}", quota=RESEARCH)
+
+    assert not any(key.startswith("~") for key in keys)
+
+
+async def test_the_work_for_a_usage_report_grows_linearly(world: World) -> None:
+    views = world.registry.sources.views
+
+    async def lookups_after_adding(numbers: range) -> int:
+        for number in numbers:
+            await world.have(a_team(f"team-{number}", str(number)))
+            await world.create_namespace(
+                f"team-{number}", "1", department="research", team=str(number)
+            )
+        with (
+            patch.object(views, "quota", wraps=views.quota) as quotas,
+            patch.object(views, "selection", wraps=views.selection) as selections,
+        ):
+            for scope in ({}, {"quota": RESEARCH}):
+                for grouping in ("namespace", "quota", "workload"):
+                    await world.usage(f"groupBy={grouping}", **scope)
+        return quotas.call_count + selections.call_count
+
+    few = await lookups_after_adding(range(10))
+
+    assert few < await lookups_after_adding(range(10, 40)) <= 4 * few

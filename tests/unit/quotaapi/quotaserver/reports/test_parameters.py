@@ -1,10 +1,11 @@
-"""A bill's query parameters and warnings."""
+"""The query parameters and warnings of bills and usage reports."""
 
 import pytest
 
 from apis.meta.errors import StatusError
 from tests.builders import a_claim, a_meter
 from tests.unit.quotaapi.quotaserver.computed.world import World, costs
+from tests.unit.quotaapi.quotaserver.reports.departments import RESEARCH
 
 
 async def test_a_label_that_is_not_recorded_gets_a_warning(world: World) -> None:
@@ -13,6 +14,7 @@ async def test_a_label_that_is_not_recorded_gets_a_warning(world: World) -> None
     bill = await world.bill("groupBy=label:owner")
 
     assert (costs(bill), len(bill["warnings"])) == ([("", "113")], 1)
+    assert (await world.usage("label=owner=ada"))["warnings"] == bill["warnings"]
 
 
 async def test_a_meter_that_is_out_of_order_gets_a_warning_from_its_first_day(world: World) -> None:
@@ -20,15 +22,18 @@ async def test_a_meter_that_is_out_of_order_gets_a_warning_from_its_first_day(wo
     world.wait(hours=1)
 
     assert len((await world.bill())["warnings"]) == 1
+    assert len((await world.usage())["warnings"]) == 1
     assert (await world.bill("to=2026-01-28"))["warnings"] == []
 
 
 @pytest.mark.parametrize("selector", ["labelSelector=team", "fieldSelector=metadata.name%3Dx"])
 async def test_selectors_apply_to_the_bill_as_to_any_object(world: World, selector: str) -> None:
-    assert await world.bill_pages("", selector, 1000) == []
+    assert not (await world.read("bills", selector)).records
+    with pytest.raises(StatusError, match="unknown parameter"):
+        await world.read("bills", selector, quota=RESEARCH)
 
 
-async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_bills_namespaces(
+async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_reports_namespaces(
     world: World,
 ) -> None:
     for namespace, cpus in (("vision", "1"), ("loose", "3"), ("speech", "2")):
@@ -38,8 +43,10 @@ async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_bills
         )
 
     async def largest(within: str, limit: int) -> list[str]:
-        bill = await world.bill(f"objectsBy=workload&sortBy=cpu&maxGroups={limit}", within=within)
-        return [group["name"] for group in bill["inUse"]["groups"]]
+        first, *_ = await world.pages(
+            "usagereports", f"groupBy=workload&sortBy=cpu&limit={limit}", within=within
+        )
+        return [row["name"] for row in first["rows"]]
 
     assert await largest("", 2) == ["loose/Job/train", "speech/Job/train"]
     assert await largest("vision", 9) == ["vision/Job/train", ""]
@@ -60,14 +67,25 @@ async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_bills
         ("groupBy=label:", 'invalid groupBy "label:"'),
         ("interval=week", 'invalid interval "week"'),
         ("metrics=gpu,gups", 'invalid metrics "gups"'),
-        ("objectsBy=team", 'invalid objectsBy "team"'),
-        ("objectsBy=workload&quota=platform/research", 'invalid objectsBy "workload".* quota'),
-        ("objectsBy=workload&maxGroups=-1", 'invalid maxGroups "-1"'),
+        ("groupBy=team", 'invalid groupBy "team"'),
+        ("groupBy=quota&groupBy=namespace", "invalid groupBy .* once"),
+        ("sortBy=cpu", 'unknown parameter "sortBy"'),
         ("continue=x", 'invalid continue "x"'),
     ],
 )
 async def test_a_wrong_parameter_is_named(world: World, given: str, message: str) -> None:
     with pytest.raises(StatusError, match=message) as raised:
-        await world.bill_pages("vision", given, 1000)
+        await world.read("bills", given, within="vision")
 
     assert raised.value.code == 400
+
+
+@pytest.mark.parametrize("plural", ["usagereports", "bills", "quotarequests"])
+async def test_the_parameters_that_kubernetes_clients_add_are_accepted(
+    world: World, plural: str
+) -> None:
+    added = "limit=500&timeout=32s&resourceVersion=0&includeObject=Object&pretty=true"
+
+    with_them = await world.read(plural, added, quota=RESEARCH)
+
+    assert with_them.records == (await world.read(plural, quota=RESEARCH)).records

@@ -1,16 +1,17 @@
 """The estimate of what running objects would cost at other prices."""
 
-from urllib.parse import urlencode
+from collections.abc import AsyncIterator
 
 import pytest
 
+from admission.attributes import UpdateAttributes
 from admission.meter_pricing.price_change import PriceChange
-from apis.meta.encoding.codec import encode
-from apis.meta.errors import StatusError
+from admission.plugins.price_change_warnings import PriceChangeWarnings
+from apis.garden.v1beta1.meter import METER
 from apis.meta.types.quantity import NANOS
+from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from tests.builders import a_claim, a_meter
-from tests.unit.quotaapi.quotaserver.computed.world import a_world
 
 GPU = "requests.nvidia.com/gpu"
 
@@ -73,23 +74,37 @@ def test_an_estimate_from_incomplete_claims_has_a_warning(prices: list[Object], 
     assert len(list(change.warnings())) == 1
 
 
-@pytest.mark.parametrize(
-    ("meter", "prices", "parameter"),
-    [
-        ("", "[]", "meter"),
-        ("services", "[]", "meter"),
-        ("pods", "", "prices"),
-        ("pods", "null", "prices"),
-        ("pods", "[3]", "prices"),
-        ("pods", '[{"metric": "cpu", "perHour": "1", "labels": {}}]', "prices"),
-        ("pods", encode([a_price("a lot")]).decode(), "prices"),
-        ("pods", encode([a_price("1", type="h100")]).decode(), "prices"),
-    ],
-)
-async def test_invalid_prices_are_refused(meter: str, prices: str, parameter: str) -> None:
-    async with a_world() as world:
-        await world.have(a_meter())
-        with pytest.raises(StatusError, match=f"invalid {parameter} ") as raised:
-            await world.bill(urlencode({"meter": meter, "prices": prices}))
+class OnePod:
+    """Has the claim of one running pod. Only the operator may list the bills of all namespaces."""
 
-    assert raised.value.code == 400
+    async def claims(self) -> AsyncIterator[Object]:
+        yield a_pod({GPU: "2", "cost": "2"})
+
+    async def may(
+        self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str
+    ) -> bool:
+        return user.name == "operator" or (verb, group, resource, namespace, name) != (
+            "list",
+            METER.group,
+            "bills",
+            "",
+            "",
+        )
+
+
+async def warnings_for(user: str, price: str, *, dry_run: bool = True) -> list[str]:
+    new = a_meter(prices=[a_price(price)])
+    attributes = UpdateAttributes(
+        METER, "", "pods", UserInfo(user), new, a_meter(prices=[a_price("1")]), dry_run=dry_run
+    )
+    await PriceChangeWarnings(OnePod(), OnePod(), "EUR").validate(attributes)
+    return attributes.warnings
+
+
+async def test_a_dry_run_shows_the_effect_of_new_prices_to_those_who_may_read_the_bill() -> None:
+    assert await warnings_for("operator", "3") == [
+        "at these prices, 1 running object would cost 6.00 EUR per hour instead of 2.00 EUR"
+    ]
+    assert await warnings_for("stranger", "3") == []
+    assert await warnings_for("operator", "1") == []
+    assert await warnings_for("operator", "3", dry_run=False) == []

@@ -1,4 +1,4 @@
-"""Bills and usage reports keep running and pending amounts apart, and their totals add up."""
+"""Usage reports keep running and pending amounts apart, and their totals add up."""
 
 from collections import Counter
 from collections.abc import AsyncIterator, Sequence
@@ -8,8 +8,10 @@ import pytest_asyncio
 
 from admission.quota.usage import decode
 from apis.garden.v1beta1.metric_names import measured
+from apis.garden.v1beta1.usagereport import GROUPINGS, USAGE_REPORT
 from apis.meta.encoding.codec import Decoded
 from apis.meta.storage.record import Record
+from apis.meta.table import cells
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
@@ -18,8 +20,8 @@ from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoo
 from tests.fakes.registry_rig import USER
 from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
 
-ALL_METRICS = "metrics=cost,cpu,requests.cpu"
-AMOUNTS = ("charged", "running", "pending")
+SCOPES = [{}, {"within": "lab"}, {"quota": "platform/all"}]
+AMOUNTS = ("used", "running", "pending")
 
 
 async def have_pod(
@@ -63,19 +65,14 @@ def sum_of(parts: Sequence[Object], field: str) -> dict[str, int]:
     return dict(total)
 
 
-@pytest.mark.parametrize("source", ["bill", "usage report"])
+@pytest.mark.parametrize("scope", SCOPES, ids=str)
 async def test_groups_are_ranked_by_running_amounts_and_add_up_to_their_total(
-    world: World, source: str
+    world: World, scope: dict[str, str]
 ) -> None:
-    if source == "bill":
-        found = (await world.bill("objectsBy=workload&sortBy=cost&maxGroups=2"))["inUse"]
-    else:
-        found = await world.page(
-            "platform/all", {"groupBy": "workload", "sortBy": "cost", "limit": "2"}
-        )
+    found, _ = await world.pages("usagereports", "groupBy=workload&sortBy=cost&limit=2", **scope)
 
-    parts = [*found["groups"], found["groupsRemainder"]]
-    total = found["groupsTotal"]
+    parts = [*found["rows"], found["remainder"]]
+    total = found["total"]
     assert [part.get("name") for part in parts] == ["lab/Job/c", "lab/Job/b", None]
     assert [(part["runningCount"], part["pendingCount"]) for part in parts] == [
         (1, 0),
@@ -83,22 +80,24 @@ async def test_groups_are_ranked_by_running_amounts_and_add_up_to_their_total(
         (1, 1),
     ]
     assert (total["running"]["cost"], total["pending"]["cost"]) == ("10", "104")
-    assert (found["groupsRemainder"]["groupCount"], total["groupCount"]) == (2, 4)
+    assert (found["remainder"]["rowCount"], total["rowCount"]) == (2, 4)
     for field in AMOUNTS:
         assert sum_of(parts, field) == decode(total[field])
 
 
 async def test_a_complete_list_of_groups_has_no_remainder(world: World) -> None:
-    report = await world.page("platform/all", {"groupBy": "workload", "limit": "4"})
+    (report,) = await world.pages("usagereports", "groupBy=workload&limit=4")
 
-    assert (len(report["groups"]), "groupsRemainder" in report) == (4, False)
+    assert (len(report["rows"]), "remainder" in report) == (4, False)
 
 
 async def test_pending_objects_are_ranked_after_running_ones(world: World) -> None:
-    report = await world.report("platform/all", sortBy="cost", limit="2")
+    report = await world.usage("groupBy=object&sortBy=cost&limit=2")
 
-    ranked = [(item["metadata"]["name"], item.get("running")) for item in report["objects"]]
-    assert ranked == [("c1", None), ("b1", None), ("d1", None), ("a1", {}), ("b2", {})]
+    ranked = [
+        (row["object"]["metadata"]["name"], row["running"].get("cost")) for row in report["rows"]
+    ]
+    assert ranked == [("c1", "5"), ("b1", "4"), ("d1", "1"), ("a1", None), ("b2", None)]
 
 
 async def test_pods_inside_a_shoot_are_not_added_to_its_machines(world: World) -> None:
@@ -114,16 +113,16 @@ async def test_pods_inside_a_shoot_are_not_added_to_its_machines(world: World) -
     await have_pod(world, "outside", 1, running=True, namespace="garden-dev")
 
     async def cpus(parameters: str) -> list[int]:
-        total = (await world.bill(f"{ALL_METRICS}&{parameters}"))["inUse"]["total"]
+        total = (await world.usage(parameters))["total"]
         return [measured(decode(total[field]), "cpu") // NANOS for field in AMOUNTS]
 
     assert await cpus("namespace=garden-dev") == [9, 9, 0]
     assert await cpus("quota=garden-trial/quota") == [8, 8, 0]
-    in_use = (await world.bill("namespace=garden-dev&objectsBy=workload"))["inUse"]
-    assert measured(decode(in_use["groupsTotal"]["running"]), "cpu") == (3 + 1) * NANOS
+    in_use = await world.usage("namespace=garden-dev&groupBy=workload")
+    assert measured(decode(in_use["total"]["running"]), "cpu") == (3 + 1) * NANOS
 
 
-async def test_a_bill_does_not_scan_the_bindings_for_each_shoot(
+async def test_a_report_does_not_scan_the_bindings_for_each_shoot(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     count = 10
@@ -143,17 +142,35 @@ async def test_a_bill_does_not_scan_the_bindings_for_each_shoot(
 
     monkeypatch.setattr(reader, "cached", counting)
 
-    await world.bill(f"{ALL_METRICS}&namespace=garden-dev")
+    await world.usage("namespace=garden-dev")
 
     assert count <= len(scanned) < count * count
 
 
-@pytest.mark.parametrize("source", ["bill", "usage report"])
-async def test_within_adds_up_only_the_objects_of_one_group(world: World, source: str) -> None:
-    if source == "bill":
-        found = (await world.bill("objectsBy=creator&within=workload=lab/Job/b"))["inUse"]
-    else:
-        parameters = {"groupBy": "creator", "within": "workload=lab/Job/b"}
-        found = await world.page("platform/all", parameters)
+@pytest.mark.parametrize("scope", SCOPES, ids=str)
+async def test_within_adds_up_only_the_objects_of_one_group(
+    world: World, scope: dict[str, str]
+) -> None:
+    found = await world.usage("groupBy=creator&within=workload=lab/Job/b", **scope)
 
-    assert (found["groupsTotal"]["runningCount"], found["groupsTotal"]["pendingCount"]) == (1, 1)
+    assert (found["total"]["runningCount"], found["total"]["pendingCount"]) == (1, 1)
+
+
+@pytest.mark.parametrize("scope", SCOPES, ids=str)
+async def test_every_grouping_is_valid_and_has_the_same_total(
+    world: World, scope: dict[str, str]
+) -> None:
+    for grouping in GROUPINGS:
+        report = await world.usage(f"groupBy={grouping}", **scope)
+
+        assert (USAGE_REPORT.schema.prune(report), USAGE_REPORT.schema.validate(report)) == ([], [])
+        assert [report["total"][field]["requests.cpu"] for field in AMOUNTS] == ["114", "10", "104"]
+        assert cells(USAGE_REPORT, report, None, now=world.now)[1:] == [
+            "0",
+            "0",
+            "10",
+            "0 GiB",
+            "10.00",
+        ]
+        for field in AMOUNTS:
+            assert sum_of(report["rows"], field) == decode(report["total"][field])

@@ -6,8 +6,8 @@ import pytest
 import pytest_asyncio
 
 from tests.builders import a_quota
-from tests.unit.quotaapi.quotaserver.computed.bills.departments import a_team
 from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
+from tests.unit.quotaapi.quotaserver.reports.departments import a_team
 
 
 @pytest_asyncio.fixture

@@ -1,19 +1,21 @@
 """The rows of a bill: groupings, days, corrections and pages."""
 
-from dataclasses import replace
+from decimal import Decimal
 from typing import Any
 from unittest.mock import patch
 
 import pytest
 
-from apis.garden.storage_keys import DAYS
+from apis.garden.storage_keys import DAYS, namespace_ledgers_prefix
 from apis.garden.v1beta1.register import BILL
 from apis.meta.table import cells
+from quotaapi.quotaserver.reports.bill import report
+from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
 from storage.interface import RawPage
 from tests.builders import a_binding, a_claim, a_quota
 from tests.fakes.registry_rig import USER
-from tests.unit.quotaapi.quotaserver.computed.bills.departments import NAMESPACES, RESEARCH, a_team
 from tests.unit.quotaapi.quotaserver.computed.world import World, costs
+from tests.unit.quotaapi.quotaserver.reports.departments import NAMESPACES, RESEARCH, a_team
 
 
 async def test_every_grouping_has_all_spending(world: World, later) -> None:
@@ -27,12 +29,16 @@ async def test_every_grouping_has_all_spending(world: World, later) -> None:
         *(("loose", "9600"), ("shop", "960"), ("speech", "192"), ("vision", "96"))
     ]
     assert costs(by_label) == [("", "9600"), ("research", "288"), ("sales", "960")]
-    assert costs(by_quota) == [("leads/vision", "96"), (RESEARCH, "288"), ("platform/sales", "960")]
+    assert costs(by_quota) == [
+        ("", "9600"),
+        ("leads/vision", "96"),
+        (RESEARCH, "288"),
+        ("platform/sales", "960"),
+    ]
     assert by_namespace["total"] == by_label["total"]
     assert by_label["total"] == {"spent": {"cost": "10848"}, "roundedCost": "10848.00"}
     assert by_namespace["rows"][3]["labels"] == {"department": "research", "team": "vision"}
-    assert by_quota.keys().isdisjoint({"total", "days"})
-    assert "total" not in by_quota["inUse"]
+    assert (by_quota["total"], by_quota["days"]) == (by_label["total"], by_label["days"])
 
 
 @pytest.mark.parametrize(
@@ -47,14 +53,14 @@ async def test_a_label_selects_the_namespaces_of_one_row(
     bill = await world.bill(f"label={label}")
 
     assert [row["name"] for row in bill["rows"]] == namespaces
-    assert [row["name"] for row in bill["inUse"]["rows"]] == namespaces
+    assert [row["name"] for row in (await world.usage(f"label={label}"))["rows"]] == namespaces
 
 
 async def test_a_bill_is_valid_and_covers_this_month_by_default(world: World, later) -> None:
     await later(4)
     await world.correct("credit", "shop", "2026-02-01", "-0.125")
 
-    (bill,) = await world.bill_pages("", "limit=500", 1000)
+    (bill,) = await world.pages("bills", "limit=500")
 
     assert (BILL.schema.prune(bill), BILL.schema.validate(bill)) == ([], [])
     assert cells(BILL, bill, None, now=world.now) == [
@@ -63,9 +69,6 @@ async def test_a_bill_is_valid_and_covers_this_month_by_default(world: World, la
     assert [day["spent"]["cost"] for day in bill["days"]] == ["2711.875", "1356"]
     assert list(bill["units"].items())[:2] == [("cost", "Money"), ("quotaclaims", "Plain")]
     assert (bill["restricted"], bill["warnings"]) == (["cpu", "example.com/secret"], [])
-    assert bill["inUse"]["total"]["running"] == {"cost": "113", "quotaclaims": "4"}
-    assert bill["inUse"]["rows"][3]["quotas"] == [RESEARCH, "leads/vision"]
-    assert "inUse" not in await world.bill("to=2026-02-01")
 
 
 async def test_a_child_quota_cannot_change_the_units_of_other_teams(world: World) -> None:
@@ -116,7 +119,7 @@ async def test_a_correction_is_a_row_of_its_day_in_every_grouping(world: World, 
 
     own, credit = (await world.bill("namespace=vision"))["rows"]
     by_label = await world.bill("namespace=vision&groupBy=label:department")
-    by_quota = await world.quota_bill(RESEARCH, groupBy="quota", project="vision")
+    by_quota = await world.quota_bill(RESEARCH, groupBy="quota", namespace="vision")
 
     assert (own["spent"], own["net"]) == ({"cost": "48"}, {"cost": "28"})
     assert credit["correction"] == {
@@ -154,7 +157,8 @@ async def test_a_quota_with_bindings_has_its_own_share_and_enters_no_total(
     assert costs(await world.quota_bill("garden-trial/trial")) == [("shop", "240")]
     for within in ("", "shop"):
         by_quota = await world.bill("groupBy=quota", within=within)
-        assert costs(by_quota)[0] == ("garden-trial/trial", "240")
+        assert ("garden-trial/trial", "240") in costs(by_quota)
+        assert by_quota["total"] == (await world.bill(within=within))["total"]
 
 
 async def test_a_day_counts_once_if_a_selector_takes_over_the_name_of_a_bound_quota(
@@ -182,27 +186,23 @@ async def test_pages_by_day_are_bills_of_adjacent_ranges(world: World, later) ->
     await later(4)
     asked = "interval=day&from=2026-01-01&to=2026-12-31"
 
-    (whole,) = await world.bill_pages("", asked, 1000)
-    pages = await world.bill_pages("", asked, 7)
+    (whole,) = await world.pages("bills", asked)
+    with patch.object(report, "PAGE_ROWS", 7):
+        pages = await world.pages("bills", asked)
 
     assert [page["metadata"]["name"] for page in pages] == [
         *("2026-01-01.2026-01-30", "2026-01-31.2026-02-01", "2026-02-02.2026-12-31")
     ]
     assert [row for page in pages for row in page["rows"]] == whole["rows"]
-    assert ["inUse" in page for page in pages] == [False, False, True]
 
 
-async def test_the_bill_of_a_usage_report_follows_its_lists_and_has_pages(world: World) -> None:
+async def test_the_bill_of_a_quota_has_pages(world: World) -> None:
     world.wait(days=2)
-    world.registry = replace(world.registry, biller=replace(world.registry.biller, page_rows=4))
-    asked = {"include": "projects,bill", "interval": "day", "limit": "1"}
 
-    pages = [await world.page(RESEARCH, asked)]
-    while "continue" in pages[-1]:
-        pages.append(await world.page(RESEARCH, asked | {"continue": pages[-1]["continue"]}))
+    with patch.object(report, "PAGE_ROWS", 4):
+        pages = await world.pages("bills", "interval=day", quota=RESEARCH)
 
-    assert [len(page["projects"]) for page in pages] == [1, 1, 0]
-    assert [len(page.get("bill", {"rows": []})["rows"]) for page in pages] == [0, 4, 2]
+    assert [len(page["rows"]) for page in pages] == [4, 2]
 
 
 async def test_a_day_that_is_recorded_while_the_bill_is_read_counts_once(world: World) -> None:
@@ -220,3 +220,55 @@ async def test_a_day_that_is_recorded_while_the_bill_is_read_counts_once(world: 
 
     assert during["rows"] == expected["rows"]
     assert (await read_range(DAYS)).records
+
+
+async def test_a_recorded_day_replaces_what_an_outdated_ledger_predicts(world: World) -> None:
+    outdated = list(world.registry.sources.cached(namespace_ledgers_prefix("shop")))
+    world.wait(hours=2)
+    await world.delete("quotaclaims", "shop", "claim")
+    world.wait(days=1)
+    await world.record_days()
+
+    with patch.object(DaysReader, "ledgers", return_value=outdated):
+        bill = await world.bill("namespace=shop&to=2026-01-29")
+
+    assert costs(bill) == [("shop", "20")]
+
+
+async def test_the_forecast_includes_corrections_and_is_the_same_in_every_grouping(
+    world: World, later
+) -> None:
+    await world.have(
+        a_quota(name="trial", scope="project"),
+        a_binding(namespace="speech", quotas=["trial"]),
+        a_claim("odd", {"cost": "0.0013"}, namespace="speech"),
+    )
+    await later(4)
+    await world.correct("january", "loose", "2026-01-30", "-10")
+    await world.correct("february", "vision", "2026-02-01", "-5")
+
+    by_namespace = (await world.bill("from="))["forecast"]
+    by_quota = (await world.bill("from=&to=2026-02-28&groupBy=quota"))["forecast"]
+
+    assert {row["name"]: row["cost"] for row in by_quota["rows"]} == {
+        "": "67200.00",
+        "garden-trial/trial": "0.87",
+        "leads/vision": "667.00",
+        RESEARCH: "2011.87",
+        "platform/sales": "6720.00",
+    }
+    assert (
+        by_quota["cost"]
+        == by_namespace["cost"]
+        == str(sum(Decimal(row["cost"]) for row in by_namespace["rows"]))
+    )
+    assert by_quota["days"] == by_namespace["days"]
+    assert [day["cost"][:4] for day in by_quota["days"]] == ["1356", *["2712"] * 26]
+
+
+@pytest.mark.parametrize(
+    "other", ["from=2026-01-02", "to=2026-01-28", "to=2026-02-01", "interval=day", "metrics=cpu"]
+)
+async def test_a_forecast_needs_the_cost_of_the_current_month(world: World, other: str) -> None:
+    assert "forecast" in await world.bill()
+    assert "forecast" not in await world.bill(other)
