@@ -1,6 +1,7 @@
 """Builders for valid API objects. They have defaults, so a test passes only the values that matter to it."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from copy import deepcopy
 
 from apis.garden.v1beta1.meter_status import derive_ready
 from apis.meta.values import Object
@@ -55,7 +56,7 @@ def a_request(
     until: str | None = None,
     budget: Mapping[str, object] | None = None,
 ) -> Object:
-    terms: Object = {"metrics": metrics, "additionalLifetimeDays": days, "until": until}
+    terms: Object = {"metrics": metrics, "additionalLifetimeDays": days, "expirationTime": until}
     terms["budget"] = None if budget is None else {"metrics": dict(budget)}
     spec: Object = {"quotaRef": {"namespace": "garden-trial", "name": quota}, "reason": "a test"}
     spec |= {key: value for key, value in terms.items() if value is not None}
@@ -191,6 +192,15 @@ def a_metered_claim(
     if shoot is not None:
         claim["spec"]["shootRef"] = {key: shoot["metadata"][key] for key in ("name", "uid")}
     return claim
+
+
+def restored(obj: Object, namespace: str) -> Object:
+    """Returns a stored object as a backup tool creates it again: without its status and its identity."""
+    copy = deepcopy(obj)
+    copy.pop("status", None)
+    kept = copy["metadata"].keys() & {"name", "labels", "annotations", "finalizers"}
+    copy["metadata"] = {field: copy["metadata"][field] for field in kept} | {"namespace": namespace}
+    return copy
 
 
 def a_correction(name: str, namespace: str, date: str, metrics: Mapping[str, str]) -> Object:

@@ -6,12 +6,11 @@ The API requests that were admitted, but may not have completed yet, are stored 
 """
 
 import hashlib
-import re
 from datetime import datetime
 from typing import Final, NamedTuple, cast
 
 from admission.quota.usage import decode, encode
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER, METERED_PREFIX
+from apis.garden.v1beta1.claim_owners import METER_FINALIZER, metered_name
 from apis.garden.v1beta1.wire.quotaclaim import (
     RawEviction,
     RawNode,
@@ -31,9 +30,8 @@ from quotaapi.meter.rule import AdmittedRequest, ClaimState, NodeRecord, Version
 
 RESERVATIONS: Final = f"quota.{GROUP}/reservations"
 
-_READABLE_LENGTH: Final = 60
-_DIGEST_LENGTH: Final = 32
-"""The length of the hash in a claim's name. It is long enough that tenants can't construct a collision."""
+LABELS: Final = {"velero.io/exclude-from-backup": "true"}
+"""The labels of every claim. Backup tools should skip the claims, because restored objects get new ones."""
 
 
 class ShownEviction(NamedTuple):
@@ -44,7 +42,11 @@ class ShownEviction(NamedTuple):
     metric: str
 
     def status(self) -> RawEviction:
-        return {"quota": str(self.quota), "metric": self.metric, "time": format_rfc3339(self.time)}
+        return {
+            "quotaRef": {"namespace": self.quota.namespace, "name": self.quota.name},
+            "metric": self.metric,
+            "scheduledTime": format_rfc3339(self.time),
+        }
 
 
 @valueclass
@@ -78,10 +80,7 @@ class Claim:
 
 def claim_name(cluster: str, resource: ApiResource, key: Key) -> str:
     """Returns the name of an object's claim, such as `metered.pods-web-0-<digest>`."""
-    identity = codec.encode([cluster, resource.group, resource.plural, *key])
-    readable = re.sub("[^a-z0-9]+", "-", f"{resource.plural}-{key.name}".lower())
-    digest = hashlib.sha256(identity).hexdigest()[:_DIGEST_LENGTH]
-    return f"{METERED_PREFIX}{readable[:_READABLE_LENGTH].strip('-')}-{digest}"
+    return metered_name(cluster, resource.group, resource.plural, *key)
 
 
 def parse_claim(obj: Object) -> Claim:
@@ -118,8 +117,8 @@ def parse_claim(obj: Object) -> Claim:
 def _parse_eviction(status: RawQuotaClaimStatus) -> ShownEviction | None:
     if not (eviction := status.get("eviction")):
         return None
-    namespace, _, name = eviction["quota"].partition("/")
-    return ShownEviction(parse_rfc3339(eviction["time"]), Key(namespace, name), eviction["metric"])
+    quota = Key(eviction["quotaRef"]["namespace"], eviction["quotaRef"]["name"])
+    return ShownEviction(parse_rfc3339(eviction["scheduledTime"]), quota, eviction["metric"])
 
 
 def _parse_node(status: RawQuotaClaimStatus) -> NodeRecord | None:

@@ -12,7 +12,7 @@ from collections.abc import Container, Iterable, Mapping
 from datetime import date
 from typing import Final
 
-from apis.garden.v1beta1.amounts import parsed_nanos, readable
+from apis.garden.v1beta1.amounts import decimal_text, parsed_nanos, readable
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.metric_names import COST, METRICS, canonical_name
@@ -213,8 +213,8 @@ def terms(form: Form, prefix: str = "") -> Object:
         found["budget"] = {"metrics": budget}
     if days := form.get(f"{prefix}additionalLifetimeDays"):
         found["additionalLifetimeDays"] = _whole_number(f"{prefix}additionalLifetimeDays", days)
-    if day := form.get(f"{prefix}until"):
-        found["until"] = f"{day_in(day, f'{prefix}until')}T23:59:59Z"
+    if day := form.get(f"{prefix}expirationTime"):
+        found["expirationTime"] = f"{day_in(day, f'{prefix}expirationTime')}T23:59:59Z"
     _check_amounts(found["metrics"], f"{prefix}metrics")
     _check_amounts(budget, f"{prefix}budget.metrics")
     return found
@@ -224,7 +224,7 @@ def terms_form(given: Object) -> dict[str, str]:
     return _metric_fields(given.get("metrics", {}), "") | {
         **{f"budget.metrics[{name}]": amount for name, amount in budget_metrics(given).items()},
         "additionalLifetimeDays": str(given.get("additionalLifetimeDays", "")),
-        "until": given.get("until", "").partition("T")[0],
+        "expirationTime": given.get("expirationTime", "").partition("T")[0],
     }
 
 
@@ -264,5 +264,9 @@ def _metric_fields(metrics: Mapping[str, str], prefix: str) -> dict[str, str]:
     fields = {}
     for name, amount in metrics.items():
         text = readable(name, amount)
-        fields[f"{prefix}metrics[{name}]"] = amount if text.startswith("~") else text
+        nanos = parsed_nanos(amount)
+        # Saving a form must not round the amounts that the user has left alone.
+        if nanos is not None and parsed_nanos(text) != nanos:
+            text = decimal_text(nanos)
+        fields[f"{prefix}metrics[{name}]"] = text
     return fields
