@@ -229,7 +229,7 @@ def test_eviction_needs_a_confirmation_and_its_grace_period_can_be_reset(site) -
 
     page.fill({"Grace period": "2h"})
     page.press("Save")
-    assert spec_of(site, "edited")["budget"]["whenSpent"] == "Refuse"
+    assert spec_of(site, "edited")["budget"]["whenSpent"] == "Deny"
     page.shows(EFFECT, "500 a week", "500 a quarter")
     page.press("Save anyway")
     budget = {"metrics": {"cost": "500"}, "period": "Quarter", "whenSpent": "Evict"}
@@ -249,9 +249,9 @@ def _notices(site: Installation) -> None:
     site.api("PATCH", path, {"spec": {"budget": budget}}).raise_for_status()
     for namespace, name, hour in (("evicted-a", "train", 14), ("evicted-b", "serve", 13)):
         notice = {
-            "quota": "platform/evicted",
+            "quotaRef": {"namespace": "platform", "name": "evicted"},
             "metric": "cost",
-            "time": f"2090-12-13T{hour}:00:00Z",
+            "scheduledTime": f"2090-12-13T{hour}:00:00Z",
         }
         set_status(site, namespace, name, eviction=notice)
 

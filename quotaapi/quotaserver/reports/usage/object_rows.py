@@ -9,17 +9,15 @@ import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
-from typing import Final
 
 from admission.charged_items import charged_item, group_of, is_within
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.usage import decode
 from apis.garden.storage_keys import resource_prefix, split_object_key
-from apis.garden.v1beta1.quotaclaim import PENDING, RUNNING
+from apis.garden.v1beta1.quotaclaim import PENDING, RUNNING, evicting_quota
 from apis.garden.v1beta1.register import BY_PLURAL, SHOOT
 from apis.garden.v1beta1.usagereport import BY_OBJECT, OBJECT_FIELDS
 from apis.meta.storage.record import Record
-from apis.meta.types.selectors import FieldSelector
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
@@ -29,8 +27,6 @@ from quotaapi.quotaserver.reports.usage.coverage import Coverage
 from quotaapi.quotaserver.reports.usage.inside_shoots import MACHINE_METRICS, hardware_requests
 from quotaapi.quotaserver.reports.usage.page import RowSum, UsagePage
 from quotaapi.quotaserver.reports.usage.query import UsageQuery
-
-_FIELD_PATHS: Final = {name: name.split(".") for name in OBJECT_FIELDS}
 
 _Objects = AsyncIterator[tuple[Object, RowSum]]
 
@@ -72,6 +68,7 @@ async def _groups(objects: _Objects, group_by: str) -> Mapping[str, RowSum]:
 async def _matching(sources: ReportSources, query: UsageQuery, coverage: Coverage) -> _Objects:
     """Yields the description and the usage of each object that matches the query."""
     selector = query.object_fields
+    names = [name for name in OBJECT_FIELDS if name in selector.text]
     plurals = [
         plural
         for plural in CHARGED_KINDS
@@ -83,8 +80,11 @@ async def _matching(sources: ReportSources, query: UsageQuery, coverage: Coverag
         ]
         async for some in in_parts(records):
             for record in some:
-                item = charged_item(record.object())
-                if _matches(item, selector) and is_within(item, query.within):
+                obj = record.object()
+                if not selector.matches({name: _field(obj, name) for name in names}):
+                    continue
+                item = charged_item(obj)
+                if is_within(item, query.within):
                     state = item.get("state", RUNNING)
                     yield (
                         item,
@@ -98,10 +98,13 @@ async def _matching(sources: ReportSources, query: UsageQuery, coverage: Coverag
         await asyncio.sleep(0)
 
 
-def _matches(item: Object, selector: FieldSelector) -> bool:
-    return selector.empty or selector.matches(
-        {name: text_at(item, *path) for name, path in _FIELD_PATHS.items()}
-    )
+def _field(obj: Object, name: str) -> str:
+    """Returns a field of an object's row. Reading it from the stored object is cheaper than building the row."""
+    if name == "eviction.quota":
+        return evicting_quota(obj)
+    if name == "expirationTime":
+        return text_at(charged_item(obj), name)
+    return text_at(obj["spec"] if "Ref." in name else obj, *name.split("."))
 
 
 def _charged(
