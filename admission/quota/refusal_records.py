@@ -1,6 +1,7 @@
 """The stored log of refused requests.
 
-It has one record per namespace and day, under the key `~refusals/{date}/{namespace}`.
+It has one record per namespace and day, under the key `~refusals/{date}/{namespace}`. An index leads from
+each quota to the records that name it.
 
 **Each request is counted in exactly one row,** so the rows add up to the number of requests. A request can
 exceed several limits of several quotas at once. Its row lists them all. This way, the request appears among
@@ -25,17 +26,20 @@ quota and its ancestors at that time. Creating, deleting or moving quotas later 
 row to anyone new.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from admission.quota.views import QuotaView
+from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal import MAX_WORKLOAD_ROWS
-from apis.garden.v1beta1.refusal_causes import Shortage
+from apis.garden.v1beta1.refusal_causes import ExhaustedBudget, Shortage
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
+from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object, valueclass
 
@@ -96,6 +100,10 @@ class Subject:
         lineages = sorted({cause.lineage for cause in self.causes})
         return replace(self, causes=tuple(map(RecordedCause, lineages)), workload="")
 
+    def quotas(self) -> set[str]:
+        """Returns the `namespace/name` of each quota that was exceeded, and of its ancestors."""
+        return {quota.name for cause in self.causes for quota in cause.lineage}
+
     def encode(self) -> Object:
         causes = [
             {
@@ -114,15 +122,25 @@ class Subject:
 
 
 class Tally(NamedTuple):
-    """The number of requests in one row of the refusal log, and the time of the most recent one."""
+    """The number of requests in one row of the refusal log, and the time of the most recent one.
+
+    `max_requested` maps the metrics of the row's causes to the largest increase that one request asked for, in nanos.
+    """
 
     requests: int
     last_time: datetime
+    max_requested: Mapping[str, int] = MappingProxyType({})
 
     def plus(self, other: "Tally | None") -> "Tally":
         if other is None:
             return self
-        return Tally(self.requests + other.requests, max(self.last_time, other.last_time))
+        largest = dict(other.max_requested)
+        for metric, nanos in self.max_requested.items():
+            largest[metric] = max(nanos, largest.get(metric, 0))
+        return Tally(self.requests + other.requests, max(self.last_time, other.last_time), largest)
+
+    def without_amounts(self) -> "Tally":
+        return Tally(self.requests, self.last_time)
 
 
 class DayRefusals:
@@ -138,6 +156,7 @@ class DayRefusals:
         """
         if subject.workload and not self._fits(subject, MAX_WORKLOAD_ROWS):
             subject = subject.remainder()
+            tally = tally.without_amounts()
         if not subject.workload and not self._fits(subject, MAX_REMAINDER_ROWS):
             subject = Subject(subject.action, subject.namespace_uid)
             if not self._fits(subject, MAX_REMAINDER_ROWS + MAX_ROWS_WITHOUT_QUOTAS):
@@ -147,6 +166,10 @@ class DayRefusals:
     def merge(self, other: "DayRefusals") -> None:
         for subject, tally in other.rows.items():
             self.add(subject, tally)
+
+    def quotas(self) -> set[str]:
+        """Returns the `namespace/name` of each quota whose index must lead to this record."""
+        return {quota for subject in self.rows for quota in subject.quotas()}
 
     def _fits(self, subject: Subject, max_rows: int) -> bool:
         if subject in self.rows:
@@ -167,7 +190,10 @@ class DayRefusals:
 
 
 def _encode_row(subject: Subject, tally: Tally) -> Object:
-    return subject.encode() | {"count": tally.requests, "lastTime": format_rfc3339(tally.last_time)}
+    row = subject.encode() | {"count": tally.requests, "lastTime": format_rfc3339(tally.last_time)}
+    if amounts := sorted(tally.max_requested.items()):
+        row["maxRequested"] = {metric: decimal_text(nanos) for metric, nanos in amounts}
+    return row
 
 
 def _decode_row(row: Object) -> tuple[Subject, Tally]:
@@ -178,7 +204,8 @@ def _decode_row(row: Object) -> tuple[Subject, Tally]:
         for cause in row["causes"]
     )
     subject = Subject(Action(row["action"]), row["namespaceUID"], causes, row["workload"])
-    return subject, Tally(row["count"], parse_rfc3339(row["lastTime"]))
+    amounts = {metric: nanos_of(text) for metric, text in row.get("maxRequested", {}).items()}
+    return subject, Tally(row["count"], parse_rfc3339(row["lastTime"]), amounts)
 
 
 @valueclass
@@ -202,6 +229,16 @@ class Excess:
         shortages = [*self.refused, *self.tolerated] if is_admitted else self.refused
         action = Action.WARN if is_admitted else Action.DENY
         return Subject(action, self.namespace_uid, self._causes(shortages), workload)
+
+    def tally(self, subject: Subject, now: datetime) -> Tally:
+        """Returns the tally for just this request, with the amounts of the metrics that `subject` names."""
+        named = {(cause.lineage[-1].name, cause.metric) for cause in subject.causes}
+        amounts: dict[str, int] = {}
+        for shortage in (*self.refused, *self.tolerated):
+            is_named = ("/".join(shortage.quota), shortage.name) in named
+            if is_named and not isinstance(shortage, ExhaustedBudget):
+                amounts[shortage.name] = max(shortage.requested, amounts.get(shortage.name, 0))
+        return Tally(1, now, amounts)
 
     def _causes(self, shortages: Iterable[Shortage]) -> tuple[RecordedCause, ...]:
         """Returns up to `MAX_CAUSES` causes to record.

@@ -19,6 +19,7 @@ The internal records have these keys:
     ~index/{month}/{namespace}/{name}/{account}       an index of the accounts that have spent under a quota
     ~corrected/{date}/{namespace}                     the sum of the Corrections for one day
     ~refusals/{date}/{namespace}                      the refusals on one day (`admission.quota.refusal_records`)
+    ~refused-by/{date}/{namespace}/{name}/{namespace} an index of the namespaces that a quota has refused
     .internal/selectors                               written whenever a quota's selector changes
     .internal/lifetimes/{namespace}/{name}            a work item: apply a quota's lifetime to its clusters
     .internal/lifetimes/{namespace}/{name}/{resource}/{namespace}/{name}    the same for one binding's clusters
@@ -42,6 +43,7 @@ DAYS = f"{UNCACHED}days/"
 ACCOUNT_INDEX = f"{UNCACHED}index/"
 CORRECTED = f"{UNCACHED}corrected/"
 REFUSALS = f"{UNCACHED}refusals/"
+REFUSAL_INDEX = f"{UNCACHED}refused-by/"
 
 
 def object_key(resource: str, namespace: str, name: str) -> str:
@@ -150,6 +152,21 @@ def refusals_key(day: date, namespace: str = "") -> str:
     If `namespace` is empty, the result is the prefix of that day's records for all namespaces.
     """
     return f"{REFUSALS}{day.isoformat()}/{namespace}"
+
+
+def refusal_index_prefix(day: date, quota: str = "") -> str:
+    """Returns the key prefix for the index of the namespaces that a quota or its descendants refused on one day.
+
+    An entry's key is this prefix followed by the namespace. `quota` is given as `namespace/name`. If it is empty, the
+    prefix covers all quotas.
+    """
+    return f"{REFUSAL_INDEX}{day.isoformat()}/" + (quota and f"{quota}/")
+
+
+def refusal_index_key(record_key: str, quota: str) -> str:
+    """Returns the key of the index entry that leads from a quota to the record with this `refusals_key`."""
+    day, _, namespace = record_key.removeprefix(REFUSALS).partition("/")
+    return refusal_index_prefix(date.fromisoformat(day), quota) + namespace
 
 
 def count_marker_key(resource: str, namespace: str) -> str:

@@ -29,12 +29,14 @@ from admission.quota.spending import day_of, millis_of, spending_of
 from apis.garden.storage_keys import (
     ACCOUNT_INDEX,
     DAYS,
+    REFUSAL_INDEX,
     REFUSALS,
     RETIRED_SPENDING,
     account_index_prefix,
     corrected_key,
     days_prefix,
     parse_day_key,
+    refusal_index_prefix,
     refusals_key,
     resource_prefix,
 )
@@ -99,7 +101,9 @@ class _HistoryPruning:
             self._dates_left = DATES_PER_DAY
         self._today = today
         if self._dates_left:
-            await self._remove_all(REFUSALS, refusals_key(today - timedelta(refusal.KEPT_DAYS)))
+            first_refusal = today - timedelta(refusal.KEPT_DAYS)
+            await self._remove_all(REFUSALS, refusals_key(first_refusal))
+            await self._remove_all(REFUSAL_INDEX, refusal_index_prefix(first_refusal))
             await self._prune(today - timedelta(KEPT_DAYS))
             self._dates_left = 0
         # Return a delay rather than a time, so that a clock that jumps ahead doesn't start pruning at once.

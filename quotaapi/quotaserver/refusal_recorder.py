@@ -22,8 +22,14 @@ from typing import Final
 from prometheus_client import Metric
 
 from admission.attributes import Attributes
-from admission.quota.refusal_records import DayRefusals, Excess, Tally
-from apis.garden.storage_keys import object_key, refusals_key, resource_prefix, split_object_key
+from admission.quota.refusal_records import DayRefusals, Excess
+from apis.garden.storage_keys import (
+    object_key,
+    refusal_index_key,
+    refusals_key,
+    resource_prefix,
+    split_object_key,
+)
 from apis.garden.v1beta1.claim_owners import resource_of
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.meter import METER, WARN
@@ -98,7 +104,7 @@ class RefusalRecorder:
         self._by_quota.update((quota, subject.action) for quota in quotas)
         now = self._clock().astimezone(UTC)
         refusals = DayRefusals()
-        refusals.add(subject, Tally(1, now))
+        refusals.add(subject, excess.tally(subject, now))
         self._keep(refusals_key(now.date(), attributes.namespace), refusals)
 
     def _meter_only_warns(self, attributes: Attributes) -> bool:
@@ -159,12 +165,28 @@ class RefusalRecorder:
         for _ in range(_ATTEMPTS):
             stored = (await self._transactor.newest([key]))[key]
             merged = DayRefusals.of_record(stored.record)
+            indexed = merged.quotas()
             merged.merge(refusals)
             with suppress(TransactionConflict):
+                await self._index(key, merged.quotas() - indexed)
                 write = Put(key, merged.encode())
                 await self._transactor.commit(Transaction({key: stored.mod_revision}, [write]))
                 return True
         return False
+
+    async def _index(self, key: str, quotas: set[str]) -> None:
+        """Stores the index entries that lead from these quotas to a record.
+
+        They may not all fit into the record's transaction, so they are stored first. An entry without a record
+        does no harm, whereas a missing entry would hide refusals.
+        """
+        entries = [refusal_index_key(key, quota) for quota in sorted(quotas)]
+        size = self._transactor.max_operations
+        for start in range(0, len(entries), size):
+            stored = await self._transactor.newest(entries[start : start + size])
+            if missing := [entry for entry in stored if stored[entry].record is None]:
+                writes = [Put(entry, b"{}") for entry in missing]
+                await self._transactor.commit(Transaction(dict.fromkeys(missing, 0), writes))
 
     def _forget_deleted_quotas(self) -> None:
         for quota, action in list(self._by_quota):

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import requests
 
-from apis.garden.storage_keys import REFUSALS
+from apis.garden.storage_keys import REFUSAL_INDEX, REFUSALS
 from apis.meta.encoding.codec import decode_json
 from quotaapi.cli.verify import command as verify_command
 from quotaapi.controllers.leader_election import KEY as LEADER_KEY
@@ -74,7 +74,7 @@ def count_writes(etcd_url: str, session: requests.Session | None = None) -> int:
     """
     with requests.Session() as own:
         own.trust_env = False
-        prefixes = (f"/registry/{REFUSALS}", f"/registry/{LEADER_KEY}")
+        prefixes = tuple(f"/registry/{key}" for key in (REFUSALS, REFUSAL_INDEX, LEADER_KEY))
         reads = {"success": [{"request_range": _range(prefix)} for prefix in prefixes]}
         answer = (session or own).post(f"{etcd_url}/v3/kv/txn", json=reads, timeout=10).json()
     in_background = sum(

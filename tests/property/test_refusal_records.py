@@ -47,7 +47,7 @@ def test_a_record_counts_every_request_in_a_bounded_number_of_rows(
     for subjects in rounds:
         pending = DayRefusals()
         for subject in subjects:
-            pending.add(subject, Tally(1, NOON))
+            pending.add(subject, Tally(1, NOON, {"cpu": len(subjects)}))
         merged = DayRefusals.of_record(record)
         merged.merge(pending)
         record = Record("~refusals/2026-01-01/vision", 1, 0, merged.encode())
@@ -57,6 +57,7 @@ def test_a_record_counts_every_request_in_a_bounded_number_of_rows(
     counted = Counter[Action]()
     for subject, tally in rows.items():
         counted[subject.action] += tally.requests
+        assert bool(tally.max_requested) == bool(subject.workload)
     assert counted == Counter(subject.action for subjects in rounds for subject in subjects)
     assert sum(bool(subject.workload) for subject in rows) <= MAX_WORKLOAD_ROWS
     max_remainder = MAX_REMAINDER_ROWS + MAX_ROWS_WITHOUT_QUOTAS + len(Action)

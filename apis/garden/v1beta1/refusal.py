@@ -1,23 +1,27 @@
 """The Refusal kind, which reports API requests that exceeded a limit or a budget.
 
-The server records refusals, and clients can only list them. There are three ways to do that. They differ only
-in the permission that they require and in the refusals that they cover:
-
-    refusals                                          all namespaces
-    namespaces/NS/refusals                            one namespace, from its creation onward
-    namespaces/NS/quotas/NAME/usage?include=refusals  one quota and its descendants
+The server records refusals, and clients can only list them, in the three scopes that `reports.py` describes.
 """
 
 from typing import Final
 
-from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.amounts import readable
+from apis.garden.v1beta1.common import Action, quota_reference
 from apis.garden.v1beta1.refusal_causes import BUDGET_SPENT, BUDGET_TOO_SMALL, QUOTA_EXCEEDED
-from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.reports import (
+    BY_NAMESPACE,
+    BY_QUOTA,
+    COMMON_PARAMETERS,
+    LIMIT_PARAMETER,
+    WATCH_INSTEAD,
+    day_parameters,
+)
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import text_cell
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Format, Integer, ListOf, String, Struct
+from apis.meta.values import Object
 
 KEPT_DAYS: Final = 30
 """The number of days for which refusals are kept, not counting today."""
@@ -31,17 +35,9 @@ a workload.
 """
 
 PARAMETERS: Final = {
-    "from": (
-        "string",
-        f"The first day in UTC, such as `2026-11-09`. By default, the list covers {DEFAULT_DAYS} days.",
-    ),
-    "to": ("string", "The last day in UTC, which is included. Defaults to today."),
-    "quota": (
-        "string",
-        "Only the refusals by a quota of this name and by its descendants, as `NAMESPACE/NAME`. The quota "
-        "may have been deleted.",
-    ),
-    "namespace": ("string", "Only the refusals in this namespace. It may have been deleted."),
+    **COMMON_PARAMETERS,
+    **day_parameters(f"{DEFAULT_DAYS - 1} days before the last day"),
+    **LIMIT_PARAMETER,
     "groupBy": (
         "string",
         f"Add up the rows of all days by `{BY_NAMESPACE}` or `{BY_QUOTA}`, with one item for each action. "
@@ -51,15 +47,19 @@ PARAMETERS: Final = {
 """The query parameters for listing refusals, each with its type and description."""
 
 _CAUSE = {
-    "quota": String(doc="The quota that was exceeded, as `NAMESPACE/NAME`."),
-    "metric": String(doc="The metric, as it is written in the quota. Empty in the remainder."),
+    "quotaRef": quota_reference("The quota that was exceeded.", immutable=False),
+    "metric": String(doc="The metric, as it is written in the quota. Absent in the remainder."),
     "reason": String(
         doc=f"`{QUOTA_EXCEEDED}` for a limit, and `{BUDGET_SPENT}` or `{BUDGET_TOO_SMALL}` for a budget. "
-        "Empty in the remainder."
+        "Absent in the remainder."
+    ),
+    "maxRequested": String(
+        doc="The largest increase of the metric that one request asked for, as an exact number without a suffix. "
+        "Absent in the remainder, and for a spent budget, which refuses any amount."
     ),
 }
 
-REFUSAL_FIELDS: Final = {
+_FIELDS: Final = {
     "date": String(doc="The day in UTC."),
     "workload": String(
         doc="The controller of the objects, such as `Deployment/web`, or else the object itself. It is empty "
@@ -77,7 +77,16 @@ REFUSAL_FIELDS: Final = {
     "count": Integer(doc="The number of requests. Each is counted in only one row.", minimum=1),
     "lastTime": String(doc="The time of the latest request.", format=Format.DATE_TIME),
 }
-"""The fields of a Refusal. The items in a UsageReport's `refusals` list have the same fields."""
+
+
+def _quota_cell(refusal: Object, _header: object) -> str:
+    ref = refusal.get("quotaRef")
+    return f"{ref['namespace']}/{ref['name']}" if ref else ""
+
+
+def _requested_cell(refusal: Object, _header: object) -> str:
+    return readable(refusal.get("metric", ""), refusal.get("maxRequested", ""))
+
 
 REFUSAL: Final = Resource(
     GARDEN_V1BETA1,
@@ -89,13 +98,18 @@ REFUSAL: Final = Resource(
             doc="The API requests of one workload on one day that exceeded the same limits or budgets. A list "
             f"has the newest first, and takes the query parameters {', '.join(PARAMETERS)}. "
             f"Refusals are kept for {KEPT_DAYS} days.",
-            fields=REFUSAL_FIELDS,
+            fields=_FIELDS,
         )
     ),
     columns=(
         Column("Workload", text_cell("workload"), description="The workload or the object."),
-        Column("Quota", text_cell("quota"), description="The quota that was exceeded."),
+        Column("Quota", _quota_cell, description="The quota that was exceeded."),
         Column("Metric", text_cell("metric"), description="The metric that was exceeded."),
+        Column(
+            "Requested",
+            _requested_cell,
+            description="The largest amount that one request asked for.",
+        ),
         Column("Action", text_cell("action"), description="Deny, or Warn if it was admitted."),
         Column("Count", text_cell("count"), type="integer", description="The number of requests."),
         Column(
@@ -106,6 +120,6 @@ REFUSAL: Final = Resource(
         ),
     ),
     verbs=("list",),
-    watch_instead="they are recorded outside the watch cache and cannot be watched. List them again instead",
+    watch_instead=WATCH_INSTEAD,
     list_parameters=PARAMETERS,
 )

@@ -1,6 +1,7 @@
 """Converts the records of an export in format 5 to the current format.
 
 Format 5 was used by pilot installations, before the first release. Servers don't read it, so an export and an
+from apis.garden.storage_keys import refusal_index_key
 import are the only way to keep that data.
 
 Field names and values are spelled out here instead of being imported, because format 5 never changes.
@@ -23,6 +24,8 @@ def convert(records: Iterable[Record]) -> Iterator[Record]:
     The same input always gives the same records in the same order, which an interrupted import relies on.
     """
     for record in records:
+        if record.key.startswith("~refusals/"):
+            yield from _refusal_index(record)
         converter = _CONVERTERS.get("/".join(record.key.split("/")[:2]))
         if converter is None:
             yield record
@@ -30,6 +33,13 @@ def convert(records: Iterable[Record]) -> Iterator[Record]:
         obj = wire.decode(record.body)
         converter(obj)
         yield Record(record.key, 0, 0, wire.encode(obj), record.header)
+
+
+def _refusal_index(refusals: Record) -> Iterator[Record]:
+    """Yields the index entries that lead from quotas to a record of refusals. Format 5 had no such index."""
+    causes = (cause for row in wire.decode(refusals.body)["rows"] for cause in row["causes"])
+    for quota in sorted({name for cause in causes for name, _uid in cause["lineage"]}):
+        yield Record(refusal_index_key(refusals.key, quota), 0, 0, b"{}")
 
 
 def _convert_budget(obj: Object) -> None:

@@ -2,22 +2,23 @@
 
 from typing import TypedDict
 
-from apis.garden.v1beta1.wire.common import RawObject
+from apis.garden.v1beta1.wire.common import RawObject, RawQuotaRef
 
 
 class RawExceeded(TypedDict, total=False):
-    quota: str
+    quotaRef: RawQuotaRef
     metric: str
     reason: str
+    maxRequested: str
 
 
 class RawRefusal(RawObject, total=False):
     date: str
     workload: str
-    team: str
-    quota: str
+    quotaRef: RawQuotaRef
     metric: str
     reason: str
+    maxRequested: str
     alsoExceeded: list[RawExceeded]
     action: str
     count: int

@@ -14,8 +14,10 @@ from apis.garden.storage_keys import (
     CORRECTED,
     DAYS,
     IDLE_SPENDING,
+    REFUSAL_INDEX,
     REFUSALS,
     RETIRED_SPENDING,
+    refusal_index_key,
     refusals_key,
     resource_prefix,
 )
@@ -122,11 +124,14 @@ async def test_a_day_is_pruned_with_its_corrections_once_it_is_too_old(past: Pas
 async def test_refusals_are_removed_after_thirty_days(past: Past) -> None:
     keys = [refusals_key(START.date() + timedelta(day), "garden-dev") for day in (0, 1, 2)]
     await past.leader.backend.commit(Transaction({}, [Put(key, b'{"rows":[]}') for key in keys]))
+    entries = [refusal_index_key(key, "lab/trial") for key in keys]
+    await past.leader.backend.commit(Transaction({}, [Put(key, b"{}") for key in entries]))
 
     past.go_to(32)
     await past.prune()
 
     assert past.keys(REFUSALS) == keys[2:]
+    assert past.keys(REFUSAL_INDEX) == entries[2:]
 
 
 async def test_a_clock_that_is_years_ahead_removes_only_a_few_dates_in_a_day(past: Past) -> None:

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import AsyncIterator, Mapping
 from contextlib import suppress
-from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
@@ -16,7 +15,6 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import OutcomeUnknown, Unavailable
 from apis.meta.table import cells
 from apis.meta.values import Object
-from quotaapi.apiserver.endpoints.request.list_options import list_query
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.quotaserver import refusal_recorder
 from storage.cached_transactor import CachedTransactor
@@ -74,13 +72,19 @@ async def attempt(world: World, *claims: Object, dry_run: bool = False) -> None:
     await world.registry.recorder.flush()
 
 
-async def listed(world: World, parameters: str = "", *, within: str = "") -> list[Object]:
-    page = await world.registry.served[REFUSAL.plural].list(within, list_query(REFUSAL, parameters))
+async def listed(world: World, parameters: str = "", **scope: str) -> list[Object]:
+    page = await world.read(REFUSAL.plural, parameters, **scope)
     return [record.object() for record in page.records]
 
 
 def fields(items: list[Object], *names: str) -> list[tuple[object, ...]]:
-    return [tuple((item["metadata"] | item)[name] for name in names) for item in items]
+    """Returns some fields of each item or its metadata. The field `quota` is its `quotaRef` as `namespace/name`."""
+
+    def flat(item: Object) -> Object:
+        quota = "{namespace}/{name}".format(**item["quotaRef"]) if "quotaRef" in item else None
+        return {"quota": quota, **item.get("metadata", {}), **item}
+
+    return [tuple(map(flat(item).get, names)) for item in items]
 
 
 async def test_requests_are_counted_by_workload_and_listed_newest_first(world: World) -> None:
@@ -100,7 +104,7 @@ async def test_requests_are_counted_by_workload_and_listed_newest_first(world: W
     assert "alsoExceeded" not in items[2], "a quota that only warns has denied nothing"
     assert (REFUSAL.schema.prune(items[2]), REFUSAL.schema.validate(items[2])) == ([], [])
     assert cells(REFUSAL, items[2], None, now=world.now)[1:] == [
-        *("Job/train", VISION, "cpu", "Deny", 2, "25h")
+        *("Job/train", VISION, "cpu", "6", "Deny", 2, "25h")
     ]
 
 
@@ -109,9 +113,11 @@ async def test_a_request_that_exceeds_several_limits_counts_once(world: World) -
 
     both, _ = await listed(world)
 
-    assert (both["quota"], both["metric"], both["count"]) == (RESEARCH, "cpu", 1)
-    assert both["alsoExceeded"] == [
-        {"quota": VISION, "metric": metric, "reason": "QuotaExceeded"} for metric in ("cpu", "gpu")
+    assert both["count"] == 1
+    assert fields([both, *both["alsoExceeded"]], "quota", "metric", "reason", "maxRequested") == [
+        (RESEARCH, "cpu", "QuotaExceeded", "11"),
+        (VISION, "cpu", "QuotaExceeded", "11"),
+        (VISION, "gpu", "QuotaExceeded", "2"),
     ]
     by_namespace = await listed(world, "groupBy=namespace")
     assert fields(by_namespace, "namespace", "action", "count") == [("vision", "Deny", 2)]
@@ -120,37 +126,58 @@ async def test_a_request_that_exceeds_several_limits_counts_once(world: World) -
     ]
 
 
-async def test_a_team_has_the_refusals_by_its_own_quota_and_by_any_other(world: World) -> None:
-    await world.delete("quotas", "finance", "audit")
-    await world.create_namespace("notebooks", "", research="yes", vision="yes")
-    await world.follow("vision", "notebooks")
-    await attempt(world, a_pod("fits", "speech", cpu="8"))
-    await attempt(world, a_pod("a", "vision", gpu="2"), a_pod("b", "speech", cpu="3"))
-    world.wait(hours=1)
-    await attempt(world, a_pod("c", "notebooks", cpu="3"))
+async def test_a_row_has_the_largest_amount_of_all_rounds(world: World) -> None:
+    for cpus in ("5", "7500m", "6"):
+        await attempt(world, a_pod("a", "vision", cpu=cpus))
 
-    sums = await listed(world, "groupBy=team")
-    of_department = await world.page(RESEARCH, {"include": "refusals", "team": VISION})
-    of_team = await world.page(VISION, {"include": "refusals", "groupBy": "team"})
-
-    assert fields(sums, "team", "count") == [(VISION, 2), ("speech", 1)]
-    assert (REFUSAL.schema.prune(sums[0]), REFUSAL.schema.validate(sums[0])) == ([], [])
-    for items in (await listed(world, f"team={VISION}"), of_department["refusals"]):
-        assert fields(items, "namespace", "quota") == [("notebooks", RESEARCH), ("vision", VISION)]
-    assert fields(of_team["refusals"], "team", "count") == [(VISION, 1)]
-    assert fields(await listed(world, "groupBy=team", within="vision"), "team") == [("vision",)]
-    assert await listed(world, "team=speech", within="vision") == []
+    assert fields(await listed(world), "count", "maxRequested") == [(3, "7.5")]
 
 
-async def test_a_team_keeps_the_refusals_of_a_namespace_that_has_left(world: World) -> None:
-    await world.delete("quotas", "finance", "audit")
-    await world.create_namespace("notebooks", "", research="yes", vision="yes")
-    await world.follow("vision", "notebooks", "speech")
-    await attempt(world, a_pod("a", "notebooks", gpu="2"))
+async def test_a_quota_keeps_the_refusals_of_a_namespace_that_has_left(world: World) -> None:
+    await attempt(world, a_pod("a", "vision", gpu="2"))
 
-    await world.relabel("notebooks", research="yes")
+    await world.relabel("vision", research="yes")
 
-    assert fields(await listed(world, "groupBy=team"), "team", "count") == [(VISION, 1)]
+    assert fields(await listed(world, quota=VISION), "namespace", "count") == [("vision", 1)]
+
+
+async def test_a_quota_reads_only_the_records_that_name_it(world: World) -> None:
+    await attempt(world, a_pod("a", "vision", cpu="3"), a_pod("b", "speech", cpu="11"))
+    await attempt(world, a_pod("c", "vision", gpu="2"))
+    backend = world.registry.backend
+
+    with (
+        patch.object(backend, "range", wraps=backend.range) as ranges,
+        patch.object(backend, "read", wraps=backend.read) as reads,
+    ):
+        items = await listed(world, quota=VISION)
+
+    assert fields(items, "metric") == [("gpu",)]
+    assert not any(call.args[0].startswith(REFUSALS) for call in ranges.call_args_list)
+    keys = [
+        key for call in reads.call_args_list for key in call.args[0] if key.startswith(REFUSALS)
+    ]
+    assert keys == [f"{REFUSALS}2026-01-29/vision"]
+
+
+@pytest.mark.parametrize("group_by", ["", "namespace", "quota"])
+@pytest.mark.parametrize("limit", [1, 2])
+async def test_pages_have_each_item_once(world: World, group_by: str, limit: int) -> None:
+    await attempt(world, a_pod("warned", "vision", cpu="3"))
+    for hours in (1, 24, 1):
+        await attempt(world, a_pod("a", "vision", cpu="5"), a_pod("b", "vision", gpu="2"))
+        world.wait(hours=hours)
+        await attempt(world, a_pod("c", "speech", cpu="11"))
+    asked = f"groupBy={group_by}&limit={limit}"
+
+    pages = [await world.read(REFUSAL.plural, asked)]
+    while token := pages[-1].continue_token:
+        pages.append(await world.read(REFUSAL.plural, f"{asked}&continue={token}"))
+
+    assert {len(page.records) for page in pages[:-1]} == {limit}
+    assert [record.object() for page in pages for record in page.records] == await listed(
+        world, f"groupBy={group_by}"
+    )
 
 
 async def test_dry_runs_and_other_errors_are_not_recorded(world: World) -> None:
@@ -181,7 +208,7 @@ async def test_a_claim_that_a_warning_meter_will_admit_is_recorded_as_a_warning(
 
     pod, claim = await listed(world)
     assert (pod["action"], claim["action"]) == ("Warn", "Deny")
-    assert [pod["quota"], pod["alsoExceeded"][0]["quota"]] == [AUDIT, VISION]
+    assert fields([pod, *pod["alsoExceeded"]], "quota") == [(AUDIT,), (VISION,)]
 
 
 async def test_the_right_of_a_quota_names_only_it_and_its_descendants(world: World) -> None:
@@ -189,15 +216,22 @@ async def test_the_right_of_a_quota_names_only_it_and_its_descendants(world: Wor
     await attempt(world, a_pod("a", "vision", cpu="11"), a_pod("b", "speech", cpu="11"))
     await attempt(world, a_pod("c", "vision", cpu="5"))
 
-    of_team = await world.page(VISION, {"include": "refusals"})
-    sums = await world.page(VISION, {"include": "refusals", "groupBy": "quota"})
-    of_department = await world.page(RESEARCH, {"include": "refusals", "project": "vision"})
+    of_team = await listed(world, quota=VISION)
+    sums = await listed(world, "groupBy=quota", quota=VISION)
+    of_department = await listed(world, "namespace=vision", quota=RESEARCH)
 
-    assert fields(of_team["refusals"], "namespace", "quota", "count") == [("vision", VISION, 2)]
-    assert fields(sums["refusals"], "quota", "count") == [(VISION, 2)]
-    assert "alsoExceeded" not in of_team["refusals"][0]
-    assert fields(of_department["refusals"], "quota") == [(RESEARCH,), (VISION,)]
-    assert AUDIT not in str(of_department)
+    assert fields(of_team, "namespace", "quota", "count") == [("vision", VISION, 2)]
+    assert fields(sums, "quota", "count") == [(VISION, 2)]
+    assert "alsoExceeded" not in of_team[0]
+    assert fields(of_department, "quota") == [(RESEARCH,), (VISION,)]
+    assert "audit" not in str(of_department)
+    assert await listed(world, "namespace=speech", quota=VISION) == []
+    assert fields(await listed(world, "groupBy=namespace", quota=VISION), "namespace") == [
+        ("vision",)
+    ]
+    assert fields(await listed(world, f"quota={RESEARCH}", within="speech"), "namespace") == [
+        ("speech",)
+    ]
 
 
 async def test_a_new_quota_does_not_see_the_refusals_of_its_namesake(world: World) -> None:
@@ -205,8 +239,8 @@ async def test_a_new_quota_does_not_see_the_refusals_of_its_namesake(world: Worl
     await world.delete("quotas", "leads", "vision")
     await world.have(a_selecting(VISION, {"cpu": "4"}, RESEARCH))
 
-    assert (await world.page(VISION, {"include": "refusals"}))["refusals"] == []
-    assert len((await world.page(RESEARCH, {"include": "refusals"}))["refusals"]) == 1
+    assert await listed(world, quota=VISION) == []
+    assert len(await listed(world, quota=RESEARCH)) == 1
     assert len(await listed(world, f"quota={VISION}")) == 1
 
 
@@ -230,14 +264,8 @@ async def test_a_list_covers_a_week_by_default_and_never_more_than_is_kept(world
     for _ in range(KEPT_DAYS + 3):
         world.wait(days=1)
         await attempt(world, a_pod("a", "speech", cpu="11"))
-    rest = world.registry.served[REFUSAL.plural]
-    asked = list_query(REFUSAL, "limit=4")
 
-    first = await rest.list("", asked)
-    second = await rest.list("", replace(asked, continue_token=first.continue_token))
-
-    assert [record.object() for record in (*first.records, *second.records)] == await listed(world)
-    assert (len(first.records), len(second.records), second.continue_token) == (4, 3, "")
+    assert len(await listed(world)) == 7
     assert len(await listed(world, "from=0001-01-01&to=9999-12-31")) == KEPT_DAYS + 1
     assert await listed(world, "to=0001-01-01") == []
 
@@ -248,7 +276,11 @@ async def test_a_list_covers_a_week_by_default_and_never_more_than_is_kept(world
         "namespace=speech",
         "groupBy=workload",
         "quota=vision",
-        "team=a/b/c",
+        "team=vision",
+        "groupBy=team",
+        "continue=1",
+        "groupBy=quota&continue=1",
+        "limit=-1",
         "form=2026-01-01",
         "from=2027-01-01",
     ],
@@ -270,7 +302,7 @@ async def test_ten_thousand_invented_names_fill_one_small_record(world: World) -
         await world.registry.recorder.flush()
 
     (record,) = (await backend.range(REFUSALS)).records
-    rows = (await world.page(VISION, {"include": "refusals"}))["refusals"]
+    rows = await listed(world, quota=VISION)
 
     assert len(record.body) < 16 * 1024
     assert len(rows) == MAX_WORKLOAD_ROWS + 1

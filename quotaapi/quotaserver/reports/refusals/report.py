@@ -1,0 +1,116 @@
+"""Computes a page of Refusals: either the recorded rows, newest first, or their sums.
+
+Days are read one at a time, until the page is full. A `continue` token is the sort key of the previous page's last
+item, so no item is returned twice. A row that is counted again in the meantime moves to the first page.
+"""
+
+import re
+from collections.abc import Sequence
+from datetime import UTC, date, datetime, timedelta
+from typing import Final
+
+from admission.quota.refusal_records import Tally
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
+from apis.meta.values import valueclass
+from quotaapi.apiserver.endpoints.request import query
+from quotaapi.quotaserver.reports.parameters import (
+    day_range,
+    invalid,
+    invalid_token,
+    limit_parameter,
+)
+from quotaapi.quotaserver.reports.refusals.items import row_item, sum_item
+from quotaapi.quotaserver.reports.refusals.rows import Row, read_rows
+from quotaapi.quotaserver.reports.scope import ReportScope
+from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
+from quotaapi.quotaserver.reports.sources import ReportSources
+from storage.interface import Backend
+
+_ROW_TOKEN: Final = re.compile(r"([0-9]{1,11})\.([-a-z0-9]+)\.([0-9]{1,3})")
+
+
+@valueclass
+class _RefusalQuery:
+    """A parsed request. `days` are the days to read, newest first."""
+
+    scope: ReportScope
+    days: Sequence[date]
+    group_by: str
+    limit: int
+    token: str
+
+
+async def read_refusals(sources: ReportSources, request: ReportRequest) -> ReportPage:
+    """Returns a page of Refusals. Raises a 400 error for invalid parameters, and storage errors."""
+    asked = _parse(request)
+    return await (_sums if asked.group_by else _newest_rows)(sources.backend, asked)
+
+
+def _parse(request: ReportRequest) -> _RefusalQuery:
+    given = request.parameters
+    group_by = query.first(given, "groupBy")
+    if group_by not in ("", BY_NAMESPACE, BY_QUOTA):
+        raise invalid("groupBy", group_by, f"{BY_NAMESPACE} or {BY_QUOTA}")
+    today = request.now.date()
+    first, last = day_range(given, today, _default_first)
+    kept = (today - timedelta(age) for age in range(KEPT_DAYS + 1))
+    days = [day for day in kept if max(first, request.scope.since) <= day <= last]
+    return _RefusalQuery(
+        request.scope, days, group_by, limit_parameter(given), query.first(given, "continue")
+    )
+
+
+def _default_first(last: date) -> date:
+    return date.fromordinal(max(1, last.toordinal() - DEFAULT_DAYS + 1))
+
+
+async def _newest_rows(backend: Backend, asked: _RefusalQuery) -> ReportPage:
+    days = asked.days
+    after = None
+    if asked.token:
+        if (token := _ROW_TOKEN.fullmatch(asked.token)) is None:
+            raise invalid_token(asked.token)
+        seconds = int(token[1])
+        after = (-seconds, token[2], int(token[3]))
+        days = [day for day in days if day <= datetime.fromtimestamp(seconds, UTC).date()]
+    found: list[tuple[date, Row]] = []
+    following = ""
+    for day in days:
+        rows = [row async for row in read_rows(backend, asked.scope, day)]
+        rows.sort(key=_newest_first)
+        found += ((day, row) for row in rows if after is None or _newest_first(row) > after)
+        if len(found) > asked.limit:
+            _, last = found[asked.limit - 1]
+            following = f"{_seconds(last)}.{last.namespace}.{last.position}"
+            break
+    return ReportPage([row_item(day, row) for day, row in found[: asked.limit]], following)
+
+
+def _seconds(row: Row) -> int:
+    return int(row.tally.last_time.timestamp())
+
+
+def _newest_first(row: Row) -> tuple[int, str, int]:
+    return -_seconds(row), row.namespace, row.position
+
+
+async def _sums(backend: Backend, asked: _RefusalQuery) -> ReportPage:
+    last_group, _, last_action = asked.token.rpartition(".")
+    if asked.token and last_action not in list(Action):
+        raise invalid_token(asked.token)
+    by_quota = asked.group_by == BY_QUOTA
+    sums: dict[tuple[str, Action], Tally] = {}
+    for day in asked.days:
+        async for row in read_rows(backend, asked.scope, day):
+            groups = (row.subject.quotas() or {""}) if by_quota else {row.namespace}
+            for group in groups:
+                key = (group, row.subject.action)
+                sums[key] = row.tally.without_amounts().plus(sums.get(key))
+    keys = sorted(key for key in sums if key > (last_group, last_action))
+    items = []
+    for group, action in keys[: asked.limit]:
+        namespace, quota = (asked.scope.namespace, group) if by_quota else (group, "")
+        items.append(sum_item(namespace, quota, action, sums[group, action]))
+    return ReportPage(items, ".".join(keys[asked.limit - 1]) if keys[asked.limit :] else "")

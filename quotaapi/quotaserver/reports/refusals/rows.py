@@ -1,0 +1,89 @@
+"""Reads one day's recorded refusals (`admission.quota.refusal_records`) from etcd, as far as a scope may see them.
+
+A report for one quota names only that quota and its descendants. A quota counts as a descendant if it was one at the
+time of the refusal.
+
+Only a report for the whole cluster reads the records of all namespaces. For a quota, an index says which namespaces
+to read, so one team's refusals don't slow down the reports of others.
+"""
+
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
+from datetime import date
+from typing import Final, NamedTuple
+
+from admission.quota.refusal_records import DayRefusals, Subject, Tally
+from apis.garden.storage_keys import refusal_index_prefix, refusals_key
+from apis.meta.storage.record import Record
+from quotaapi.quotaserver.reports.scope import ReportScope
+from storage.interface import Backend
+from storage.paging import read_pages
+
+_RECORDS_PER_READ: Final = 50
+"""The number of records to read at once. Decoding them blocks other tasks for up to about ten milliseconds."""
+
+
+class Row(NamedTuple):
+    """The count of similar refusals in one namespace on one day.
+
+    `subject` only names the quotas that the client may see. `position` numbers the namespace's visible rows, and
+    doesn't change as more are added.
+    """
+
+    namespace: str
+    position: int
+    subject: Subject
+    tally: Tally
+
+
+async def read_rows(backend: Backend, scope: ReportScope, day: date) -> AsyncIterator[Row]:
+    """Yields the rows of one day that are in the scope. Raises storage errors."""
+    async for page in _record_pages(backend, scope, day):
+        for record in page:
+            # Merge the rows that differ only in details that the client may not see.
+            rows: dict[Subject, Tally] = {}
+            for subject, tally in DayRefusals.of_record(record).rows.items():
+                if (visible := _visible(scope, subject)) is not None:
+                    rows[visible] = tally.plus(rows.get(visible))
+            for position, (subject, tally) in enumerate(rows.items()):
+                yield Row(_namespace_of(record), position, subject, tally)
+
+
+async def _record_pages(
+    backend: Backend, scope: ReportScope, day: date
+) -> AsyncIterator[Sequence[Record]]:
+    if scope.namespace:
+        yield await _records_of(backend, day, [scope.namespace])
+    elif scope.quota:
+        index = refusal_index_prefix(day, scope.quota)
+        async for entries in read_pages(backend, index, revision=0, max_keys=_RECORDS_PER_READ):
+            yield await _records_of(backend, day, [_namespace_of(entry) for entry in entries])
+    else:
+        async for page in read_pages(
+            backend, refusals_key(day), revision=0, max_keys=_RECORDS_PER_READ
+        ):
+            yield page
+
+
+async def _records_of(backend: Backend, day: date, namespaces: Sequence[str]) -> list[Record]:
+    _, found = await backend.read([refusals_key(day, namespace) for namespace in namespaces])
+    return [snapshot.record for snapshot in found.values() if snapshot.record is not None]
+
+
+def _namespace_of(record: Record) -> str:
+    return record.key.rpartition("/")[2]
+
+
+def _visible(scope: ReportScope, subject: Subject) -> Subject | None:
+    """Returns the subject with only the quotas that are in the scope, or None if the whole row is outside it."""
+    if scope.namespace_uid and subject.namespace_uid not in ("", scope.namespace_uid):
+        return None
+    if not scope.quota:
+        return subject
+    causes = tuple(
+        replace(cause, lineage=cause.lineage[depth:])
+        for cause in subject.causes
+        for depth, quota in enumerate(cause.lineage)
+        if quota.name == scope.quota and scope.quota_uid in ("", quota.uid)
+    )
+    return replace(subject, causes=causes) if causes else None
