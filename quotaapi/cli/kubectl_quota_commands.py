@@ -114,19 +114,14 @@ async def _top(session: Session, options: Options) -> int:
 
 async def _expiring(session: Session, options: Options) -> int:
     now = session.clock()
-    before = options.until or end_of_life(now, options.days)
+    before = end_of_life(now, options.days)
     found = await expiry.read_endings(session, options.quota, before)
     if options.output:
         _print(options.output, {"items": [ending.value() for ending in found]})
     elif found:
         expiry.print_endings(_view(options), found, now)
     else:
-        span = (
-            f"by {time_words(before)}"
-            if options.until
-            else f"within {counted(options.days, 'day')}"
-        )
-        _found_nothing(f"Nothing expires {span}", session, options)
+        _found_nothing(f"Nothing expires within {counted(options.days, 'day')}", session, options)
     return 0
 
 

@@ -16,7 +16,14 @@ from io import StringIO
 from typing import Final
 
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
-from quotaapi.cli.kubectl_quota_flags import AMOUNT, BILL_GROUP, QUOTA, add_common, parsers
+from quotaapi.cli.kubectl_quota_flags import (
+    AMOUNT,
+    BILL_GROUP,
+    QUOTA,
+    USAGE_GROUP,
+    add_common,
+    parsers,
+)
 from quotaapi.cli.kubectl_quota_help import COMMANDS
 from quotaapi.cli.parser import CommandParser
 from quotaapi.kube.errors import KubeError
@@ -29,7 +36,15 @@ NO_FILES: Final = 4
 _SECONDS: Final = 3
 """The timeout for looking up names on the server, during which the user's shell is blocked."""
 _POSITIONAL: Final = {"approve": "REQUEST", "deny": "REQUEST", "extend": "CLUSTER", "show": QUOTA}
-_LOOKED_UP: Final = ("NAMESPACE", "METRIC", QUOTA, AMOUNT, BILL_GROUP, *_POSITIONAL.values())
+_LOOKED_UP: Final = (
+    "NAMESPACE",
+    "METRIC",
+    QUOTA,
+    AMOUNT,
+    BILL_GROUP,
+    USAGE_GROUP,
+    *_POSITIONAL.values(),
+)
 _HELP_ENTRY: Final = re.compile(r"^  (-\S+(?: \S+)*)", re.MULTILINE)
 
 

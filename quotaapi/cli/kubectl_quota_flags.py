@@ -7,9 +7,9 @@ from datetime import date, datetime
 from typing import Any, Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
-from apis.garden.v1beta1.bill import BY_NAMESPACE, is_bill_grouping
 from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
-from apis.garden.v1beta1.usagereport import is_grouping
+from apis.garden.v1beta1.reports import BY_NAMESPACE, is_namespace_grouping
+from apis.garden.v1beta1.usagereport import is_object_grouping
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.cli.connection_flags import add_connection_flags
 from quotaapi.cli.kubectl_quota_help import COMMANDS, OVERVIEW, description
@@ -18,14 +18,18 @@ from quotaapi.cli.suggestion_flags import add_suggestion_flags
 from quotaapi.console.names import metric_named
 from quotaapi.console.plugin.words import parse_time
 
-_LISTS: Final = ("show", "top", "expiring", "requests", "report", "refusals")
+_SELECTING: Final = ("show", "top", "expiring", "requests", "report")
+"""The commands that can choose quotas by their labels."""
+
+_LISTS: Final = (*_SELECTING, "refusals")
 """The commands that print lists, and therefore support `--all-namespaces`."""
 
 QUOTA: Final = "NAMESPACE/NAME"
 AMOUNT: Final = "METRIC=AMOUNT"
 BILL_GROUP: Final = "GROUPING"
+USAGE_GROUP: Final = "GROUP"
 _BILL_GROUPINGS: Final = "namespace, label:KEY or quota"
-_GROUPINGS: Final = "namespace, workload, label:KEY, creator or object"
+_GROUPINGS: Final = "namespace, label:KEY, quota, workload, object-label:KEY, creator or object"
 _DATE: Final = "a date such as 2027-03-31 (the end of that day in UTC), or an RFC 3339 time"
 
 
@@ -70,8 +74,8 @@ def _fault(options: argparse.Namespace) -> str:
         return "suggest always reads all namespaces: leave out -A, and use -n to say where the quotas go"
     if options.all_namespaces and options.command not in _LISTS:
         return f"{options.command} works in one namespace: use -n instead of -A"
-    if options.selector and (options.quota or options.which or options.command not in _LISTS):
-        return "-l only works with commands that print a list, and not together with a quota's name"
+    if options.selector and (options.quota or options.which or options.command not in _SELECTING):
+        return f"-l only works with {', '.join(_SELECTING)}, and not together with a quota's name"
     if options.command == "request" and not (options.metric or options.budget or options.days):
         return "say what you need, with --metric, --budget or --days"
     return ""
@@ -158,6 +162,8 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
             action="store_true",
             help="look in all namespaces",
         )
+        add("--no-headers", unset=False, action="store_true", help="print tables without headings")
+    if not command or command in _SELECTING:
         add(
             "-l",
             "--selector",
@@ -165,7 +171,6 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
             type=_selector,
             help="include only the quotas that match this label selector",
         )
-        add("--no-headers", unset=False, action="store_true", help="print tables without headings")
     add_connection_flags(parser, again=bool(command), listed=command == "options")
 
 
@@ -186,7 +191,7 @@ def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
         "--by",
         action=StoreOnce,
         type=_grouping,
-        metavar="GROUP",
+        metavar=USAGE_GROUP,
         help=f"what each row stands for: {_GROUPINGS}",
     )
     add(
@@ -231,15 +236,13 @@ def _add_bill_flags(report: argparse.ArgumentParser, correct: argparse.ArgumentP
 
 
 def _add_expiry_flags(expiring: argparse.ArgumentParser, extend: argparse.ArgumentParser) -> None:
-    add = expiring.add_mutually_exclusive_group().add_argument
-    add(
+    expiring.add_argument(
         "--days",
         type=positive,
         default=7,
         metavar="N",
         help="how many days to look ahead; defaults to 7",
     )
-    add("--until", type=_time, metavar="DATE", help=_DATE)
     add = extend.add_mutually_exclusive_group().add_argument
     add(
         "--days",
@@ -289,13 +292,13 @@ def _add_request_flags(
 
 
 def _grouping(text: str) -> str:
-    if text not in ("object", BY_NAMESPACE) and not is_grouping(text):
+    if not (is_namespace_grouping(text) or is_object_grouping(text)):
         raise argparse.ArgumentTypeError(f"{text!r} is not {_GROUPINGS}")
     return text
 
 
 def _bill_grouping(text: str) -> str:
-    if not is_bill_grouping(text):
+    if not is_namespace_grouping(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not {_BILL_GROUPINGS}")
     return text
 

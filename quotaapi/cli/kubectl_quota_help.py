@@ -29,6 +29,7 @@ _EXAMPLES: Final = {
     "top": {
         "top -n shop": "Show the most expensive objects in a namespace",
         "top -A --sort-by gpu": "Rank all namespaces by their GPUs",
+        "top -A --by label:team": "Add up the namespaces by their label `team`",
         "top -A --by workload --limit 10": "Show the ten most expensive workloads",
     },
     "why": {

@@ -22,18 +22,18 @@ from typing import Final
 from zlib import crc32
 
 from apis.garden.v1beta1.amounts import is_size
-from apis.garden.v1beta1.bill import BY_NAMESPACE, LABEL_PREFIX
 from apis.garden.v1beta1.common import Action, some_names
 from apis.garden.v1beta1.metric_names import counts_as, is_fixed_name
 from apis.garden.v1beta1.quota import QUOTA, selector_of
+from apis.garden.v1beta1.reports import BY_NAMESPACE, LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.encoding import codec
 from apis.meta.types.names import dns1123_label
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from quotaapi.console.bill_values import InUse
 from quotaapi.console.calls import new_object
 from quotaapi.console.names import namespace_and_name
+from quotaapi.console.usage_values import UsageRow
 
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _METERED_LABEL: Final = "quota.garden.sapcloud.io/metered"
@@ -85,7 +85,7 @@ class _Group:
 
 def suggest(
     query: SuggestionQuery,
-    usage: Sequence[InUse],
+    usage: Sequence[UsageRow],
     labels: Mapping[str, Mapping[str, str]],
     existing: Sequence[RawQuota],
 ) -> Suggestions:
@@ -153,7 +153,7 @@ def _divide_up(dividend: int, divisor: int) -> int:
     return -(-dividend // divisor)
 
 
-def _default_metrics(usage: Iterable[InUse]) -> list[str]:
+def _default_metrics(usage: Iterable[UsageRow]) -> list[str]:
     """Returns the metrics to limit by default.
 
     CPU and memory requests are always included. A GPU metric, such as `requests.nvidia.com/gpu`, is included
@@ -161,13 +161,13 @@ def _default_metrics(usage: Iterable[InUse]) -> list[str]:
     otherwise invent names that would appear in every team's quota.
     """
     # Plain `gpu` counts machines, and has no slash.
-    used = {metric for row in usage for metric in row.charged if "/" in metric}
+    used = {metric for row in usage for metric in row.used if "/" in metric}
     gpus = (metric for metric in used if counts_as(metric, "gpu") and is_fixed_name(metric))
     return ["requests.cpu", "requests.memory", *sorted(gpus)]
 
 
 def _groups(
-    query: SuggestionQuery, usage: Iterable[InUse], labels: Mapping[str, Mapping[str, str]]
+    query: SuggestionQuery, usage: Iterable[UsageRow], labels: Mapping[str, Mapping[str, str]]
 ) -> dict[str, _Group]:
     """Groups namespaces by the value of the query's label. If a namespace has usage but lacks the label, it
     goes into the group "".
@@ -181,10 +181,10 @@ def _groups(
     for namespace in filter(value_of, labels):
         groups.setdefault(value_of(namespace), _Group()).namespaces.add(namespace)
     for row in usage:
-        if row.charged:
+        if row.used:
             group = groups.setdefault(value_of(row.name), _Group())
             group.namespaces.add(row.name)
-            group.used.update(row.charged)
+            group.used.update(row.used)
             group.has_pending |= bool(row.pending)
     return groups
 

@@ -25,7 +25,6 @@ from quotaapi.cli.observe import counting, preflight
 from quotaapi.cli.observe.summary import print_summary
 from quotaapi.cli.parser import CommandParser
 from quotaapi.cli.suggestion_flags import add_suggestion_flags
-from quotaapi.console.bills import BillQuery, read_bill
 from quotaapi.console.display import time_words
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.suggest import read_suggestions
@@ -138,7 +137,7 @@ async def _show(
         (await stack.enter_async_context(asyncio.TaskGroup())).create_task(service.run())
         uncounted = await counting.until_counted(server, service)
         print(*uncounted, f"\n{_HEADING}", sep="\n", flush=True)
-        print_summary(await read_bill(Session(server, namespace=""), BillQuery()))
+        await print_summary(Session(server, namespace=""))
         suggested = await _suggest(server, cluster, options) if options.suggest else ""
         notice = f"Observing {name} since {since}. Nothing is limited or changed there."
         notice = " ".join((notice, "The prices are examples.", *left_out, *uncounted))

@@ -3,9 +3,10 @@
 from collections.abc import Sequence
 from typing import cast
 
-from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
+from apis.garden.v1beta1.usagereport import BY_CREATOR, BY_OBJECT, BY_WORKLOAD
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import ReadOnlyObject
@@ -16,6 +17,8 @@ from quotaapi.console.periods import DayRange
 from quotaapi.console.plugin.requests import read_requests
 from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session
+from quotaapi.console.report_values import Report
+from quotaapi.console.usage_reports import UsageQuery, read_usage
 
 
 async def names(session: Session, metavar: str) -> list[str]:
@@ -25,8 +28,8 @@ async def names(session: Session, metavar: str) -> list[str]:
         return [namespace["metadata"]["name"] for namespace in found["items"]]
     if metavar == "CLUSTER":
         return _spellings(await session.list("shoots"), session.namespace)
-    if metavar == "GROUPING":
-        return await _bill_groupings(session)
+    if metavar in ("GROUP", "GROUPING"):
+        return await (_usage_groupings if metavar == "GROUP" else _bill_groupings)(session)
     quotas = await chosen_quotas(session)
     if metavar == "REQUEST":
         return _spellings(await read_requests(session, quotas, here=True) or (), session.namespace)
@@ -45,8 +48,16 @@ async def names(session: Session, metavar: str) -> list[str]:
 async def _bill_groupings(session: Session) -> list[str]:
     today = session.clock().date()
     query = BillQuery(DayRange(today, today), namespace=session.namespace)
-    bill = await if_allowed(read_bill(session, query))
-    labels = bill.billing_labels if bill else ()
+    return _namespace_groupings(await if_allowed(read_bill(session, query)))
+
+
+async def _usage_groupings(session: Session) -> list[str]:
+    usage = await if_allowed(read_usage(session, UsageQuery(namespace=session.namespace, limit=1)))
+    return [*_namespace_groupings(usage), BY_WORKLOAD, BY_CREATOR, BY_OBJECT]
+
+
+def _namespace_groupings(report: Report | None) -> list[str]:
+    labels = report.billing_labels if report else ()
     return [BY_NAMESPACE, BY_QUOTA, *(LABEL_PREFIX + key for key in labels)]
 
 

@@ -65,15 +65,11 @@ def _row(metric: str, change: int, before: Bill, after: Bill | None) -> Row:
     the new amount is calculated by adding `change` to the old one.
     """
     unit = before.units.get(metric) or PlainUnit.of(metric, currency=before.currency)
-    old = _total(before, metric)
-    new = old + change if after is None else _total(after, metric)
+    old = before.total.spent.get(metric, 0)
+    new = old + change if after is None else after.total.spent.get(metric, 0)
     return {
         "Metric": metric_heading(metric, unit),
         "Before": amount_text(old, unit),
         "Correction": amount_text(change, unit),
         "After": amount_text(new, unit),
     }
-
-
-def _total(bill: Bill, metric: str) -> int:
-    return bill.total.spent.get(metric, 0) if bill.total else 0

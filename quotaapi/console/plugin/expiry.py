@@ -6,38 +6,36 @@ QuotaRequest). `expiring` lists all three. `extend` postpones the expiration of 
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final, cast
 
 from admission.shoots.lifetimes import end_of_life, expiration_of
-from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.usagereport import BY_OBJECT
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, once_each
+from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, of_usage_row, once_each
 from quotaapi.console.display import time_words
 from quotaapi.console.extension import Bound, bounds_of
-from quotaapi.console.names import full_name, namespace_and_name
-from quotaapi.console.object_reader import charged
+from quotaapi.console.names import full_name
 from quotaapi.console.plugin.overview import no_access
 from quotaapi.console.plugin.requests import read_requests
 from quotaapi.console.plugin.scope import (
-    ALL_OBJECTS,
     Choice,
-    charged_here,
     chosen_quotas,
+    chosen_usages,
     warn_of_unread,
 )
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import at_most, counted, time_left
+from quotaapi.console.usage_reports import UsageQuery
 from quotaapi.kube.errors import Refused
 
 GRANT: Final = "grant"
@@ -71,17 +69,13 @@ async def read_endings(session: Session, only: Choice, before: datetime) -> list
     the selected quotas.
     """
     quotas = await chosen_quotas(session, only)
-    here = None if only else await charged_here(session)
-    if quotas is None and here is None:
+    query = UsageQuery(BY_OBJECT, field_selector="expirationTime!=")
+    reports = await chosen_usages(session, only, query)
+    if not reports and not only:
         raise no_access("the usage", session)
-    under_quotas = await charged(
-        session, ALL_OBJECTS, quotas=quotas or (), until=before.astimezone(UTC).date()
-    )
-    objects = once_each([*(here or ()), *under_quotas.objects])
-    readable = await reader.reports(
-        session, map(namespace_and_name, quotas or ()), include="bindings"
-    )
-    warn_of_unread(quotas or (), set(map(quota_of, readable)))
+    if not only and not any(report.quota or not report.namespace for report in reports):
+        warn_of_unread(quotas or (), ())
+    objects = once_each(of_usage_row(row) for report in reports for row in report.rows)
     return endings(objects, await read_requests(session, quotas, here=not only) or (), before)
 
 

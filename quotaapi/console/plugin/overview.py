@@ -25,6 +25,7 @@ from quotaapi.console.plugin.scope import Choice, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.tree import print_tree
 from quotaapi.console.plugin.view import View, note
+from quotaapi.console.usage_reports import read_currency
 
 _NAMED_QUOTAS: Final = 3
 """The maximum number of quotas to name in a warning. Any others are only counted."""
@@ -130,7 +131,7 @@ async def read_summaries(session: Session, quotas: Sequence[RawQuota]) -> list[Q
     warn_of_unread(quotas, applied)
     currency = currency_of(*(found[0] for found in applied.values() if found))
     if not currency and any(COST in limited_metrics(quota["spec"]) for quota in quotas):
-        currency = await reader.currency(session, quotas=quotas)
+        currency = await read_currency(session, namespace_and_name(quotas[0]))
     by_quota = defaultdict[reader.QuotaKey, list[RawQuotaRequest]](list)
     for request in requests:
         by_quota[quota_of(request)].append(request)

@@ -23,11 +23,11 @@ from apis.garden.v1beta1.metric_names import (
     measured,
 )
 from apis.meta.values import ReadOnlyObject
-from quotaapi.console.bill_values import Amounts
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.names import metric_named, metric_word
 from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import nearest, suggestion
+from quotaapi.console.report_values import Amounts
 
 NAME: Final = "name"
 """The value of `--sort-by` that sorts by name rather than by a metric."""
@@ -102,11 +102,6 @@ def sort_metric(word: str, in_use: Iterable[str]) -> str:
     raise ConsoleError(
         f"Can't sort by {word}, because nothing here uses it.{suggestion(word, names)}"
     )
-
-
-def largest_first(consumers: Iterable[Consumer], metric: str) -> list[Consumer]:
-    """Sorts rows by a metric, with the largest first, and then by name."""
-    return sorted(consumers, key=lambda row: (-measured(row.amounts, metric), row.name))
 
 
 def column_order(metrics: Iterable[str], first: str = "") -> list[str]:

@@ -7,12 +7,12 @@ from typing import Final
 from apis.garden.v1beta1.common import Action, some_names
 from apis.garden.v1beta1.refusal import KEPT_DAYS
 from apis.meta.table import age
-from quotaapi.console.calls import ConsoleError, if_allowed
+from quotaapi.console.calls import if_allowed
 from quotaapi.console.names import metric_word
 from quotaapi.console.periods import DayRange
-from quotaapi.console.plugin.scope import Choice
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import GAP, Row, View, note
+from quotaapi.console.reader import QuotaKey
 from quotaapi.console.refusals import (
     OTHER_WORKLOADS,
     Refusal,
@@ -20,21 +20,28 @@ from quotaapi.console.refusals import (
     read_refusals,
 )
 
-_RANKED: Final = ("namespace", "workload", "action", "count", "metric", "last", "quota")
+_RANKED: Final = (
+    "namespace",
+    "workload",
+    "action",
+    "count",
+    "metric",
+    "requested",
+    "last",
+    "quota",
+)
 """The columns from the most important to the least."""
 
-_MIN_WORKLOAD_WIDTH: Final = 20
+_MIN_WORKLOAD_WIDTH: Final = 19
 
 
-async def read(session: Session, only: Choice, days: int | None) -> list[Refusal]:
+async def read(session: Session, only: QuotaKey | None, days: int | None) -> list[Refusal]:
     """Returns the refusals to show. Raises KubeError.
 
     If `only` names a quota, these are the refusals that it caused. Otherwise they are the refusals in the
     session's namespace, or in all namespaces if the session covers all. `days` is the number of days to
     cover, including today, or None for the server's default.
     """
-    if only is not None and not isinstance(only, tuple):
-        raise ConsoleError("refusals has no -l. Choose one quota with --quota NAMESPACE/NAME.")
     period = None if days is None else _last_days(session.clock().date(), days)
     return await read_refusals(
         session, RefusalQuery(period, only, "" if only else session.namespace)
@@ -94,6 +101,11 @@ def _row(view: View, refusal: Refusal, now: datetime) -> Row:
         metric_word(cause.metric) + ("(budget)" if cause.is_budget else "")
         for cause in refusal.exceeded
     ]
+    amounts = {
+        metric: cause.max_requested or "-"
+        for metric, cause in zip(metrics, refusal.exceeded, strict=True)
+    }
+    requested = list(amounts.values())
     if view.is_terminal:
         quotas = [quota.rpartition("/")[2] for quota in quotas]
         metrics = [metric.removeprefix("requests.") for metric in metrics]
@@ -101,6 +113,7 @@ def _row(view: View, refusal: Refusal, now: datetime) -> Row:
         "workload": refusal.workload or OTHER_WORKLOADS,
         "quota": _listed(view, quotas),
         "metric": _listed(view, metrics),
+        "requested": requested[0] if view.is_terminal else ",".join(requested),
         "action": refusal.action.value,
         "count": str(refusal.count),
         "last": age(refusal.body["lastTime"], now),

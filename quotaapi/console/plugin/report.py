@@ -7,6 +7,7 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, rounded_parts
 from apis.garden.v1beta1.metric_names import COST, counts_as
+from apis.garden.v1beta1.reports import BY_QUOTA
 from quotaapi.console import focus
 from quotaapi.console.bill_values import Bill, BillRow
 from quotaapi.console.bills import BillQuery, later_pages, read_bill, read_quota_bills
@@ -156,7 +157,7 @@ def print_tables(bills: Sequence[Bill], period: DayRange, view: View) -> None:
         if view.headers:
             view.line(("\n" if number else "") + f"Spent in {period.name} by {_subject(bill)}")
         view.narrowed(_table(bill, every_metric=view.wide), keep=2, remark="Correction")
-        if bill.total is None:
+        if bill.group_by == BY_QUOTA:
             note("Several quotas can cover the same spending, so these rows have no total.")
 
 
@@ -167,7 +168,7 @@ def _table(bill: Bill, *, every_metric: bool) -> list[Row]:
     """
     rows = list(bill.rows)
     names = [row.name or "<none>" for row in rows]
-    if bill.total and len(rows) > 1:
+    if bill.group_by != BY_QUOTA and len(rows) > 1:
         rows.append(bill.total)
         names.append(TOTAL)
     amounts = {metric: _rounded(bill, metric) for metric in _metrics(bill, every_metric)}
@@ -208,7 +209,7 @@ def _rounded(bill: Bill, metric: str) -> list[int]:
     """
     unit = bill.units[metric]
     amounts = [row.shown(metric) for row in bill.rows]
-    if bill.total is None:
+    if bill.group_by == BY_QUOTA:
         return [unit.rounded(nanos) for nanos in amounts]
     return [*rounded_parts(amounts, unit.nanos // 100), unit.rounded(bill.total.shown(metric))]
 

@@ -19,7 +19,7 @@ from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console import reader
-from quotaapi.console.calls import NAME_RULE, ConsoleError, if_allowed, new_object
+from quotaapi.console.calls import NAME_RULE, ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable
 from quotaapi.console.names import full_name, metric_word, quota_name_of
 from quotaapi.console.plugin.confirmation import confirm
@@ -28,7 +28,7 @@ from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
 from quotaapi.console.plugin.words import at_most, suggestion
 from quotaapi.console.reader import QuotaKey
-from quotaapi.console.usage_reports import read_report, usage_path
+from quotaapi.console.reads import ReportRead
 from quotaapi.kube.errors import Forbidden, NotFound
 
 
@@ -279,12 +279,13 @@ async def deny(session: Session, name: str, *, uid: str, message: str) -> RawQuo
 async def _find(session: Session, name: str, quota: QuotaKey | None) -> Object | None:
     """Looks up a QuotaRequest by name. Raises KubeError.
 
-    If `quota` is given, the request is taken from that quota's usage report. Otherwise it is read directly.
+    If `quota` is given, the request is taken from that quota's subresource `requests`. Otherwise it is read directly.
     """
     if quota is not None:
-        asked = {"include": "requests", "project": session.namespace}
-        report = await read_report(session.read, usage_path(*quota), asked)
-        return next((item for item in report["requests"] if item["metadata"]["name"] == name), None)
+        path = f"{path_of('quotas', *quota)}/requests"
+        read = ReportRead(session, path, (("namespace", session.namespace),), all_pages=True)
+        items = (await session.fetch(read)).items
+        return next((item for item in items if item["metadata"]["name"] == name), None)
     try:
         return await session.find("quotarequests", name)
     except Forbidden:

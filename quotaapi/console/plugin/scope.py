@@ -1,11 +1,11 @@
-"""Reads the quotas, bills and objects that a command's flags select.
+"""Reads the quotas and reports that a command's flags select.
 
 It also prints warnings if the user may not read some of them.
 """
 
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable
 from dataclasses import replace
-from typing import Final, cast
+from typing import cast
 
 from apis.garden.v1beta1.quota import parent_of
 from apis.garden.v1beta1.wire.quota import RawQuota
@@ -14,20 +14,14 @@ from apis.meta.unstructured import dict_at
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bill, read_quota_bills
 from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.charged import ChargedObject
 from quotaapi.console.names import full_name, namespace_and_name
-from quotaapi.console.object_reader import ObjectQuery, charged
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
 from quotaapi.console.plugin.words import suggestion
 from quotaapi.console.reader import QuotaKey, quota_in_report
+from quotaapi.console.usage_reports import UsageQuery, read_quota_usages, read_usage
+from quotaapi.console.usage_values import UsageReport
 from quotaapi.kube.errors import Forbidden
-
-ALL_OBJECTS: Final = (
-    ObjectQuery("clusters", "shoots", limit=0),
-    ObjectQuery("claims", "quotaclaims", limit=0),
-)
-
 
 Choice = QuotaKey | LabelSelector | None
 """The value of `--quota` or of `-l`, or None if the user gave neither."""
@@ -70,22 +64,44 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
 
     If `only` is None, it returns the bills for the quotas in the session's namespace. If the session covers
     all namespaces, it returns the cluster-wide bill, provided that the user may read it. The result is empty
-    if the user may not read any bill.
-
-    If both a parent and its child are selected, the child gets no bill of its own, because the parent's bill
-    includes it. A quota can be selected by name even if it has been deleted.
+    if the user may not read any bill. A quota can be selected by name even if it has been deleted.
     """
-    if isinstance(only, tuple):
-        return [await read_bill(session, replace(query, quota=only))]
     if only is not None:
-        quotas = {
-            namespace_and_name(quota): quota for quota in await chosen_quotas(session, only) or ()
-        }
-        top_most = [key for key, quota in quotas.items() if parent_of(quota) not in quotas]
-        return [await read_bill(session, replace(query, quota=key)) for key in top_most]
+        return [
+            await read_bill(session, replace(query, quota=key))
+            for key in await _topmost(session, only)
+        ]
     if session.everywhere and (whole := await if_allowed(read_bill(session, query))):
         return [whole]
     return await read_quota_bills(session, query, divisible=session.everywhere)
+
+
+async def chosen_usages(session: Session, only: Choice, query: UsageQuery) -> list[UsageReport]:
+    """Returns the usage reports for the quotas that `only` selects. Raises KubeError.
+
+    If `only` is None, there is a report for the session's namespace or the whole cluster, and one for each quota
+    that is stored in that namespace. The result is empty if the user may not read any of them.
+    """
+    if only is not None:
+        return [
+            await read_usage(session, replace(query, quota=key))
+            for key in await _topmost(session, only)
+        ]
+    own = await if_allowed(read_usage(session, replace(query, namespace=session.namespace)))
+    if own and session.everywhere:
+        return [own]
+    of_quotas = await read_quota_usages(session, query, divisible=session.everywhere)
+    return [own, *of_quotas] if own else of_quotas
+
+
+async def _topmost(session: Session, only: QuotaKey | LabelSelector) -> list[QuotaKey]:
+    """Returns the selected quotas, except those whose parent is selected too, because its reports include them."""
+    if isinstance(only, tuple):
+        return [only]
+    quotas = {
+        namespace_and_name(quota): quota for quota in await chosen_quotas(session, only) or ()
+    }
+    return [key for key, quota in quotas.items() if parent_of(quota) not in quotas]
 
 
 def warn_of_unread(quotas: Iterable[RawQuota], read: Container[QuotaKey]) -> None:
@@ -98,13 +114,3 @@ def warn_of_unread(quotas: Iterable[RawQuota], read: Container[QuotaKey]) -> Non
             note(
                 f"Warning: the usage of {full_name(quota)} is hidden, because you can't get quotas/usage."
             )
-
-
-async def charged_here(session: Session) -> Sequence[ChargedObject] | None:
-    """Returns the clusters and claims in the session's namespace, or None if the user may see neither."""
-    found = await charged(session, ALL_OBJECTS, namespace=session.namespace)
-    if len(found.unlisted) == len(ALL_OBJECTS) and not found.objects:
-        return None
-    for noun in found.unlisted:
-        note(f"Warning: some {noun} may be missing, because you aren't allowed to list them.")
-    return found.objects

@@ -3,7 +3,6 @@
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import replace
 from typing import Any
 
 from apis.garden.v1beta1.register import BY_PLURAL
@@ -12,7 +11,7 @@ from apis.meta.clock import Clock, utc_now
 from apis.meta.values import Object
 from quotaapi.console.calls import call, if_readable, path_of
 from quotaapi.console.plugin.view import note
-from quotaapi.console.reads import Listing, ListRead, Read, ReportsRead
+from quotaapi.console.reads import Listing, ListRead, Read
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import NotFound
 from quotaapi.kube.kube_api import KubeResponse
@@ -45,11 +44,7 @@ class Session:
         return not self.namespace
 
     async def fetch(self, read: Read) -> Listing:
-        """Sends a read request to the API, and returns the result.
-
-        The web UI caps the number of usage reports that one read fetches. The plugin fetches all of them.
-        """
-        return await (replace(read, most=None) if isinstance(read, ReportsRead) else read).send()
+        return await read.send()
 
     async def items(self, plural: str, namespace: str = "", selector: str = "") -> Items:
         resource = BY_PLURAL[plural]

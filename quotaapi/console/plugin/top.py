@@ -1,41 +1,34 @@
 """Reads the rankings for `kubectl quota top`.
 
-The command can rank namespaces, groups of objects such as workloads, or single objects. The server computes
-the totals for namespaces and groups as part of the bill.
+The command can rank namespaces, groups of objects such as workloads, or single objects. The server sorts the
+rows and adds them up.
 
-A user who may not read the whole bill gets a separate ranking for each of their top-level quotas. These
+A user who may not read the cluster's usage gets a separate ranking for each of their top-level quotas. These
 rankings aren't merged, because several quotas can cover the same objects.
 """
 
-from collections import Counter
 from dataclasses import dataclass, replace
-from typing import Final, cast
+from typing import cast
 
-from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.bill import BY_NAMESPACE, LABEL_PREFIX
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.usagereport import BY_OBJECT, OBJECT_LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS
-from apis.meta.values import Object
-from quotaapi.console.bill_values import Bill, InUse
-from quotaapi.console.bills import PRESENT, BillQuery, read_bill
 from quotaapi.console.calls import if_allowed
-from quotaapi.console.object_groups import ObjectGroup, read_groups
 from quotaapi.console.plugin.overview import no_access, warn_of_unenforced
 from quotaapi.console.plugin.ranking import (
     NAME,
     TOTAL,
     Consumer,
     Ranking,
-    largest_first,
     sort_metric,
 )
-from quotaapi.console.plugin.scope import Choice, chosen_bills, chosen_quotas
+from quotaapi.console.plugin.scope import Choice, chosen_quotas, chosen_usages
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.top_objects import read_objects
+from quotaapi.console.plugin.top_objects import of_objects
 from quotaapi.console.plugin.view import note
-
-OBJECT: Final = "object"
-"""The value of `--by` that ranks single objects."""
+from quotaapi.console.usage_reports import UsageQuery, read_usage, usage_scope_of
+from quotaapi.console.usage_values import UsageReport, UsageRow
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,43 +44,38 @@ async def read_rankings(
     session: Session, only: Choice, query: TopQuery
 ) -> tuple[list[Ranking], str]:
     """Returns the rankings that aren't empty, and the metric by which they are sorted. Raises KubeError."""
-    bills = await _present_bills(session, only)
+    # The totals show which metrics are in use, which is needed to choose the one to sort by.
+    totals = await chosen_usages(session, only, UsageQuery(limit=1))
+    if not totals and not only:
+        raise no_access("the usage", session)
     await _warn_of_unenforced(session, only)
-    in_use = {metric for bill in bills for row in bill.in_use for metric in row.charged}
-    metric = sort_metric(query.sort_by, in_use)
+    metric = sort_metric(query.sort_by, (name for report in totals for name in report.total.used))
+    reports = [
+        await read_usage(session, _rows_query(report, query, metric))
+        for report in totals
+        if report.total.used
+    ]
+    for warning in dict.fromkeys(text for report in reports or totals for text in report.warnings):
+        note(f"Warning: {warning}")
     rankings = []
-    for bill in bills:
-        by = query.by or (OBJECT if bill.namespace else BY_NAMESPACE)
-        if by == OBJECT:
-            tables = await read_objects(session, bill, metric, query.limit)
-        elif by == BY_NAMESPACE:
-            tables = [of_namespaces(bill, metric, query.limit)]
-        else:
-            tables = [await _of_groups(session, bill, by, metric, query.limit)]
-        for table in tables:
+    for report in reports:
+        for table in _tables(report, session.namespace):
             title = table.title
-            if len(bills) > 1:
-                title = ": ".join(filter(None, (bill.subject, title)))
-            rankings.append(replace(table, title=title, units=bill.units, currency=bill.currency))
+            if len(reports) > 1:
+                title = ": ".join(filter(None, (report.subject, title)))
+            rankings.append(
+                replace(table, title=title, units=report.units, currency=report.currency)
+            )
     return [ranking for ranking in rankings if ranking.consumers], metric
 
 
-async def _present_bills(session: Session, only: Choice) -> list[Bill]:
-    """Returns the bills for the quotas that `only` selects. The bills contain just the current usage.
-
-    If `only` isn't given, there is a bill for the session's namespace, and bills for the Quota objects in
-    that namespace.
-    """
-    query = BillQuery(PRESENT)
-    own = None
-    if session.namespace and not only:
-        own = await if_allowed(read_bill(session, replace(query, namespace=session.namespace)))
-    bills = [*filter(None, [own]), *await chosen_bills(session, only, query)]
-    if not bills and not only:
-        raise no_access("the usage", session)
-    for warning in dict.fromkeys(warning for bill in bills for warning in bill.warnings):
-        note(f"Warning: {warning}")
-    return [bill for bill in bills if any(row.charged for row in bill.in_use)]
+def _rows_query(scope: UsageReport, query: TopQuery, metric: str) -> UsageQuery:
+    return replace(
+        usage_scope_of(scope),
+        group_by=query.by or (BY_OBJECT if scope.namespace else BY_NAMESPACE),
+        sort_by="" if metric == NAME else metric,
+        limit=query.limit,
+    )
 
 
 async def _warn_of_unenforced(session: Session, only: Choice) -> None:
@@ -100,74 +88,39 @@ async def _warn_of_unenforced(session: Session, only: Choice) -> None:
     warn_of_unenforced(quotas)
 
 
-def of_namespaces(bill: Bill, metric: str, limit: int) -> Ranking:
-    """Ranks the namespaces in a bill by how much of a metric their running objects use.
-
-    The first `limit` namespaces get a row each, and the rest are merged into one row.
-    """
-    rows = largest_first((_namespace(row) for row in bill.in_use if row.charged), metric)
-    total = bill.in_use_total or InUse("", {}, {}, {})
-    remainder = None
-    if others := rows[limit:]:
-        amounts = Counter[str]()
-        for row in others:
-            amounts.update(row.amounts)
-        pending_count = sum(row.pending_count for row in others)
-        remainder = Consumer(_others(len(others)), amounts, pending_count=pending_count)
-    return Ranking(
-        "namespace",
-        rows[:limit],
-        remainder=remainder,
-        total=replace(_namespace(total), name=TOTAL),
-        pending=total.pending,
-        units=bill.units,
-        currency=bill.currency,
-    )
-
-
-def _namespace(usage: InUse) -> Consumer:
-    value = {"namespace": usage.name, "quotas": list(usage.quotas), **_amount_fields(usage)}
-    return Consumer(usage.name, usage.running, value, usage.pending.get("pods", 0) // NANOS)
-
-
-async def _of_groups(session: Session, bill: Bill, by: str, metric: str, limit: int) -> Ranking:
-    found = await read_groups(session, bill, by, "" if metric == NAME else metric, limit)
-    if (
-        by.startswith(LABEL_PREFIX)
-        and found.complete
-        and not any(group.name for group in found.groups)
-    ):
-        key = by.removeprefix(LABEL_PREFIX)
+def _tables(report: UsageReport, here: str) -> list[Ranking]:
+    """Returns the tables for a report, and prints notes about anything that they leave out."""
+    if report.remainder and report.group_by in (BY_OBJECT, BY_QUOTA):
+        note(f"Showing the first {len(report.rows)} {report.group_by}s. Use --limit to see more.")
+    if report.group_by == BY_OBJECT:
+        return of_objects(report.rows, here)
+    is_unnamed = not report.remainder and not any(row.name for row in report.rows)
+    if report.group_by.startswith(OBJECT_LABEL_PREFIX) and is_unnamed:
+        key = report.group_by.removeprefix(OBJECT_LABEL_PREFIX)
         note(f"No object has the label {key}. A Meter only records the labels in its spec.labels.")
-    others = found.remainder
-    return Ranking(
-        by.removeprefix(LABEL_PREFIX),
-        [_group(group, group.name or "<none>", bill.quota) for group in found.groups],
-        remainder=_group(others, _others(others.group_count)) if others else None,
-        total=_group(found.total, TOTAL),
-        pending=found.total.pending,
+    return [of_groups(report)]
+
+
+def of_groups(report: UsageReport) -> Ranking:
+    """Returns the table for a report whose rows are namespaces or other groups."""
+    ranking = Ranking(
+        report.group_noun,
+        [_consumer(row, row.name or "<none>") for row in report.rows],
+        pending=report.total.pending,
+        units=report.units,
+        currency=report.currency,
+    )
+    # Quotas can overlap, so their rows don't add up to the total.
+    if report.group_by == BY_QUOTA:
+        return ranking
+    others = report.remainder
+    return replace(
+        ranking,
+        remainder=_consumer(others, f"({others.row_count} more)") if others else None,
+        total=_consumer(report.total, TOTAL),
     )
 
 
-def _group(group: ObjectGroup, name: str, quota: str = "") -> Consumer:
-    value: Object = {
-        **({"quota": quota} if quota else {}),
-        "name": group.name,
-        "count": group.count,
-        "runningCount": group.running_count,
-        "pendingCount": group.pending_count,
-        **_amount_fields(group),
-    }
-    return Consumer(name, group.running, value, group.pending_count)
-
-
-def _others(count: int) -> str:
-    return f"({count} more)"
-
-
-def _amount_fields(usage: InUse | ObjectGroup) -> Object:
-    fields = {"charged": usage.charged, "running": usage.running, "pending": usage.pending}
-    return {
-        name: {metric: decimal_text(nanos) for metric, nanos in amounts.items()}
-        for name, amounts in fields.items()
-    }
+def _consumer(row: UsageRow, name: str) -> Consumer:
+    pending_pods = row.pending.get("pods", 0) // NANOS
+    return Consumer(name, row.running, row.body, row.body.get("pendingCount", pending_pods))

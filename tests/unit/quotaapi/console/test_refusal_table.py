@@ -11,8 +11,17 @@ from quotaapi.console.plugin.view import View
 from quotaapi.console.refusals import parse_refusal
 
 LONG_NAME = "Job/" + "sweep-" * 40
-GPU = {"quota": "platform/research", "metric": "requests.nvidia.com/gpu", "reason": "QuotaExceeded"}
-COST = {"quota": "leads/vision", "metric": "cost", "reason": "BudgetSpent"}
+GPU = {
+    "quotaRef": {"namespace": "platform", "name": "research"},
+    "maxRequested": "8.142857142",
+    "metric": "requests.nvidia.com/gpu",
+    "reason": "QuotaExceeded",
+}
+COST = {
+    "quotaRef": {"namespace": "leads", "name": "vision"},
+    "metric": "cost",
+    "reason": "BudgetSpent",
+}
 
 
 def printed(*, is_terminal: bool) -> list[str]:
@@ -25,7 +34,7 @@ def printed(*, is_terminal: bool) -> list[str]:
     }
     items: list[Any] = [
         common | GPU | {"workload": LONG_NAME, "alsoExceeded": [COST]},
-        common | {"workload": "", "quota": "leads/vision", "metric": "", "reason": ""},
+        common | {"workload": "", "quotaRef": COST["quotaRef"]},
     ]
     output = StringIO()
     view = View(Console(file=output, width=80, force_terminal=is_terminal))
@@ -37,15 +46,16 @@ def test_a_long_name_does_not_push_the_counts_off_a_terminal() -> None:
     lines = printed(is_terminal=True)
 
     assert max(map(len, lines)) <= 80
-    assert lines[1].split()[2:] == ["nvidia.com/gpu+1", "Deny", "14", "3m"]
+    assert lines[1].split()[2:] == ["nvidia.com/gpu+1", "8.14", "Deny", "14"]
 
 
 def test_a_pipe_gets_every_name_in_full() -> None:
     _, row, remainder = printed(is_terminal=False)
 
-    assert row.split()[1:4] == [
+    assert row.split()[1:5] == [
         LONG_NAME,
         "platform/research,leads/vision",
         "requests.nvidia.com/gpu,cost(budget)",
+        "8.14,-",
     ]
     assert "leads/vision" in remainder

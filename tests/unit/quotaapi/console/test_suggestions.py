@@ -16,21 +16,21 @@ from apis.meta.types.names import dns1123_label
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota_flags import parse
-from quotaapi.console.bill_values import InUse
 from quotaapi.console.suggestions import SuggestionQuery, Suggestions, limit_for, suggest
+from quotaapi.console.usage_values import UsageRow
 
 CPU = "requests.cpu"
 GPU = "requests.nvidia.com/gpu"
 BY_TEAM = SuggestionQuery("label:team", "quotas", 25)
 
 
-def in_use(namespace: str, metrics: Mapping[str, str], *, pending: bool = False) -> InUse:
+def in_use(namespace: str, metrics: Mapping[str, str], *, pending: bool = False) -> UsageRow:
     amounts = decode(metrics)
-    return InUse(namespace, amounts, {} if pending else amounts, amounts if pending else {})
+    return UsageRow(namespace, amounts, {} if pending else amounts, amounts if pending else {})
 
 
 def for_teams(
-    teams: Mapping[str, str], *usage: InUse, existing: Sequence[Object] = ()
+    teams: Mapping[str, str], *usage: UsageRow, existing: Sequence[Object] = ()
 ) -> Suggestions:
     """Returns the suggestions, given the team of each namespace."""
     labels = {namespace: {"team": team} for namespace, team in teams.items()}
