@@ -126,7 +126,7 @@ class SizeAndAge:
         """
         period = f"from={self._end_of_last_month.replace(day=1)}&to={self._end_of_last_month}"
         paths = {
-            "a team's usage and bill": f"{FIRST_TEAM_PATH}/usage?include=bill&{period}",
+            "a team's bill": f"{FIRST_TEAM_PATH}/bill?{period}",
             "the bill, for one team": f"/apis/{API_VERSION}/bills?quota={FIRST_TEAM}&{period}",
         }
         for _ in range(self._rounds):
@@ -134,7 +134,7 @@ class SizeAndAge:
                 with site.measured(operation, _TEAM_REPORTS):
                     for _ in range(_TEAM_REPORTS):
                         answer = site.request("GET", path)
-                        if not (answer.get("bill") or answer["items"][0])["rows"]:
+                        if not answer.get("items", [answer])[0]["rows"]:
                             raise BenchError(f"{path} has no rows")
         return _take_figures(site)
 

@@ -66,12 +66,14 @@ def test_explain_recursive_shows_the_whole_tree(kubectl, resource) -> None:
 
 
 @pytest.mark.usefixtures("shoot")
-def test_get_prints_one_bill_with_its_days(kubectl, namespace) -> None:
+def test_get_prints_one_bill_and_one_usage_report(kubectl, namespace) -> None:
     [bill] = rows(kubectl.output("get", "bills"))
-    in_use = kubectl.output("get", "bills", "-o", "jsonpath={.items[0].inUse.rows[*].name}")
+    in_use = kubectl.output("get", "usagereports", "-o", "jsonpath={.items[0].rows[*].name}")
 
     assert bill["NAME"] == f"{bill['FROM']}.{bill['TO']}"
     assert in_use == namespace
+    [usage] = rows(kubectl.output("get", "usagereports"))
+    assert (usage["NAME"], usage["GPUS"], int(usage["CPUS"]) > 0) == ("current", "0", True)
 
 
 def test_get_prints_the_columns_of_the_kind(kubectl, shoot) -> None:

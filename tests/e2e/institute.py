@@ -208,7 +208,11 @@ def _rights() -> Iterator[Object]:
     parent = {"apiGroups": ["garden.sapcloud.io"], "resourceNames": ["ml"]}
     rules = [
         {**parent, "resources": ["quotas"], "verbs": ["divide"]},
-        {**parent, "resources": ["quotas/usage"], "verbs": ["get"]},
+        {
+            **parent,
+            "resources": ["quotas/usage", "quotas/bill", "quotas/refusals", "quotas/requests"],
+            "verbs": ["get"],
+        },
     ]
     yield rbac("ClusterRole", "divide-ml", rules=rules)
     yield bind(

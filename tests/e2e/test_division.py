@@ -164,8 +164,8 @@ def test_a_department_admin_finds_no_other_department_in_any_bill(company: Compa
 
     def read_bill(quota: str, parameters: str = "") -> Object:
         namespace, name = quota.split("/")
-        path = f"{API}/{namespace}/quotas/{name}/usage?include=bill&from=2000-01-01&{parameters}"
-        bill: Object = decode_json(company.tries("get", "--raw", path).stdout).value["bill"]
+        path = f"{API}/{namespace}/quotas/{name}/bill?from=2000-01-01&{parameters}"
+        bill: Object = decode_json(company.tries("get", "--raw", path).stdout).value
         return bill
 
     # Sales has had a quota whose name the admin of research can take over.
@@ -189,12 +189,16 @@ def test_a_department_admin_finds_no_other_department_in_any_bill(company: Compa
         f"/apis/{GROUP}/v1beta1/corrections",
         f"{API}/{shop}/bills",
         f"{API}/{company.home}/bills?quota={company.platform}/sales",
-        f"{API}/{company.platform}/quotas/sales/usage?include=bill",
+        f"{API}/{company.platform}/quotas/sales/bill",
+        f"{API}/{company.platform}/quotas/sales/refusals",
+        f"{API}/{company.platform}/quotas/sales/requests",
+        f"/apis/{GROUP}/v1beta1/usagereports?quota={reused}",
+        f"{API}/{company.home}/usagereports?quota={company.platform}/sales",
     ]
 
     assert [[row["name"] for row in bill["rows"]] for bill in bills[::3]] == [[vision]] * 2
     assert not re.search("shop|sales", str(bills))
-    assert read_bill(reused, f"project={shop}")["rows"] == []
+    assert read_bill(reused, f"namespace={shop}")["rows"] == []
     for path in others:
         assert "Forbidden" in refusal(company.tries("get", "--raw", path))
     credit = a_correction(vision, vision, row["date"], {GPU: "-1n"})
@@ -290,6 +294,7 @@ def assert_her_selectors_reach_no_other_department(company: Company) -> None:
         f"{company.home}/quotas",
         f"{company.home}/quotas/nothing-00/usage",
         f"{company.platform}/quotas/research/usage",
+        f"{company.platform}/quotas/research/usage?groupBy=object",
     )
     for path in readable:
         seen = company.tries("get", "--raw", f"{API}/{path}").stdout.decode()

@@ -120,7 +120,8 @@ def test_no_role_in_a_namespace_reads_the_whole_bill_or_corrects_it(
 ) -> None:
     may = hands(cluster, namespace, role)
 
-    assert may("get", "bills") == ""
+    assert may("get", "bills,usagereports") == ""
+    assert MAY_NOT.format("list") in may("get", "usagereports", "--all-namespaces")
     assert MAY_NOT.format("list") in may("get", "bills", "--all-namespaces")
     assert MAY_NOT.format("list") in may("get", "corrections")
     assert MAY_NOT.format("create") in may.create(

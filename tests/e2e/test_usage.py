@@ -12,6 +12,7 @@ from tests.e2e.people import person, refusal, user_with_role, wait_allowed
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 NAMESPACES = "/apis/garden.sapcloud.io/v1beta1/namespaces"
+SUBRESOURCES = ("usage", "bill", "refusals", "requests")
 
 
 def read(cluster: RealCluster, who: Path, path: str) -> Object:
@@ -42,30 +43,33 @@ def test_an_administrator_reads_all_namespaces_and_a_user_only_the_own(cluster, 
     operator = user_with_role(cluster, namespace, "quotaapi:operator", f"operator-{namespace}")
     viewer = user_with_role(cluster, namespace, "view", f"viewer-{namespace}")
     admin = user_with_role(cluster, blue, "admin", f"admin-{blue}")
-    whole = f"{namespace}/quotas/trial/usage"
-    own, others = (f"{name}/appliedquotas/{namespace}.trial/usage" for name in (blue, red))
+    quota = f"{namespace}/quotas/trial"
+    own, others = (f"{name}/usagereports?quota={namespace}/trial" for name in (blue, red))
     since = "from=2000-01-01"
 
-    report = read(cluster, viewer, whole)
-    part = read(cluster, admin, own)
+    report = read(cluster, viewer, f"{quota}/usage")
+    objects = read(cluster, viewer, f"{quota}/usage?groupBy=object")["rows"]
+    requests = read(cluster, viewer, f"{quota}/requests")
+    (part,) = read(cluster, admin, own)["items"]
 
-    assert [entry["name"] for entry in report["projects"]] == [blue, red]
-    assert [len(report[name]) for name in ("requests", "bindings", "objects")] == [2, 2, 4]
-    assert report["objects"][1]["createdBy"]
+    assert [(row["name"], len(row["bindings"])) for row in report["rows"]] == [(blue, 1), (red, 1)]
+    assert (requests["kind"], len(requests["items"]), len(objects)) == ("QuotaRequestList", 2, 4)
+    assert objects[1]["object"]["createdBy"]
     assert "Forbidden" in refused(cluster, operator, f"{blue}/shoots")
-    assert [entry["name"] for entry in part["projects"]] == [blue]
-    billed = read(cluster, viewer, f"{whole}?include=bill&{since}")["bill"]
+    assert [row["name"] for row in part["rows"]] == [blue]
+    billed = read(cluster, viewer, f"{quota}/bill?{since}")
     (own_bill,) = read(cluster, admin, f"{blue}/bills?quota={namespace}/trial&{since}")["items"]
     assert [row["name"] for row in billed["rows"]] == [blue, red]
     assert [row["name"] for row in own_bill["rows"]] == [blue]
     assert red not in str((part, own_bill))
-    assert "Forbidden" in refused(cluster, admin, f"{red}/bills")
-    assert "invalid namespace" in refused(cluster, admin, f"{blue}/bills?namespace={red}")
-    assert "invalid include" in refused(cluster, admin, f"{own}?include=bill")
-    assert "Forbidden" in refused(cluster, admin, whole)
-    assert "Forbidden" in refused(cluster, admin, others)
-    assert "invalid project" in refused(cluster, admin, f"{own}?project={red}")
-    assert "not found" in refused(cluster, admin, f"{blue}/appliedquotas/{namespace}.quota/usage")
+    for path in (f"{red}/bills", others, *(f"{quota}/{name}" for name in SUBRESOURCES)):
+        assert "Forbidden" in refused(cluster, admin, path)
+    for plural in ("bills", "usagereports"):
+        assert "invalid namespace" in refused(cluster, admin, f"{blue}/{plural}?namespace={red}")
+    assert (
+        read(cluster, admin, f"{blue}/usagereports?quota={namespace}/quota")["items"][0]["rows"]
+        == []
+    )
     cluster.kubectl("delete", "namespace", blue, red, "--wait=false")
 
 
@@ -80,7 +84,8 @@ def test_the_right_to_bind_a_quota_does_not_reveal_its_users(cluster, namespace)
     wait_allowed(cluster, binder, "get", quotas, "-n", namespace)
 
     assert read(cluster, binder, f"{namespace}/quotas/quota")["kind"] == "Quota"
-    assert "Forbidden" in refused(cluster, binder, f"{namespace}/quotas/quota/usage")
+    for subresource in SUBRESOURCES:
+        assert "Forbidden" in refused(cluster, binder, f"{namespace}/quotas/quota/{subresource}")
 
 
 def test_the_clusters_openapi_has_the_subresource(cluster) -> None:

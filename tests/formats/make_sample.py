@@ -41,7 +41,7 @@ PATHS = (
     f"bills?{_DAYS}&quota=garden-trial/vision",
     f"bills?{_DAYS}&quota=garden-trial/deleted",
     f"bills?{_DAYS}&quota=platform/research",
-    f"namespaces/garden-trial/quotas/account/usage?include=bill&{_DAYS}",
+    f"namespaces/garden-trial/quotas/account/bill?{_DAYS}",
     f"refusals?{_DAYS}",
 )
 

@@ -32,6 +32,7 @@ RENAMED_AFTER_FORMAT_5 = {
     '"until"': '"expirationTime"',
     '"f:until"': '"f:expirationTime"',
     '"rate"': '"running"',
+    "usage?include=bill&": "bill?",
     '"Refuse"': '"Deny"',
     '"time":"2026-12-03T00:00:00Z"': '"scheduledTime":"2026-12-03T00:00:00Z"',
     '"eviction":{"quota":"garden-trial/once"': '"eviction":{"quotaRef":{"namespace":"garden-trial","name":"once"}',

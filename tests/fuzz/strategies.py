@@ -65,6 +65,7 @@ QUERY: Final[dict[str, Sequence[str]]] = {
     "fieldManager": ("me", "x" * 200),
     "force": ("true", "false"),
     "fieldValidation": ("Strict", "Warn", "Ignore"),
+    "groupBy": ("quota", "object", "label:a"),
     "limit": ("1", "2", "0"),
     "continue": ("eyJ2IjoxfQ", "eyJ2IjoxLCJydiI6MSwic3RhcnQiOiJ4In0"),
     "resourceVersion": ("0", "1", "1000", "99999999"),
@@ -219,7 +220,11 @@ def _target(draw: st.DrawFn, obj: Object, method: str) -> str:
         case 3:
             name = draw(st.one_of(st.sampled_from(NAMES), text))
         case 4:
-            below = draw(st.sampled_from(("/usage", "/scale", "/a/b", "/status/")))
+            below = draw(
+                st.sampled_from(
+                    ("/usage", "/bill", "/refusals", "/requests", "/scale", "/a/b", "/status/")
+                )
+            )
         case 5:
             return f"{GROUP_PATH}/watch/{plural}"
         case 6 | 7:

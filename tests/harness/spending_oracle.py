@@ -157,6 +157,11 @@ class SpendingOracle:
         for correction in self.corrections:
             namespace, day, amounts = _terms(correction)
             lines.append((Account(namespace), day, correction["metadata"]["name"], amounts))
+        bound = {
+            (account.namespace, day)
+            for account, day, _, spent in lines
+            if account.bound_to and spent
+        }
         for account, day, correction_name, spent in lines:
             owners = self.days[account, day].owners
             if quota and all(owner.name != quota for owner in owners.quotas):
@@ -164,7 +169,8 @@ class SpendingOracle:
             if account.bound_to and not (quota or group_by == "quota"):
                 continue  # The namespace's own account already includes this spending.
             labels = self.days[Account(account.namespace), day].owners.labels
-            for name in _groups(group_by, account, Owners(owners.quotas, labels)):
+            without_quota = [] if (account.namespace, day) in bound else [""]
+            for name in _groups(group_by, account, Owners(owners.quotas, labels)) or without_quota:
                 add(rows[Row(name, day, correction_name)], spent)
         return {row: spent for row, spent in rows.items() if spent}
 

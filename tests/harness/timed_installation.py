@@ -84,8 +84,8 @@ async def read_bill(api: Api, query: Mapping[str, str]) -> Object:
     """Returns the Bill for a query, which must fit on one page."""
     answer = await api.request("GET", "bills", params=query)
     assert answer.status == 200, answer
-    assert not answer.body["metadata"].get("continue")
     bill: Object = answer.body["items"][0]
+    assert "continue" not in bill
     return bill
 
 

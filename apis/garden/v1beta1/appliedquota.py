@@ -133,7 +133,7 @@ _STATUS = Struct(
 
 
 def with_currency(obj: _ObjectT, currency: str) -> _ObjectT:
-    """Returns an AppliedQuota or a UsageReport with `spec.currency` set to `currency`.
+    """Returns an AppliedQuota with `spec.currency` set to `currency`.
 
     If `currency` is empty, the object is returned unchanged.
     """
@@ -144,7 +144,7 @@ def with_currency(obj: _ObjectT, currency: str) -> _ObjectT:
 
 
 def currency_of(*objects: ReadOnlyObject) -> str:
-    """Returns the first currency that is set in any of the AppliedQuotas or UsageReports, or an empty string."""
+    """Returns the first currency that is set in any of the AppliedQuotas, or an empty string."""
     return next(filter(None, (text_at(obj, "spec", "currency") for obj in objects)), "")
 
 

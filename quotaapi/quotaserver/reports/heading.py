@@ -1,12 +1,14 @@
 """Builds the fields that a UsageReport and a Bill both have."""
 
 from collections.abc import Iterable
-from datetime import date
+from datetime import date, datetime
 
-from admission.enforcement import UNREADY_GRACE_PERIOD
+from admission.enforcement import UNREADY_GRACE_PERIOD, Metering, MeterState
 from admission.quota.usage import QuotaLimit
 from admission.quota.views import QuotaView
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.metric_names import COST, is_fixed_name
+from apis.garden.v1beta1.quota import QUOTA
 from apis.garden.v1beta1.reports import LABEL_PREFIX, Unit, unit_of
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
@@ -48,10 +50,7 @@ def heading(
 async def warnings(
     sources: ReportSources, request: ReportRequest, group_by: str, last_day: date
 ) -> list[str]:
-    """Returns warnings about labels that aren't recorded, and Meters that became unready by `last_day`.
-
-    They don't depend on anyone's usage, so they reveal nothing about it.
-    """
+    """Returns warnings about labels that aren't recorded, and Meters that became unready by `last_day`."""
     keys = {request.scope.label[0]} if request.scope.label else set()
     if group_by.startswith(LABEL_PREFIX):
         keys.add(group_by.removeprefix(LABEL_PREFIX))
@@ -66,10 +65,19 @@ async def warnings(
         f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so usage and "
         f"spending from then on may be wrong: run `kubectl describe meter {meter.name}` for details"
         for meter in metering.meters.values()
-        if (since := meter.unready_since) is not None
+        if (since := _unready_since(meter, metering, request.scope)) is not None
         and since + UNREADY_GRACE_PERIOD <= request.now
         and since.date() <= last_day
     ]
+
+
+def _unready_since(meter: MeterState, metering: Metering, scope: ReportScope) -> datetime | None:
+    """Returns when a Meter became unready, ignoring refused claims in namespaces that the report doesn't cover."""
+    uncounted = [name for name in meter.uncounted if scope.namespace in ("", name)]
+    if scope.quota and scope.access is not Access.NAMESPACE:
+        key = object_key(QUOTA.plural, *scope.quota.split("/"))
+        uncounted = [name for name in uncounted if key in metering.uncounted_quotas.get(name, ())]
+    return meter.unready_since if uncounted else meter.down_since
 
 
 def limits_of(quota: QuotaView) -> tuple[QuotaLimit, ...]:

@@ -152,7 +152,9 @@ class Quarter:
             today, earlier = self._past.get(group_by, (date.min, {}))
             assert _before(today, spending) == _before(today, earlier), "a past day has changed"
             self._past[group_by] = self._clock.now.date(), spending
-        quota = self.chance.choice(sorted({row.name for row in self.oracle.bill("quota")}))
+        quota = self.chance.choice(
+            sorted({row.name for row in self.oracle.bill("quota") if row.name})
+        )
         await self._compare_bill(self.chance.choice(GROUPINGS[:2]), quota)
 
     async def _compare_bill(self, group_by: str, quota: str = "") -> dict[Row, Amounts]:
@@ -169,8 +171,8 @@ class Quarter:
             assert found == total(spent for row, spent in expected.items() if row.name == name), (
                 query
             )
-        if group_by != "quota":
-            assert amounts_of(summed["total"]["spent"]) == total(expected.values()), query
+        by_namespace = self.oracle.bill("namespace", quota)
+        assert amounts_of(summed["total"]["spent"]) == total(by_namespace.values()), query
         return rows
 
     async def compare_budgets(self, cluster: Cluster) -> None:

@@ -37,6 +37,7 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
             BUILDS: {"to": str(last_month_end), "interval": "day"},
             "bills": {"from": str(now.date() - timedelta(days=1)), "groupBy": "label:cost-center"},
             "namespaces/analytics/bills": {"from": str(last_month_end)},
+            "namespaces/analytics/usagereports": {},
             "appliedquotas": {},
             "refusals": {},
         }
@@ -105,7 +106,8 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
     (credit,) = (row for row in by_label["rows"] if "correction" in row)
     assert (credit["name"], credit["correction"]["createdBy"]) == ("cc-100", "fatima")
     (without_quota,) = found["namespaces/analytics/bills"]["items"]
-    assert [row["quotas"] for row in without_quota["inUse"]["rows"]] == [[]]
+    (in_use,) = found["namespaces/analytics/usagereports"]["items"]
+    assert [row["quotaRefs"] for row in in_use["rows"]] == [[]]
     assert float(without_quota["total"]["spent"]["cost"]) > 0
 
     builds = found[BUILDS]["items"][0]["rows"]

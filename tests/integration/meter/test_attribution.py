@@ -32,10 +32,10 @@ async def test_groups_follow_owners_and_labels_whatever_tenants_write(
         path = f"namespaces/{team}/quotas/quota/usage"
         asked = {"groupBy": by}
         report = (await metered.api.request("GET", path, params=asked)).body
-        return {group["name"]: group["count"] for group in report["groups"]}
+        return {group["name"]: group["count"] for group in report["rows"]}
 
     async def is_relabelled() -> bool:
-        return await counts("label:example.com/team") == {"": 2, "c": 1}
+        return await counts("object-label:example.com/team") == {"": 2, "c": 1}
 
     for name, value in (("web-1", "c"), ("web-2", None)):
         patch = {"metadata": {"labels": {"example.com/team": value}}}
@@ -46,4 +46,4 @@ async def test_groups_follow_owners_and_labels_whatever_tenants_write(
         f"{team}/Deployment/web": 2,
         f"{team}/{'K' * 63}/__{'n' * 251}": 1,
     }
-    assert await counts("label:private") == await counts("creator") == {"": 3}
+    assert await counts("object-label:private") == await counts("creator") == {"": 3}

@@ -26,12 +26,11 @@ def pod(name: str, team: str, cpu: str = "1", **spec: object) -> Object:
     return obj | {"spec": obj["spec"] | spec}
 
 
-async def report(metered: MeteredCluster, team: str) -> Object:
-    return (await metered.api.request("GET", f"namespaces/{team}/quotas/quota/usage")).body
-
-
 async def states(metered: MeteredCluster, team: str) -> dict[str, str]:
-    objects = (await report(metered, team))["objects"]
+    answer = await metered.api.request(
+        "GET", f"namespaces/{team}/quotas/quota/usage?groupBy=object"
+    )
+    objects = [row["object"] for row in answer.body["rows"]]
     return {obj["objectRef"]["name"]: obj["state"] for obj in objects}
 
 

@@ -75,6 +75,5 @@ async def test_a_stand_alone_server_lists_the_quota_of_a_namespace_in_which_noth
 
     assert [applied_quota["status"]["left"] for applied_quota in listed] == [{"pods": "3"}]
     assert (await api.get("AppliedQuota", "fresh", "garden-trial.team")).status == 200
-    assert (await api.get("AppliedQuota", "fresh", "garden-trial.team/usage")).status == 200
     assert await api.items("AppliedQuota", "other") == []
-    assert (await api.get("AppliedQuota", "other", "garden-trial.team/usage")).status == 404
+    assert (await api.get("AppliedQuota", "other", "garden-trial.team")).status == 404

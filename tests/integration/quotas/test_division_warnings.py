@@ -41,11 +41,12 @@ async def test_the_warning_about_a_grant_and_the_report_have_the_same_sums(api: 
     await api.have(*claims, request)
     approval = "namespaces/a/quotarequests/more/approval"
 
-    async def report() -> Object:
-        return (await api.request("GET", f"{PARENT}/usage?include=descendants")).body
+    async def limits() -> Object:
+        report = (await api.request("GET", f"{PARENT}/usage?groupBy=quota")).body
+        return {row["quota"]["metadata"]["name"]: row["limits"] for row in report["rows"]}
 
     async def has_given(gpus: str) -> bool:
-        return bool((await report())["sums"][0]["givenToChildren"] == gpus)
+        return bool((await limits())["research"][0]["givenToChildren"] == gpus)
 
     await until(lambda: has_given("10"))
     trial = await api.request("PUT", approval, {"decision": "Grant"}, params=DRY_RUN)
@@ -56,18 +57,19 @@ async def test_the_warning_about_a_grant_and_the_report_have_the_same_sums(api: 
     (warning,) = trial.warnings
     assert "gpu=12," in warning
     assert granted.warnings == trial.warnings
-    found = await report()
-    gpus = {"metric": "gpu", "used": "2"}
-    assert found["sums"] == [
-        gpus | {"limit": "10", "givenToChildren": "12", "overcommittedBy": "2"}
-    ]
-    assert [child["sums"] for child in found["descendants"]] == [
-        [gpus | {"limit": "8", "limitPerNamespace": "3", "granted": "2"}],
-        [gpus | {"limit": "4"}],
-    ]
-    of_user = await api.request("GET", "namespaces/a/appliedquotas/platform.research/usage")
-    assert of_user.status == 200
-    assert not of_user.body.keys() & {"sums", "descendants"}
+    gpus = {"metric": "gpu", "used": "2", "state": "BelowThreshold"}
+    assert await limits() == {
+        "research": [gpus | {"hard": "10", "givenToChildren": "12", "overcommittedBy": "2"}],
+        "students": [gpus | {"hard": "8", "hardPerNamespace": "3", "granted": "2"}],
+        "vision": [gpus | {"hard": "4"}],
+    }
+    (of_user,) = (await api.request("GET", "namespaces/a/usagereports?groupBy=quota")).body["items"]
+    assert {field for row in of_user["rows"] for field in row} == {
+        "name",
+        "used",
+        "running",
+        "pending",
+    }
 
 
 @pytest.mark.parametrize("has_budget", [False, True])

@@ -10,7 +10,6 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
 
-from admission.charged_items import charged_item, group_of, is_within
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.usage import decode
 from apis.garden.storage_keys import resource_prefix, split_object_key
@@ -23,6 +22,7 @@ from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.reports.accounts import IncludedAccount
 from quotaapi.quotaserver.reports.sources import ReportSources
+from quotaapi.quotaserver.reports.usage.charged_items import charged_item, group_of, is_within
 from quotaapi.quotaserver.reports.usage.coverage import Coverage
 from quotaapi.quotaserver.reports.usage.inside_shoots import MACHINE_METRICS, hardware_requests
 from quotaapi.quotaserver.reports.usage.page import RowSum, UsagePage

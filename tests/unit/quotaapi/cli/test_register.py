@@ -123,6 +123,11 @@ def test_only_operators_write_corrections_and_only_viewers_list_bills() -> None:
     assert roles_with("corrections/status", WRITES) == {"quotaapi:operator"}
     assert roles_with("bills", {"list"}) == {"quotaapi:operator", "quotaapi:view"}
     assert roles_with("refusals", {"list"}) == roles_with("bills", {"list"})
+    assert roles_with("usagereports", {"list"}) == roles_with("bills", {"list"})
+    readers = {"quotaapi:operator", "quotaapi:view", "quotaapi:department-admin"}
+    assert roles_with("quotas/usage", {"get"}) == readers | {"quotaapi:meter"}
+    for subresource in ("bill", "refusals", "requests"):
+        assert roles_with(f"quotas/{subresource}", {"get"}) == readers
 
 
 def test_who_may_create_shoots_may_review_them() -> None:

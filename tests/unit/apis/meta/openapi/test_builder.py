@@ -141,7 +141,7 @@ def test_a_subresource_is_documented_with_its_own_kind(document) -> None:
     assert {"metadata", "size"} <= set(definitions(document)[f"{PREFIX}Scale"]["properties"])
 
 
-def test_only_the_lists_of_bills_and_refusals_take_their_parameters() -> None:
+def test_only_the_lists_of_reports_take_their_parameters() -> None:
     def takes_group_by(operations: Object) -> bool:
         parameters = operations.get("get", {}).get("parameters", ())
         return any(parameter["name"] == "groupBy" for parameter in parameters)
@@ -151,7 +151,7 @@ def test_only_the_lists_of_bills_and_refusals_take_their_parameters() -> None:
     assert paths == {
         f"{GROUP_PATH}/{place}{plural}"
         for place in ("", "namespaces/{namespace}/")
-        for plural in ("bills", "refusals")
+        for plural in ("bills", "refusals", "usagereports")
     }
 
 

@@ -23,6 +23,8 @@ async def everything(world: World, parameters: str = "", **scope: str) -> list[O
     ):
         for grouping in groupings:
             found += await world.pages(plural, f"groupBy={grouping}&limit=1&{parameters}", **scope)
+    for report in found:
+        del report["metadata"]["resourceVersion"]
     return found
 
 

@@ -1,7 +1,4 @@
-"""Describes a Shoot or a claim for a UsageReport, and finds the row that it belongs to.
-
-Both the server and the console use this module.
-"""
+"""Describes a Shoot or a claim for a UsageReport, and finds the row that it belongs to."""
 
 from admission.plugins.created_by import CREATED_BY
 from admission.shoots.lifetimes import expiration_of
