@@ -68,7 +68,7 @@ async def test_a_dry_run_shows_what_the_first_prices_would_cost(api: Api) -> Non
     await api.items("QuotaClaim", "lab")  # A consistent list waits for the watch cache.
 
     answer = await api.patch(
-        "Meter", "", "pods?dryRun=All", {"spec": {"prices": [{"metric": GPU, "perHour": "2.50"}]}}
+        "Meter", None, "pods?dryRun=All", {"spec": {"prices": [{"metric": GPU, "perHour": "2.50"}]}}
     )
 
     (warning,) = answer.warnings

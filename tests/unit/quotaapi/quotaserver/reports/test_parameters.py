@@ -1,9 +1,15 @@
 """The query parameters and warnings of bills and usage reports."""
 
+from unittest.mock import patch
+
 import pytest
 
+from admission.enforcement import Metering, MeterState
+from apis.garden.storage_keys import object_key
 from apis.meta.errors import StatusError
+from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from tests.builders import a_claim, a_meter
+from tests.unit.admission.test_enforcement import a_reporting_meter
 from tests.unit.quotaapi.quotaserver.computed.world import World, costs
 from tests.unit.quotaapi.quotaserver.reports.departments import RESEARCH
 
@@ -24,6 +30,26 @@ async def test_a_meter_that_is_out_of_order_gets_a_warning_from_its_first_day(wo
     assert len((await world.bill())["warnings"]) == 1
     assert len((await world.usage())["warnings"]) == 1
     assert (await world.bill("to=2026-01-28"))["warnings"] == []
+
+
+async def test_a_refused_claim_only_warns_in_the_reports_that_should_count_it(world: World) -> None:
+    meter = MeterState(
+        a_reporting_meter(reason="NotCharged", uncountedNamespaces=[{"name": "shop"}])
+    )
+    quotas = {"shop": {object_key("quotas", "platform", "sales")}}
+    metering = Metering({"pods": meter}, has_profiles=False, now=world.now, uncounted_quotas=quotas)
+    scopes = [
+        {},
+        {"within": "shop"},
+        {"quota": "platform/sales"},
+        {"within": "vision"},
+        {"quota": RESEARCH},
+    ]
+
+    with patch.object(MeteredClusterReader, "metering", return_value=metering):
+        reports = [await world.usage(**scope) for scope in scopes]
+
+    assert [len(report["warnings"]) for report in reports] == [1, 1, 1, 0, 0]
 
 
 @pytest.mark.parametrize("selector", ["labelSelector=team", "fieldSelector=metadata.name%3Dx"])

@@ -327,7 +327,7 @@ async def test_a_quotas_row_has_the_current_state_of_its_limits_and_budgets(
 
 
 async def test_the_evictor_finds_spent_budgets_on_every_page(world: World) -> None:
-    quota = a_quota(name="each", scope="project", selects={"team": "x"})
+    quota = a_quota(name="each", scope="project", metrics={"cost": "9"}, selects={"team": "x"})
     quota["spec"]["budget"] = {"metrics": {"cost": "5"}, "whenSpent": "Evict"}
     await world.have(quota)
     for namespace, cost in (("a", "9"), ("b", "1"), ("c", "9")):
