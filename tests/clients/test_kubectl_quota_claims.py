@@ -80,7 +80,7 @@ def test_top_shows_clusters_and_claims(quota: Run) -> None:
     assert shown.startswith("CLUSTER CPUS ")
     assert "\ndemo 2 " in shown
     assert f"\nCLAIM {DISK.upper()} {LICENSES.upper()}\nbuild 1Gi 2\n" in shown
-    assert [item["kind"] for item in listed["items"]] == ["Shoot", "QuotaClaim"]
+    assert [item["object"]["kind"] for item in listed["items"]] == ["Shoot", "QuotaClaim"]
 
 
 def test_why_explains_a_claim_that_does_not_fit_with_its_own_quotas(quota: Run) -> None:

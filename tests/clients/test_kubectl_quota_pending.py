@@ -9,7 +9,7 @@ import pytest
 
 from quotaapi.cli.kubectl_quota import main
 from quotaapi.cli.observe.summary import print_summary
-from quotaapi.console.bill_values import parse_bill
+from quotaapi.console.usage_values import parse_usage
 from tests.builders import a_claim, a_quota
 from tests.harness.api import have
 from tests.harness.server import ServerProcess
@@ -52,6 +52,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
                 "resource": "pods",
                 "name": name,
                 "workload": f"Job/{workload}",
+                "labels": {"team": workload},
             }
             have(
                 started.request,
@@ -92,7 +93,8 @@ def checked_table(printed: str) -> list[dict[str, str]]:
 @pytest.mark.parametrize("limit", [1, 3, 50])
 @pytest.mark.parametrize("scope", ["-A", "--quota platform/one"])
 @pytest.mark.parametrize(
-    ("by", "first"), [("namespace", "vision"), ("workload", "vision/Job/train")]
+    ("by", "first"),
+    [("namespace", "vision"), ("workload", "vision/Job/train"), ("object-label:team", "train")],
 )
 def test_top_is_one_ranking_of_what_is_running(
     top: Run, by: str, first: str, scope: str, limit: int
@@ -100,7 +102,11 @@ def test_top_is_one_ranking_of_what_is_running(
     *rows, total = checked_table(top(f"{scope} --by {by} --limit {limit}"))
 
     assert len(rows) == min(limit + 1, 5)
-    assert (rows[0][by.upper()], rows[0]["GPUS"], rows[0]["PENDING"]) == (first, "8", "1")
+    assert (rows[0][by.rpartition(":")[2].upper()], rows[0]["GPUS"], rows[0]["PENDING"]) == (
+        first,
+        "8",
+        "1",
+    )
     assert (total["EUR/HOUR"], total["PENDING"]) == ("15.06", "2")
 
 
@@ -112,10 +118,25 @@ def test_pending_pods_have_a_table_of_their_own_without_a_cost(top: Run, scope: 
     assert ("EUR/HOUR" in pending, "never-0" in pending) == (False, True)
 
 
+def test_a_label_is_never_that_of_a_pod(top: Run) -> None:
+    _, row, _ = top("-A --by label:team").splitlines()
+
+    assert row.split()[:3] == ["<none>", "15.06", "15"]
+
+
+def test_quotas_can_overlap_and_so_have_no_total(top: Run) -> None:
+    _, *rows, _ = top("-A --by quota").splitlines()
+
+    assert [row.split()[:2] for row in rows] == [
+        ["platform/one", "15.06"],
+        ["platform/two", "15.06"],
+    ]
+
+
 def test_observe_adds_up_what_is_running(
     server: ServerProcess, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    print_summary(parse_bill(server.request("GET", "bills").json()["items"][0]))
+    print_summary(parse_usage(server.request("GET", "usagereports?sortBy=cost").json()["items"][0]))
 
     first, *_, total = checked_table(capsys.readouterr().out)
     assert (first["NAMESPACE"], total["EUR/MONTH"]) == ("vision", "10993.80")

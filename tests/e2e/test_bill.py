@@ -108,12 +108,12 @@ def test_the_bill_is_complete_and_can_be_corrected(
         start_pod(cluster, namespace, count)
     cluster.wait(lambda: sum(cost > 0 for cost in finance.costs().values()) == len(gpus))
     ranked = finance.run("top -A")["items"]
-    shown = {row["namespace"]: row["charged"].get(GPU) for row in ranked}
+    shown = {row["name"]: row["used"].get(GPU) for row in ranked}
     assert {namespace: int(shown[namespace]) for namespace in gpus} == gpus
-    in_use = finance.bill("--by label:team")["inUse"]
-    by_team = {row["name"]: nanos_of(row["charged"].get(GPU, "0")) for row in in_use["rows"]}
+    in_use = finance.run("top -A --by label:team")["items"]
+    by_team = {row["name"]: nanos_of(row["used"].get(GPU, "0")) for row in in_use}
     assert by_team[team.name] == nanos_of("7")
-    assert nanos_of(in_use["total"]["charged"][GPU]) == sum(by_team.values())
+    assert sum(nanos_of(amount or "0") for amount in shown.values()) == sum(by_team.values())
 
     stop_pods(team)
     before = finance.costs()

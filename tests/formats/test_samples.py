@@ -115,6 +115,12 @@ async def test_a_sample_gives_the_same_answers_and_can_be_changed(
                 list(differences(facts(expected), facts(await read_answers(api, expected)))) == []
             )
 
+            # A quota's refusals are found through an index, but a namespace's are not.
+            by_quota = "refusals?quota=platform/research"
+            answers = await read_answers(api, [by_quota, f"{by_quota}&namespace=speech"])
+            indexed, direct = (answer["items"] for answer in answers.values())
+            assert direct[0] in indexed
+
             # The team's department is using 4 of its 8 GPUs.
             clock.set(NOW + timedelta(days=1))
             for gpus, status in (("5", 403), ("4", 201)):

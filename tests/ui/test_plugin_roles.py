@@ -70,7 +70,7 @@ def test_refusals_are_read_with_any_right_that_covers_them(
 ) -> None:
     claim = a_claim("large", {"cpu": "100"}, namespace=team)
     assert site.api("POST", f"namespaces/{team}/quotaclaims", claim).status_code == 403
-    row = f"QuotaClaim/large {team}-lab/share cpu Deny 1 "
+    row = f"QuotaClaim/large {team}-lab/share cpu 100 Deny 1 "
 
     wait_until(lambda: row in quota(f"view@{team}", f"refusals -n {team}")[1])
 
@@ -102,7 +102,7 @@ def test_the_report_uses_the_right_that_a_user_has(
 
     printed = capsys.readouterr()
     bill = codec.decode_json(printed.out.encode()).value
-    assert [row["name"] for row in bill["inUse"]["rows"]] == [team]
+    assert [row["name"] for row in bill["rows"]] == [team]
     assert mentions(printed.err, "Warning", team, f"{team}-lab/share") == is_partial
 
 
@@ -136,9 +136,9 @@ def test_a_user_and_an_administrator_read_the_same_exact_charge(
     _, text = quota(f"view@{team}", f"top -n {team} -o json")
 
     items = codec.decode_yaml(text.encode()).value["items"]
-    (charged,) = (item["charged"] for item in items if item["metadata"]["name"] == "odd")
-    report = site.api("GET", f"namespaces/{team}-lab/quotas/share/usage").json()
-    assert charged == report["objects"][1]["charged"]
+    (charged,) = (item["used"] for item in items if item["object"]["metadata"]["name"] == "odd")
+    report = site.api("GET", f"namespaces/{team}-lab/quotas/share/usage?groupBy=object").json()
+    assert charged == report["rows"][1]["used"]
     assert nanos_of(charged["cost"]) == 1_234_567_891
     assert nanos_of(charged["memory"]) == nanos_of("7499153408")
 

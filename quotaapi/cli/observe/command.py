@@ -22,7 +22,7 @@ from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli import temporary
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
 from quotaapi.cli.observe import counting, preflight
-from quotaapi.cli.observe.summary import print_summary
+from quotaapi.cli.observe.summary import SUMMARY_QUERY, print_summary
 from quotaapi.cli.parser import CommandParser
 from quotaapi.cli.suggestion_flags import add_suggestion_flags
 from quotaapi.console.display import time_words
@@ -30,6 +30,7 @@ from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.suggest import read_suggestions
 from quotaapi.console.plugin.words import counted
 from quotaapi.console.suggestions import SuggestionQuery
+from quotaapi.console.usage_reports import read_usage
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
@@ -137,7 +138,7 @@ async def _show(
         (await stack.enter_async_context(asyncio.TaskGroup())).create_task(service.run())
         uncounted = await counting.until_counted(server, service)
         print(*uncounted, f"\n{_HEADING}", sep="\n", flush=True)
-        await print_summary(Session(server, namespace=""))
+        print_summary(await read_usage(Session(server, namespace=""), SUMMARY_QUERY))
         suggested = await _suggest(server, cluster, options) if options.suggest else ""
         notice = f"Observing {name} since {since}. Nothing is limited or changed there."
         notice = " ".join((notice, "The prices are examples.", *left_out, *uncounted))

@@ -8,21 +8,23 @@ from apis.garden.v1beta1.metric_names import COST
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.console.periods import HOURS_PER_MONTH
 from quotaapi.console.plugin.ranking import Consumer, amount_column, pending_summary
-from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.top import of_groups
 from quotaapi.console.plugin.view import View
-from quotaapi.console.usage_reports import UsageQuery, read_usage
+from quotaapi.console.usage_reports import UsageQuery
+from quotaapi.console.usage_values import UsageReport
 
-_SHOWN: Final = 10
+SUMMARY_QUERY: Final = UsageQuery(sort_by=COST, limit=10)
+"""The query for the report that `print_summary` needs."""
+
 _METRICS: Final = ("pods", "cpu", "memory", "gpu", "requests.storage")
 
 
-async def print_summary(session: Session) -> None:
+def print_summary(usage: UsageReport) -> None:
     """Prints a table of the resources that each namespace is using now, and their cost per month.
 
-    The most expensive namespaces come first, and the last row is the total. Raises KubeError.
+    The most expensive namespaces come first, and the last row is the total.
     """
-    ranking = of_groups(await read_usage(session, UsageQuery(sort_by=COST, limit=_SHOWN)))
+    ranking = of_groups(usage)
     parts = [_per_month(row) for row in (*ranking.consumers, ranking.remainder) if row]
     total = _per_month(ranking.total or Consumer("", {}))
     titles = {metric: metric_noun(metric) for metric in _METRICS} | {COST: f"{CURRENCY}/month"}

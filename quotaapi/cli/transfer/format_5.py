@@ -1,7 +1,6 @@
 """Converts the records of an export in format 5 to the current format.
 
 Format 5 was used by pilot installations, before the first release. Servers don't read it, so an export and an
-from apis.garden.storage_keys import refusal_index_key
 import are the only way to keep that data.
 
 Field names and values are spelled out here instead of being imported, because format 5 never changes.
@@ -10,6 +9,7 @@ Field names and values are spelled out here instead of being imported, because f
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
+from apis.garden.storage_keys import refusal_index_key
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import at
 from apis.meta.values import Object

@@ -9,19 +9,21 @@ from typing import cast
 import pytest
 from rich.console import Console
 
-from admission.charged_items import charged_item
+from admission.quota.usage import decode
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
+from apis.garden.v1beta1.wire.usagereport import RawUsageRow
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
-from quotaapi.console.charged import ChargedObject, of_report_item
+from quotaapi.console.charged import of_usage_row
 from quotaapi.console.plugin import ranking
 from quotaapi.console.plugin.expiry import endings, print_endings
 from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota, print_quota_list
 from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.top_objects import of_objects
 from quotaapi.console.plugin.view import View
-from tests.builders import a_claim, a_quota, a_request
+from quotaapi.console.usage_values import UsageRow
+from tests.builders import a_quota, a_request
 from tests.unit.quotaapi.console.applied import applied, decided
 
 NOW = datetime(2026, 11, 2, tzinfo=UTC)
@@ -37,11 +39,15 @@ def shown(draw: Callable[[View], object], width: int = 80) -> list[str]:
     return [" ".join(re.sub("[█░]", "", line).split()) for line in lines]
 
 
-def cluster(name: str, expires: str = "", **charged: str) -> ChargedObject:
+def object_row(item: Object, used: dict[str, str]) -> UsageRow:
+    amounts = decode(used)
+    running = {} if item.get("state") == "Pending" else amounts
+    return UsageRow("", amounts, running, {}, body=cast("RawUsageRow", {"object": item}))
+
+
+def cluster(name: str, expires: str = "", **charged: str) -> UsageRow:
     metadata = {"namespace": "blue", "name": name, "creationTimestamp": ""}
-    return of_report_item(
-        {"kind": "Shoot", "metadata": metadata, "charged": charged, "expirationTime": expires}
-    )
+    return object_row({"kind": "Shoot", "metadata": metadata, "expirationTime": expires}, charged)
 
 
 def test_a_pipe_is_told_to_which_binding_a_lifetime_and_machine_types_belong() -> None:
@@ -195,14 +201,14 @@ def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_th
 ):
     charge = {"pods": "1", "requests.cpu": "2", "cost": "3"}
 
-    def pod(where: str, namespace: str) -> Object:
+    def pod(where: str, namespace: str) -> UsageRow:
         ref = {"cluster": where, "resource": "pods", "namespace": namespace, "name": "web-0"}
-        claim = a_claim(f"pods-{where}", objectRef=ref)
-        claim["metadata"]["creationTimestamp"] = ""
-        claim["status"] = {"running": charge if where == "east" else {}}
-        return charged_item(claim, charge)
+        metadata = {"namespace": "garden-dev", "name": f"pods-{where}", "creationTimestamp": ""}
+        state = "Running" if where == "east" else "Pending"
+        item = {"kind": "QuotaClaim", "metadata": metadata, "objectRef": ref, "state": state}
+        return object_row(item, charge)
 
-    pods = [of_report_item(pod(*place)) for place in (("east", "garden-dev"), ("west", "shop"))]
+    pods = [pod(*place) for place in (("east", "garden-dev"), ("west", "shop"))]
 
     assert shown(lambda view: ranking.print_rankings(view, of_objects(pods, "garden-dev"))) == [
         "OBJECT CLUSTER COST/HOUR CPUS",
@@ -231,7 +237,7 @@ def test_what_expires_is_listed_in_order_and_hours_do_not_look_like_days() -> No
         cluster("never"),
     ]
     grant = decided(a_request(name="gpus"), {"expirationTime": "2026-11-04T23:59:59Z"})
-    found = endings(objects, [grant], NOW + timedelta(days=7))
+    found = endings(map(of_usage_row, objects), [grant], NOW + timedelta(days=7))
 
     assert shown(lambda view: print_endings(view, found, NOW))[1:] == [
         "blue/soon cluster in 5 hours 2026-11-02 05:00 UTC <unknown>",
