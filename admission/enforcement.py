@@ -228,7 +228,7 @@ def why_unenforced(
 
 
 def unbilled_warnings(
-    namespaces: Mapping[str, Object], billing_labels: Sequence[str], metering: Metering
+    namespaces: Mapping[str, Object] | None, billing_labels: Sequence[str], metering: Metering
 ) -> Iterator[str]:
     """Yields a warning if the Meter pods leaves out Namespaces that have one of the billing labels.
 
@@ -236,6 +236,9 @@ def unbilled_warnings(
     """
     meter = metering.meters.get(PODS)
     if meter is None or not meter.uses_selector:
+        return
+    if namespaces is None:
+        yield "the server cannot list the namespaces, so it cannot tell whether all of them are metered"
         return
     labelled = {
         name: namespace

@@ -127,7 +127,7 @@ def test_a_correction_is_a_row_of_its_own_in_the_report_and_its_csv(site) -> Non
     ("choice", "expected"),
     [
         ("By department", {"research": "1,200.00", "(no department)": "240.00", "Total": "1,420.00"}),
-        ("By quota", {"finance/research": "1,200.00", "research-leads/vision": "720.00"}),
+        ("By quota", {"finance/research": "1,200.00", "research-leads/vision": "720.00", "(no quota)": "240.00"}),
     ],
 )  # fmt: skip
 def test_a_report_is_grouped_by_a_billing_label_or_by_quota(site, choice, expected) -> None:
@@ -169,7 +169,8 @@ def test_the_overview_sends_no_more_requests_if_there_are_more_quotas(site, monk
     site.have(*(a_team_quota(f"idle-{number}", "spare", team="none") for number in range(5)))
 
     assert overview() == before
-    assert 0 < before.count("bills") + before.count("usagereports") <= 4
+    # This month and the last one; the currency, the quotas, and the clusters and claims that expire.
+    assert (before.count("bills"), before.count("usagereports")) == (2, 4)
 
 
 def test_the_bill_has_gpu_hours_although_nothing_limits_them(site) -> None:

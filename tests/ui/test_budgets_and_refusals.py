@@ -149,7 +149,6 @@ def test_the_table_of_quotas_says_how_much_of_the_usage_is_pending(
 
     rows = {row["Quota"].split()[0]: row for row in page.rows()}
     assert rows["platform/steady"]["GPUs"] == "7 of 8 of which 4 pending"
-    assert rows["platform/steady"]["Other limits"] == "10.00 of 100.00 cost, of which 6.00 pending"
     assert rows["platform/each"]["GPUs"] == "7 of which 4 pending"
 
 
@@ -198,7 +197,7 @@ def test_a_quota_has_the_refusals_of_all_its_namespaces_and_a_namespace_only_its
     (of_namespace,) = rows_in(Reader(site.url, user, "/namespaces/steady-a"), "refusals")
 
     assert sorted(row[1] for row in of_quota) == ["steady-a", "steady-b"]
-    assert (of_namespace[0], *of_namespace[-2:]) == ("Job/greedy", "Refused", "1")
+    assert (of_namespace[0], *of_namespace[-3:]) == ("Job/greedy", "5 GPUs", "Refused", "1")
     assert "platform/steady" in of_namespace[2]
 
 

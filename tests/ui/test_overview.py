@@ -224,7 +224,7 @@ def test_the_namespace_of_a_refusal_leads_to_a_view_that_the_user_can_open(
     page.press("shop")
 
     assert (page.status, urlsplit(page.url).path) == (200, "/namespaces/shop")
-    page.shows("tr", "job")
+    assert "job" in page.texts("th bdi")
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from datetime import date, timedelta
 from decimal import Decimal
 from functools import partial
 
-from apis.garden.v1beta1.amounts import PlainUnit, metric_title
+from apis.garden.v1beta1.amounts import PlainUnit, amount_phrase, metric_title
 from apis.garden.v1beta1.common import Action
 from apis.meta.types.times import format_rfc3339
 from quotaapi.console.display import day_text
@@ -87,6 +87,7 @@ def refusal_columns(today: date, *, namespace: bool) -> Sequence[TableColumn[Ref
         ),
         TableColumn("last", "When", partial(_time_cell, today), "time"),
         TableColumn("exceeded", "Exceeded", _exceeded_cell),
+        TableColumn("requested", "Largest request", _requested_cell),
         TableColumn("quota", "Quota", lambda row: Cell(row.quota), shown=False),
         TableColumn("outcome", "Outcome", _outcome_cell),
         TableColumn(
@@ -111,6 +112,15 @@ def _exceeded_cell(row: Refusal) -> Cell:
     return Cell(
         ", ".join(dict.fromkeys(nouns)) or "Various limits", note=", ".join(dict.fromkeys(quotas))
     )
+
+
+def _requested_cell(row: Refusal) -> Cell:
+    phrases = (
+        amount_phrase(cause.metric, cause.max_requested)
+        for cause in row.exceeded
+        if cause.max_requested and not cause.is_budget
+    )
+    return Cell(", ".join(dict.fromkeys(phrases)))
 
 
 def _outcome_cell(row: Refusal) -> Cell:

@@ -88,7 +88,13 @@ def quota_table(
         TableColumn("selects", "Applies to", _selector_cell, shown=False),
         *(column for measure in _MEASURES for column in _measure_columns(measure)),
         TableColumn(
-            "other", "Other limits", _other_cell, "number", style="gauged", is_percentage=True
+            "other",
+            "Other limits",
+            _other_cell,
+            "number",
+            shown=any(map(_needs_other_column, rows)),
+            style="gauged",
+            is_percentage=True,
         ),
         TableColumn("spent", "Spent", partial(_spent_cell, spent), "number", currency),
         TableColumn("forecast", "Forecast", partial(_forecast_cell, forecasts), "number", currency),
@@ -219,17 +225,26 @@ def _gauge(limit: AppliedLimit, row: QuotaRow, hard: str) -> Gauge:
     return Gauge(limit.percent, limit.level, hard, limit.pending_share(row.pending))
 
 
+def _other_limits(row: QuotaRow) -> list[AppliedLimit]:
+    return [
+        limit
+        for limit in row.limits
+        if limit.shared and not any(counts_as(limit.metric, measure) for measure in _MEASURES)
+    ]
+
+
+def _needs_other_column(row: QuotaRow) -> bool:
+    """Reports whether the limits without a column are the quota's only ones, or one of them is nearly reached."""
+    others = _other_limits(row)
+    return 0 < len(others) == len(row.limits) or any(limit.level != "ok" for limit in others)
+
+
 def _other_cell(row: QuotaRow) -> Cell:
     """Returns the fullest of the shared limits that have no column of their own.
 
     The cell is sorted by percentage, because the limits have different units.
     """
-    others = [
-        limit
-        for limit in row.limits
-        if limit.shared and not any(counts_as(limit.metric, measure) for measure in _MEASURES)
-    ]
-    if not others:
+    if not (others := _other_limits(row)):
         return Cell()
     limit = max(others, key=lambda limit: limit.percent)
     pending = limit.pending_nanos(row.pending)

@@ -80,6 +80,10 @@ async def read_overview(visit: Visit, own: Sequence[RawQuota], *, only_own: bool
     rows = await _quota_rows(visit, unlisted | listed, links, usages, bills, now)
     bill = consumers.chosen(visit, bills) if bills and not only_own else None
     usage = next((usage for usage in usages if bill and usage.subject == bill.subject), None)
+    warnings = {text for usage in usages for text in usage.warnings}
+    if bill and visit.sees_meters:
+        # Both reports warn about Meters that aren't ready, which get their own items under "Needs attention".
+        warnings.difference_update(bill.warnings)
     return Overview(
         now=now,
         own=own,
@@ -89,7 +93,7 @@ async def read_overview(visit: Visit, own: Sequence[RawQuota], *, only_own: bool
         choices=bills,
         bill=bill,
         chart=await consumers.month(visit, bill, usage) if bill and usage else None,
-        warnings=[] if only_own else sorted({text for usage in usages for text in usage.warnings}),
+        warnings=[] if only_own else sorted(warnings),
     )
 
 

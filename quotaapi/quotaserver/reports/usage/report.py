@@ -4,9 +4,11 @@
 the rows. Pages aren't tied to a revision. Each shows the current state, starting where the previous page ended.
 """
 
+from admission.enforcement import unbilled_warnings
 from apis.garden.v1beta1.reports import BY_QUOTA
 from apis.garden.v1beta1.usagereport import is_object_grouping
 from quotaapi.quotaserver.reports.heading import heading, limits_of, warnings
+from quotaapi.quotaserver.reports.scope import ReportScope
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
 from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.reports.usage.coverage import read_coverage
@@ -30,7 +32,20 @@ async def read_usage(sources: ReportSources, request: ReportRequest) -> ReportPa
     report = {
         **heading(sources, request, "current", metrics, quotas),
         "groupBy": query.group_by,
-        "warnings": await warnings(sources, request, query.group_by, request.now.date()),
+        "warnings": [
+            *await warnings(sources, request, query.group_by, request.now.date()),
+            *await _unmetered(sources, query.scope),
+        ],
         **await page.fields(),
     }
     return ReportPage([report])
+
+
+async def _unmetered(sources: ReportSources, scope: ReportScope) -> list[str]:
+    """Returns warnings about the namespaces that are missing from a report about the whole cluster."""
+    if scope != ReportScope():
+        return []
+    metering = await sources.metered.metering(cached=True)
+    return list(
+        unbilled_warnings(sources.metered.known_namespaces(), sources.billing_labels, metering)
+    )

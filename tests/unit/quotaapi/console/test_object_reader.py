@@ -21,6 +21,8 @@ from tests.facts import mentions
 class ManyPods:
     """An API with ten pods that are charged on two quotas."""
 
+    timeout_seconds = None
+
     def __init__(self, *, may_list: bool) -> None:
         self._may_list = may_list
 
@@ -81,6 +83,8 @@ async def test_pods_beyond_the_limit_are_reported_missing_and_found_by_name(may_
 
 class EndlessLists:
     """An API whose lists never end."""
+
+    timeout_seconds = None
 
     async def request(self, method, _path, _body, **options) -> KubeResponse:
         if method == "POST":

@@ -1,15 +1,19 @@
 """The tree in the overview loses no quota, even if parents are missing or form a cycle."""
 
+from dataclasses import replace
 from typing import cast
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
+from quotaapi.console.limits import applied_limits
 from quotaapi.console.refusals import RefusalCount
-from quotaapi.console.web.models.quota_table import QuotaRow, as_tree, rounded_in_tree
+from quotaapi.console.web.models.quota_table import QuotaRow, as_tree, quota_table, rounded_in_tree
 from tests.builders import a_quota
+from tests.unit.quotaapi.console.applied import applied
 
 NAMES = st.sampled_from([f"platform/{letter}" for letter in "abcdef"])
 
@@ -61,3 +65,28 @@ def test_rounded_rows_still_add_up_to_their_parent_and_to_the_total(
     for rounded, exact in zip(shown.values(), amounts, strict=True):
         assert rounded % NANOS == 0
         assert abs(rounded - exact) < NANOS
+
+
+@pytest.mark.parametrize(
+    ("amounts", "is_shown"),
+    [
+        ({"cost": "10/100"}, True),
+        ({"cost": "10/100", "gpu": "1/8"}, False),
+        ({"cost": "10/11", "gpu": "1/8"}, True),
+    ],
+)
+def test_other_limits_are_shown_if_they_are_the_only_ones_or_nearly_reached(
+    amounts, is_shown: bool
+) -> None:
+    limits = applied_limits([applied("a", scope="shared", **amounts)])
+    row = replace(a_row("p/a", None), limits=limits, pending={"cost": 6 * NANOS})
+
+    (column,) = (
+        column for column in quota_table([row], None, {}, "").columns if column.key == "other"
+    )
+
+    assert column.shown is is_shown
+    assert (column.cell(row).text, column.cell(row).note) == (
+        "10.00",
+        "cost, of which 6.00 pending",
+    )

@@ -17,8 +17,8 @@ class AllowsEverything:
     timeout_seconds = 1.0
 
     async def request(self, _method, path, *_arguments, **_options) -> KubeResponse:
-        days = {"from": "2026-12-01", "to": "2026-12-01", "observedTime": "2026-12-01T00:00:00Z"}
-        items = [days | {"groupBy": "namespace"}] if path.endswith("/bills") else []
+        report = {"observedTime": "2026-12-01T00:00:00Z", "groupBy": "namespace", "total": {}}
+        items = [report] if path.endswith("/usagereports") else []
         listing = {"metadata": {"resourceVersion": "1"}, "items": items}
         return KubeResponse(200, {"status": {"allowed": True}} | listing)
 
