@@ -228,6 +228,28 @@ def why_unenforced(
     return "" if verdict.status == "True" else verdict.message
 
 
+def unbilled_warnings(
+    namespaces: Mapping[str, Object] | None, billing_labels: Sequence[str], metering: Metering
+) -> Iterator[str]:
+    """Yields a warning if the Meter pods leaves out Namespaces that have one of the billing labels.
+
+    The warning names those namespaces, so it is only for users who may read reports about the whole cluster.
+    """
+    meter = metering.meters.get(PODS)
+    if meter is None or not meter.uses_selector:
+        return
+    if namespaces is None:
+        yield "the server cannot list the namespaces, so it cannot tell whether all of them are metered"
+        return
+    labelled = {
+        name: namespace
+        for name, namespace in namespaces.items()
+        if any(text_at(namespace, "metadata", "labels", key) for key in billing_labels)
+    }
+    for verdict in _of_namespaces(meter, labelled):
+        yield f"namespaces with a billing label are not metered, because {verdict.message}"
+
+
 def correction_of(metric: str, metering: Metering) -> str:
     """Returns advice for a quota that limits `metric`, although no Meter charges that metric.
 

@@ -152,10 +152,12 @@ def check_page(address: str, sums: Sums, total: Counter[str]) -> None:
     rate = running(total)
     assert "The prices are examples" in text_of(page.page)
     assert numbers(page.text("hourly")) == [rounded(rate)]
-    assert abs(numbers(page.text("monthly"))[0] - rate * 730) < Decimal("0.01")
-    (everything,) = (row for row in page.rows() if row["Team"] == "Total")
+    assert abs(numbers(page.text("monthly"))[0] - rate * 730) <= Decimal("0.5")
+    (everything,) = page.rows()
+    used = [numbers(everything[title])[0] for title in ("GPUs", "CPUs", "Memory")]
+    pending = [sum(numbers(everything[title])[1:]) for title in ("GPUs", "CPUs", "Memory")]
     running_now = [total["gpus"] - total["waiting"], total["cpus"], total["memory"]]
-    assert [sum(numbers(everything[title])) for title in ("GPUs", "CPUs", "Memory")] == running_now
+    assert [whole - part for whole, part in zip(used, pending, strict=True)] == running_now
     assert "%" not in start
     assert "enforced" not in start
 
@@ -219,10 +221,9 @@ def test_one_command_shows_what_a_cluster_requests(
         def selected() -> dict[str, str | None]:
             path = "/apis/garden.sapcloud.io/v1beta1/namespaces/observed/quotas/blue/usage"
             report = cluster.kubectl("get", "--raw", path, config=run.kubeconfig).stdout
-            entries = decode_json(report).value["projects"]
+            entries = decode_json(report).value["rows"]
             return {
-                entry["name"]: entry["charged"].get("requests.example.com/fpga")
-                for entry in entries
+                entry["name"]: entry["used"].get("requests.example.com/fpga") for entry in entries
             }
 
         cluster.wait(lambda: selected() == {"shop-dev": "5"})

@@ -1,0 +1,198 @@
+"""Adds up daily spending and corrections into the rows and totals of a bill. This module does no I/O.
+
+Amounts are integers that count billionths of a unit-hour, such as a CPU hour. Each day's amount was rounded
+once, when it was recorded, so every sum here is exact. The rows add up to the total unless they overlap, and the
+bills for two halves of a month add up to the bill for the month.
+
+Only the field `roundedCost` is rounded again, to whole cents. This is done in such a way that the rounded
+rows still add up to the rounded total.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import date
+from typing import Final
+
+from admission.quota.books import Day
+from apis.garden.v1beta1.amounts import decimal_text, rounded_parts
+from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
+from apis.meta.types.quantity import NANOS
+from apis.meta.values import Object, valueclass
+from quotaapi.quotaserver.reports.accounts import included_accounts
+from quotaapi.quotaserver.reports.bill.query import BillQuery
+
+_CENT: Final = NANOS // 100
+
+Amounts = dict[str, int]
+
+
+@valueclass
+class CorrectionLine:
+    """A Correction as it appears in a bill. `spent` can be negative, and `details` is the row's `correction` field."""
+
+    spent: Mapping[str, int]
+    details: Object
+
+
+@dataclass(slots=True)
+class _Group:
+    """The sums for one row of a bill, and the corrections that are listed below that row."""
+
+    spent: Amounts = field(default_factory=dict)
+    labels: Mapping[str, str] = field(default_factory=dict)
+    corrections: list[CorrectionLine] = field(default_factory=list)
+
+
+class BillSums:
+    """Accumulates the sums for one page of a bill. Call `add` for each date in order, then `rows` and `totals`."""
+
+    def __init__(self, query: BillQuery) -> None:
+        self._query = query
+        self._groups: defaultdict[tuple[str, str], _Group] = defaultdict(_Group)
+        self._days: dict[date, Amounts] = {}
+
+    @property
+    def group_count(self) -> int:
+        """The number of rows so far, not counting the rows for corrections."""
+        return len(self._groups)
+
+    def add(
+        self,
+        when: date,
+        days: Mapping[str, Day],
+        corrections: Mapping[str, Sequence[CorrectionLine]],
+    ) -> None:
+        """Adds the spending of one date.
+
+        `days` is keyed by *account*, which is either a namespace or a namespace's use of one quota.
+        `corrections` is keyed by namespace.
+        """
+        row_date = when.isoformat() if self._query.by_day else ""
+        total: Amounts = {}
+        owners = {account: day.owners for account, day in days.items()}
+        for billed in included_accounts(self._query.scope, self._query.group_by, owners):
+            spent = self._wanted(days[billed.account].spent)
+            lines = self._wanted_lines(corrections.get(billed.account, ()))
+            if not spent and not lines:
+                continue
+            if not billed.is_repeated:
+                _add(total, spent)
+                for line in lines:
+                    _add(total, line.spent)
+            for name in billed.groups:
+                group = self._groups[row_date, name]
+                _add(group.spent, spent)
+                group.labels = billed.labels
+                group.corrections += lines
+        if total:
+            self._days[when] = total
+
+    def metrics(self) -> set[str]:
+        """Returns all metrics that appear in the rows."""
+        amounts = (*self._days.values(), *(group.spent for group in self._groups.values()))
+        return {metric for spent in amounts for metric in spent}
+
+    def costs(self) -> dict[str, int]:
+        """Returns the cost of each group of the bill, including the group's corrections.
+
+        Only valid if the bill isn't split by day.
+        """
+        return {
+            name: group.spent.get(COST, 0)
+            + sum(line.spent.get(COST, 0) for line in group.corrections)
+            for (_, name), group in self._groups.items()
+        }
+
+    def total_cost(self) -> int:
+        """Returns the cost of the whole page, including corrections."""
+        return sum(spent.get(COST, 0) for spent in self._days.values())
+
+    def rows(self) -> Iterator[Object]:
+        """Yields the items of the bill's `rows` field."""
+        groups = sorted(self._groups.items())
+        costs = [
+            spent[COST]
+            for _, group in groups
+            for spent in (group.spent, *(line.spent for line in group.corrections))
+            if COST in spent
+        ]
+        overlap = self._query.group_by == BY_QUOTA
+        rounded = iter(map(nearest_cent, costs) if overlap else round_to_cents(costs))
+        for (row_date, name), group in groups:
+            common: Object = {"name": name, "date": row_date} if row_date else {"name": name}
+            if self._query.group_by == BY_NAMESPACE:
+                common["labels"] = dict(group.labels)
+            row = common | _spending(group.spent, rounded)
+            if group.corrections:
+                net = _sum((group.spent, *(line.spent for line in group.corrections)))
+                row["net"] = _texts(net)
+            yield row
+            for line in group.corrections:
+                yield common | _spending(line.spent, rounded) | {"correction": line.details}
+
+    def totals(self) -> Object:
+        """Returns the bill's `total` and `days` fields."""
+        total = _sum(self._days.values())
+        days = [
+            {"date": when.isoformat(), "spent": _texts(spent)} for when, spent in self._days.items()
+        ]
+        return {"total": _spending(total, iter([nearest_cent(total.get(COST, 0))])), "days": days}
+
+    def _wanted(self, spent: Mapping[str, int]) -> Mapping[str, int]:
+        if not self._query.metrics:
+            return spent
+        return {metric: nanos for metric, nanos in spent.items() if metric in self._query.metrics}
+
+    def _wanted_lines(self, lines: Sequence[CorrectionLine]) -> list[CorrectionLine]:
+        return [
+            CorrectionLine(spent, line.details)
+            for line in lines
+            if (spent := self._wanted(line.spent))
+        ]
+
+
+def round_to_cents(amounts: Sequence[int]) -> list[int]:
+    """Rounds amounts in nanos to whole cents, in such a way that they add up to the rounded total.
+
+    The amounts may be negative. The total is rounded half up.
+    """
+    return rounded_parts(amounts, _CENT)
+
+
+def nearest_cent(nanos: int) -> int:
+    """Rounds an amount in nanos to whole cents, half up."""
+    return (nanos + _CENT // 2) // _CENT * _CENT
+
+
+def _spending(spent: Mapping[str, int], rounded: Iterator[int]) -> Object:
+    """Returns the `spent` and `roundedCost` fields.
+
+    If the amounts in `spent` include a cost, `roundedCost` is the next value from the iterator `rounded`.
+    """
+    fields: Object = {"spent": _texts(spent)}
+    if COST in spent:
+        fields["roundedCost"] = _text(next(rounded), is_money=True)
+    return fields
+
+
+def _add(sums: Amounts, amounts: Mapping[str, int]) -> None:
+    for metric, nanos in amounts.items():
+        sums[metric] = sums.get(metric, 0) + nanos
+
+
+def _sum(parts: Iterable[Mapping[str, int]]) -> Amounts:
+    sums: Amounts = {}
+    for amounts in parts:
+        _add(sums, amounts)
+    return sums
+
+
+def _texts(amounts: Mapping[str, int]) -> dict[str, str]:
+    return {metric: _text(amounts[metric]) for metric in sorted(amounts)}
+
+
+def _text(nanos: int, *, is_money: bool = False) -> str:
+    digits = decimal_text(abs(nanos), is_money=is_money)
+    return f"-{digits}" if nanos < 0 else digits

@@ -1,0 +1,60 @@
+"""Describes a Shoot or a claim for a UsageReport, and finds the row that it belongs to."""
+
+from admission.plugins.created_by import CREATED_BY
+from admission.shoots.lifetimes import expiration_of
+from apis.garden.v1beta1.quotaclaim import state_of
+from apis.garden.v1beta1.register import SHOOT
+from apis.garden.v1beta1.usagereport import (
+    BY_CREATOR,
+    BY_OBJECT,
+    BY_WORKLOAD,
+    OBJECT_LABEL_PREFIX,
+    revealed,
+)
+from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import at, text_at
+from apis.meta.values import Object, ReadOnlyObject
+
+
+def charged_item(obj: Object) -> Object:
+    """Returns the field `object` of the row for a Shoot or a claim. `obj` must have its `kind` set."""
+    if obj["kind"] == SHOOT.kind:
+        expires = expiration_of(obj)
+        fields = {
+            "binding": text_at(obj, "spec", "cloud", "secretBindingRef", "name"),
+            "expirationTime": expires and format_rfc3339(expires),
+        }
+    else:
+        fields = {
+            "binding": text_at(obj, "spec", "secretBindingRef", "name"),
+            "expirationTime": text_at(obj, "spec", "expirationTime"),
+            "eviction": at(obj, "status", "eviction"),
+            "objectRef": at(obj, "spec", "objectRef"),
+            "shootRef": at(obj, "spec", "shootRef"),
+            "state": state_of(obj),
+        }
+    fields["createdBy"] = text_at(obj, "metadata", "annotations", CREATED_BY)
+    present = {name: value for name, value in fields.items() if value}
+    return revealed(obj, "kind") | present
+
+
+def group_of(item: ReadOnlyObject, group_by: str) -> str:
+    """Returns the name of the row that an object belongs to. `item` is the result of `charged_item`."""
+    if group_by == BY_OBJECT:
+        return f"{item['metadata']['namespace']}/{item['kind']}/{item['metadata']['name']}"
+    if group_by == BY_CREATOR:
+        return text_at(item, "createdBy")
+    if group_by != BY_WORKLOAD:
+        return text_at(item, "objectRef", "labels", group_by.removeprefix(OBJECT_LABEL_PREFIX))
+    if not (workload := text_at(item, "objectRef", "workload")):
+        return ""
+    charged_in = item["metadata"]["namespace"]
+    namespace = text_at(item, "objectRef", "namespace")
+    inside = text_at(item, "shootRef", "name"), "" if namespace == charged_in else namespace
+    return "/".join(filter(None, (charged_in, *inside, workload)))
+
+
+def is_within(item: ReadOnlyObject, group: str) -> bool:
+    """Reports whether an item is in a group, such as `creator=ada`. An empty `group` includes every item."""
+    group_by, _, name = group.partition("=")
+    return not group or group_of(item, group_by) == name

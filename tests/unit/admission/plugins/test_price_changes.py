@@ -1,0 +1,110 @@
+"""The estimate of what running objects would cost at other prices."""
+
+from collections.abc import AsyncIterator
+
+import pytest
+
+from admission.attributes import UpdateAttributes
+from admission.meter_pricing.price_change import PriceChange
+from admission.plugins.price_change_warnings import PriceChangeWarnings
+from apis.garden.v1beta1.meter import METER
+from apis.meta.types.quantity import NANOS
+from apis.meta.user import UserInfo
+from apis.meta.values import Object
+from tests.builders import a_claim, a_meter
+
+GPU = "requests.nvidia.com/gpu"
+
+
+def a_price(per_hour: str, metric: str = GPU, **node_labels: str) -> Object:
+    return {"metric": metric, "perHour": per_hour, "nodeLabels": node_labels}
+
+
+def a_pod(running: dict[str, str], resource: str = "pods", **node_labels: str | None) -> Object:
+    reference = {"cluster": "east", "resource": resource, "name": "train"}
+    claim = a_claim(metrics={GPU: "8", "cost": "99"}, binding=None, objectRef=reference)
+    labels = [
+        {"key": key} | ({"value": value} if value else {}) for key, value in node_labels.items()
+    ]
+    return claim | {"status": {"running": running, "node": {"labels": labels}}}
+
+
+def change_of(meter: Object, prices: list[Object], *claims: Object) -> PriceChange:
+    change = PriceChange(meter, prices)
+    for claim in claims:
+        change.add(claim)
+    return change
+
+
+def test_only_the_running_objects_of_the_meter_count_at_the_prices_of_their_nodes() -> None:
+    change = change_of(
+        a_meter(prices=[a_price("5", type="h100"), a_price("1")]),
+        [a_price("7", type="h100"), a_price("2")],
+        a_pod({GPU: "2", "cost": "10"}, type="h100"),
+        a_pod({GPU: "1", "cost": "1"}, type=None),
+        a_pod({}),
+        a_pod({GPU: "1", "cost": "100"}, "services"),
+    )
+
+    assert (change.objects, change.before, change.after) == (2, 11 * NANOS, 16 * NANOS)
+    assert not list(change.warnings())
+
+
+def test_the_cost_that_expressions_charge_stays() -> None:
+    meter = a_meter(prices=[a_price("1")], charges=[{"metrics": "{'cost': 3}"}])
+
+    assert change_of(meter, [a_price("2")], a_pod({GPU: "1", "cost": "4"})).after == 5 * NANOS
+
+
+def test_pods_of_a_shoot_have_no_price() -> None:
+    pod = a_pod({GPU: "1"})
+    pod["spec"]["shootRef"] = {"name": "trial", "uid": "1"}
+
+    assert change_of(a_meter(), [a_price("2")], pod).after == 0
+
+
+@pytest.mark.parametrize(
+    ("prices", "after"),
+    [([a_price("9", type="h100"), a_price("2")], 9), ([a_price("9", "example.com/seats")], 0)],
+)
+def test_an_estimate_from_incomplete_claims_has_a_warning(prices: list[Object], after: int) -> None:
+    change = change_of(a_meter(), prices, a_pod({GPU: "1"}))
+
+    assert change.after == after * NANOS
+    assert len(list(change.warnings())) == 1
+
+
+class OnePod:
+    """Has the claim of one running pod. Only the operator may list the bills of all namespaces."""
+
+    async def claims(self) -> AsyncIterator[Object]:
+        yield a_pod({GPU: "2", "cost": "2"})
+
+    async def may(
+        self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str
+    ) -> bool:
+        return user.name == "operator" or (verb, group, resource, namespace, name) != (
+            "list",
+            METER.group,
+            "bills",
+            "",
+            "",
+        )
+
+
+async def warnings_for(user: str, price: str, *, dry_run: bool = True) -> list[str]:
+    new = a_meter(prices=[a_price(price)])
+    attributes = UpdateAttributes(
+        METER, "", "pods", UserInfo(user), new, a_meter(prices=[a_price("1")]), dry_run=dry_run
+    )
+    await PriceChangeWarnings(OnePod(), OnePod(), "EUR").validate(attributes)
+    return attributes.warnings
+
+
+async def test_a_dry_run_shows_the_effect_of_new_prices_to_those_who_may_read_the_bill() -> None:
+    assert await warnings_for("operator", "3") == [
+        "at these prices, 1 running object would cost 6.00 EUR per hour instead of 2.00 EUR"
+    ]
+    assert await warnings_for("stranger", "3") == []
+    assert await warnings_for("operator", "1") == []
+    assert await warnings_for("operator", "3", dry_run=False) == []
