@@ -66,10 +66,10 @@ async def test_a_dry_run_shows_what_the_first_prices_would_cost(api: Api) -> Non
     await api.have(a_meter())
     await have_pod(api, "train", 4)
     await api.items("QuotaClaim", "lab")  # A consistent list waits for the watch cache.
+    patch = {"spec": {"prices": [{"metric": GPU, "perHour": "2.50"}]}}
+    headers = {"Content-Type": "application/merge-patch+json"}
 
-    answer = await api.patch(
-        "Meter", None, "pods?dryRun=All", {"spec": {"prices": [{"metric": GPU, "perHour": "2.50"}]}}
-    )
+    answer = await api.request("PATCH", "meters/pods?dryRun=All", patch, headers=headers)
 
     (warning,) = answer.warnings
     assert mentions(warning, "10.00", "0.00")

@@ -63,7 +63,7 @@ async def warnings(
     usage = CurrentUsageReader(
         registry.reader,
         store.options.transactor,
-        registry.biller.metered,
+        registry.sources.metered,
         ViewCache(),
         lambda: world.now,
     )
@@ -77,7 +77,7 @@ async def warnings(
     meters = {"pods": MeterState(meter or a_reporting_meter())}
     clusters = AsyncMock(
         metering=AsyncMock(return_value=Metering(meters, has_profiles=False, now=world.now)),
-        selected_by=registry.biller.metered.selected_by,
+        selected_by=registry.sources.metered.selected_by,
     )
     await ExceededLimitWarnings(usage, clusters, rights).validate(attributes)
     return attributes.warnings

@@ -8,8 +8,7 @@ from admission.enforcement import Metering, MeterState
 from apis.garden.storage_keys import object_key
 from apis.meta.errors import StatusError
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
-from tests.builders import a_claim, a_meter
-from tests.unit.admission.test_enforcement import a_reporting_meter
+from tests.builders import a_claim, a_meter, a_reporting_meter
 from tests.unit.quotaapi.quotaserver.computed.world import World, costs
 from tests.unit.quotaapi.quotaserver.reports.departments import RESEARCH
 
