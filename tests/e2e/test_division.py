@@ -337,9 +337,13 @@ def assert_her_selectors_reach_no_other_department(company: Company) -> None:
         f"{company.home}/quotas",
         f"{company.home}/quotas/nothing-00/usage",
         f"{company.platform}/quotas/research/usage",
-        f"{company.platform}/quotas/research/usage?groupBy=object",
     )
     for path in readable:
         seen = company.tries("get", "--raw", f"{API}/{path}").stdout.decode()
         assert company.named("speech") in seen
+        assert not re.search("shop|sales", seen)
+    for grouping in ("quota", "object"):
+        path = f"{API}/{company.platform}/quotas/research/usage?groupBy={grouping}"
+        seen = company.tries("get", "--raw", path).stdout.decode()
+        assert "vision" in seen
         assert not re.search("shop|sales", seen)
