@@ -29,7 +29,7 @@ def test_clients_learn_the_currency_from_the_api(
 
         [applied] = site.api("GET", "namespaces/blue/appliedquotas").json()["items"]
         report = site.api("GET", "namespaces/garden-trial/quotas/total/usage").json()
-        assert applied["spec"]["currency"] == report["spec"]["currency"] == "EUR"
+        assert applied["spec"]["currency"] == report["currency"] == "EUR"
 
         for path in ("/quotas/garden-trial/total", "/namespaces/blue"):
             text = Reader(site.url, ADMIN, path).text()

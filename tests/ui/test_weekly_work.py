@@ -105,7 +105,9 @@ def test_the_start_page_has_all_that_needs_attention(site, user) -> None:
     assert subjects("Requests") == ["vision/more"]
     assert subjects("Expiring") == ["preview"]
     # Meters have no namespace, so a role in one does not show them.
-    assert subjects("Enforcement") == (["Meter pods", "web"] if user == ADMIN else ["web"])
+    # After two minutes, the reports warn about the Meter too.
+    enforcement = [name for name in subjects("Enforcement") if name != "Usage and bill"]
+    assert enforcement == (["Meter pods", "web"] if user == ADMIN else ["web"])
     assert "lab/total" in page.text("attention")
 
 

@@ -48,8 +48,9 @@ def comparisons(page: Element) -> Iterator[Comparison]:
         if texts and texts[-1][0] == "Total":
             for index, title in enumerate(titles):
                 if _NUMBER.match(texts[-1][index]):
-                    columns[title] = [number_in(row[index]) for row in texts[:-1]]
-                    yield Comparison(f"column {title}", number_in(texts[-1][index]), columns[title])
+                    numbers = [number_in(row[index]) for row in texts[:-1]]
+                    columns.setdefault(title, numbers)  # A headline belongs to the first table.
+                    yield Comparison(f"column {title}", number_in(texts[-1][index]), numbers)
         if _TOTAL_COLUMN.fullmatch(titles[-1]):
             for name, *parts, total in texts:
                 yield Comparison(f"row {name}", number_in(total), list(map(number_in, parts)))

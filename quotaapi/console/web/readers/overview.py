@@ -76,7 +76,8 @@ async def read_overview(visit: Visit, own: Sequence[RawQuota], *, only_own: bool
         }
     )
     links = {name: f"/quotas/{name}" for name in (*listed, *map(full_name, departments))}
-    links[""] = f"/usage?{urlencode({'usage': NO_QUOTA})}"
+    # A namespace's row doesn't name the quotas of its bindings, so that search would find too much.
+    links[""] = "/usage" if visit.has_profiles else f"/usage?{urlencode({'usage': NO_QUOTA})}"
     rows = await _quota_rows(visit, unlisted | listed, links, usages, bills, now)
     bill = consumers.chosen(visit, bills) if bills and not only_own else None
     usage = next((usage for usage in usages if bill and usage.subject == bill.subject), None)
