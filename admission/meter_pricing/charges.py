@@ -12,6 +12,7 @@ from admission.quota.usage import Usage
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quotaclaim import COUNTED_BY_THE_SERVER
 from apis.meta.types.quantity import NANOS, text_of
+from apis.meta.types.units import ZERO, Nanos
 
 ITEM: Final = "item"
 """The variable name for the current item of `forEach`, both in expressions and in `Frame.bound`."""
@@ -64,7 +65,7 @@ class Charge:
             if (amount := plain(amount)) is not None:
                 metric = canonical_metric(name) or name
                 nanos = product(_nanos(self.metrics, metric, amount), times)
-                usage[metric] = usage.get(metric, 0) + nanos
+                usage[metric] = usage.get(metric, ZERO) + nanos
 
 
 def name_problem(name: Any) -> str:
@@ -97,7 +98,7 @@ def _times(times: FieldExpression, frame: Frame) -> int:
     return _nanos(times, "times", value)
 
 
-def _nanos(source: FieldExpression, what: str, amount: Any) -> int:
+def _nanos(source: FieldExpression, what: str, amount: Any) -> Nanos:
     try:
         nanos = nanos_of_amount(amount)
     except ValueError as error:

@@ -16,6 +16,7 @@ from typing import Final
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.metric_names import GAUDI, NEURON, TPU
 from apis.meta.types.quantity import NANOS, coerce, nanos_of
+from apis.meta.types.units import ZERO
 from apis.meta.unstructured import dict_at
 from apis.meta.values import ReadOnlyObject
 
@@ -91,7 +92,7 @@ class GpuWeights:
     def with_slices(self, usage: Usage) -> Usage:
         """Returns `usage` with its slices added to their vendors' metrics, such as `requests.nvidia.com/gpu`."""
         gpus = self.gpus(usage, (metric for metric in usage if "/" in metric))
-        return usage | {whole: usage.get(whole, 0) + nanos for whole, nanos in gpus.items()}
+        return usage | {whole: usage.get(whole, ZERO) + nanos for whole, nanos in gpus.items()}
 
 
 def whole_metric(metric: str) -> str:

@@ -13,6 +13,7 @@ from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS, GpuWeights
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.quotaclaim import MAX_AMOUNT
 from apis.meta.types.quantity import NANOS, coerce, nanos_of
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object
 
 LARGEST: Final = MAX_AMOUNT * NANOS
@@ -23,7 +24,7 @@ _COMPUTE: Final = ("cpu", "memory", "ephemeral-storage")
 _RESIZABLE: Final = ("cpu", "memory")
 _HUGE_PAGES: Final = "hugepages-"
 
-_Resources = dict[str, int]
+_Resources = dict[str, Nanos]
 _Resized = Callable[[Object, Object, str], _Resources]
 """A function that returns the `requests` or `limits` of a resizable container, given its spec and status."""
 
@@ -101,7 +102,7 @@ def _with_reported_resources(owner: Object, status: Object) -> Object:
 def _usage(spec: Object, status: Object, resized: _Resized) -> Usage:
     requests, limits = (_of_pod(spec, status, side, resized) for side in ("requests", "limits"))
     for name, nanos in amounts(spec.get("overhead")).items():
-        requests[name] = requests.get(name, 0) + nanos
+        requests[name] = requests.get(name, ZERO) + nanos
         if limits.get(name):
             limits[name] += nanos
     usage = {f"requests.{name}": amount for name, amount in requests.items() if _is_counted(name)}
@@ -143,7 +144,7 @@ def amounts(resource_list: Mapping[str, Any] | None) -> _Resources:
     return found
 
 
-def saturating_nanos(text: str) -> int:
+def saturating_nanos(text: str) -> Nanos:
     """Parses a quantity into nanos. Raises ValueError if it is malformed.
 
     Kubernetes stores quantities such as `1e999` that exceed the bounds of our parser. They count as `LARGEST`.
@@ -196,7 +197,7 @@ def _of_containers(spec: Object, of_container: Callable[[Object, bool], _Resourc
             _add(running, own)
         else:
             for name, nanos in own.items():
-                peak[name] = max(peak.get(name, 0), running.get(name, 0) + nanos)
+                peak[name] = max(peak.get(name, ZERO), running.get(name, ZERO) + nanos)
     for container in spec.get("containers") or ():
         _add(running, of_container(container, True))
     return _largest(running, peak)
@@ -221,12 +222,12 @@ def _stated(owner: Object, side: str) -> _Resources:
 
 def _add(total: _Resources, more: _Resources) -> None:
     for name, nanos in more.items():
-        total[name] = total.get(name, 0) + nanos
+        total[name] = total.get(name, ZERO) + nanos
 
 
 def _largest(*lists: _Resources) -> _Resources:
     return {
-        name: max(resources.get(name, 0) for resources in lists)
+        name: max(resources.get(name, ZERO) for resources in lists)
         for resource_list in lists
         for name in resource_list
     }

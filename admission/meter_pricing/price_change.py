@@ -19,6 +19,7 @@ from apis.garden.v1beta1.claim_owners import resource_of
 from apis.garden.v1beta1.meter import NODES, PODS
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, is_fixed_name
 from apis.garden.v1beta1.quotaclaim import running_of
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import at, list_at
 from apis.meta.values import Object
 
@@ -55,7 +56,7 @@ class PriceChange:
             return  # The Shoot's own cost includes its machines, so these have no price.
         recorded = list_at(claim, "status", "node", "labels")
         labels = {label["key"]: label.get("value") for label in recorded}
-        cost = running.get(COST, 0)
+        cost = running.get(COST, ZERO)
         self.objects += 1
         self.before += cost
         self.after += _cost_at(self._new, running, labels)
@@ -81,5 +82,5 @@ class PriceChange:
             )
 
 
-def _cost_at(prices: MeterPrices, running: Usage, labels: dict[str, Any]) -> int:
+def _cost_at(prices: MeterPrices, running: Usage, labels: dict[str, Any]) -> Nanos:
     return prices.cost(running, prices.highest(labels))

@@ -19,6 +19,7 @@ from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter_prices import nanos_in
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object, ReadOnlyObject
 
@@ -33,8 +34,8 @@ class UnitPrice(NamedTuple):
     """
 
     node_labels: Mapping[str, str]
-    per_hour: int
-    per: int
+    per_hour: Nanos
+    per: Nanos
 
     @property
     def rate(self) -> Fraction:
@@ -51,10 +52,10 @@ class CostPart(NamedTuple):
 
     metric: str
     price: UnitPrice
-    quantity: int
+    quantity: Nanos
 
     @property
-    def cost(self) -> int:
+    def cost(self) -> Nanos:
         """The hourly cost in nanos, rounded up."""
         return -(-self.quantity * self.price.per_hour // self.price.per)
 
@@ -107,10 +108,10 @@ class MeterPrices:
         return [
             CostPart(metric, price, quantity)
             for metric, price in rates.items()
-            if (quantity := billable.get(metric, 0)) > 0
+            if (quantity := billable.get(metric, ZERO)) > 0
         ]
 
-    def cost(self, usage: Usage, rates: Rates) -> int:
+    def cost(self, usage: Usage, rates: Rates) -> Nanos:
         """Returns the hourly cost of `usage` in nanos (10^-9), which is the sum of its `parts`."""
         return sum(part.cost for part in self.parts(usage, rates))
 
@@ -118,9 +119,9 @@ class MeterPrices:
         """Subtracts from each metric the amounts that have a more specific price. The result can be negative."""
         billable = dict(usage)
         for metric, broader in self._overlaps:
-            billable[broader] = billable.get(broader, 0) - usage.get(metric, 0)
+            billable[broader] = billable.get(broader, ZERO) - usage.get(metric, ZERO)
         for whole, nanos in self._weights.gpus(usage, self._priced_slices).items():
-            billable[whole] = billable.get(whole, 0) - nanos
+            billable[whole] = billable.get(whole, ZERO) - nanos
         return billable
 
     def _find_highest(self, required: tuple[tuple[str, str], ...]) -> Rates:

@@ -5,6 +5,7 @@ from typing import Final
 from admission.meter_pricing.pod_resources import amounts
 from admission.quota.usage import Usage
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object
 
 _BETA_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
@@ -16,8 +17,8 @@ def volume_claim_usage(claim: Object, *, in_shoot: bool) -> Usage:
     """Returns the usage of a volume claim. Raises ValueError for an invalid quantity."""
     spec = claim.get("spec") or {}
     status = claim.get("status") or {}
-    size = amounts((spec.get("resources") or {}).get("requests")).get("storage", 0)
-    size = max(size, amounts(status.get("allocatedResources")).get("storage", 0))
+    size = amounts((spec.get("resources") or {}).get("requests")).get("storage", ZERO)
+    size = max(size, amounts(status.get("allocatedResources")).get("storage", ZERO))
     return _usage(claim, size, in_shoot)
 
 
@@ -29,7 +30,7 @@ def bound_volume_usage(claim: Object, *, in_shoot: bool) -> Usage | None:
     status = claim.get("status") or {}
     if status.get("phase") != "Bound":
         return None
-    return _usage(claim, amounts(status.get("capacity")).get("storage", 0), in_shoot)
+    return _usage(claim, amounts(status.get("capacity")).get("storage", ZERO), in_shoot)
 
 
 def broader_metrics(metric: str) -> tuple[str, ...]:
@@ -45,7 +46,7 @@ def broader_metrics(metric: str) -> tuple[str, ...]:
     return (general, f"count/{general}") if general else ()
 
 
-def _usage(claim: Object, size: int, in_shoot: bool) -> Usage:
+def _usage(claim: Object, size: Nanos, in_shoot: bool) -> Usage:
     size = -(-size // NANOS) * NANOS
     usage = {"persistentvolumeclaims": NANOS, _STORAGE: size}
     annotations = claim["metadata"].get("annotations") or {}

@@ -31,6 +31,7 @@ from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.quota import QUOTA, selector_of
 from apis.garden.v1beta1.usagereport import SUBRESOURCE
 from apis.meta.resource import Resource
+from apis.meta.types.units import ZERO, AnyAmount
 from apis.meta.unstructured import at
 
 _MAX_WARNINGS: Final = 10
@@ -142,7 +143,7 @@ def _exceeded_limits(
         is_tightened = _is_tightened(limit, old.limits if old is not None else ())
         overruns = []
         for usage in usages:
-            used = usage.spending.used.get(limit.metric, 0)
+            used = usage.spending.used.get(limit.metric, ZERO)
             if used <= limit.nanos or not (is_tightened or limit.metric in usage.joining):
                 continue
             (granted,) = granted_limits((limit,), usage.grants)
@@ -157,7 +158,7 @@ def _exceeded_limits(
             yield _Finding(limit.metric, problem, overruns)
 
 
-def _is_tightened(limit: QuotaLimit, earlier: Sequence[QuotaLimit]) -> bool:
+def _is_tightened(limit: QuotaLimit[AnyAmount], earlier: Sequence[QuotaLimit[AnyAmount]]) -> bool:
     return not any(old.metric == limit.metric and old.nanos <= limit.nanos for old in earlier)
 
 

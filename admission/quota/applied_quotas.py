@@ -27,6 +27,7 @@ from apis.garden.v1beta1.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 
 _USAGES = resource_prefix(QUOTA_USAGE.plural)
@@ -169,9 +170,9 @@ def _status(account: QuotaAccount, bindings: Sequence[str], kinds: ChargedKinds)
     lifetime = account.lifetime
     # A limit of 0 counts as 100% used as soon as there is any usage.
     percents = [
-        used.get(limit.metric, 0) * 100 // limit.nanos
+        used.get(limit.metric, ZERO) * 100 // limit.nanos
         if limit.nanos
-        else 100 * (used.get(limit.metric, 0) > 0)
+        else 100 * (used.get(limit.metric, ZERO) > 0)
         for limit in limits
     ]
     budget = account.budget
@@ -186,5 +187,5 @@ def _status(account: QuotaAccount, bindings: Sequence[str], kinds: ChargedKinds)
         **({"percent": min(max(percents), MAX_PERCENT)} if percents else {}),
         **({"clusterLifetimeDays": lifetime.days} if lifetime is not None else {}),
         "bindings": bindings,
-        **{plural: here.get(kind.count_metric, 0) // NANOS for plural, kind in kinds.items()},
+        **{plural: here.get(kind.count_metric, ZERO) // NANOS for plural, kind in kinds.items()},
     }

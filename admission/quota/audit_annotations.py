@@ -23,6 +23,7 @@ from apis.meta import trace
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import Committed
 from apis.meta.types.quantity import nanos_of
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 
 PREFIX: Final = f"quota.{GROUP}/"
@@ -80,7 +81,7 @@ def _note_charge(
     stored = write.stored.header.charge if write.stored is not None else None
     charge = record.header.charge if record is not None else None
     for metric, nanos in difference(decode(charge), decode(stored)).items():
-        total[metric] = total.get(metric, 0) + nanos
+        total[metric] = total.get(metric, ZERO) + nanos
     if amounts := encode(without_adjustments(total)):
         annotations[_CHARGE] = _join(amounts)
     if record is not None:

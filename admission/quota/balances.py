@@ -32,6 +32,7 @@ from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal_causes import Shortage, refusal_message
 from apis.meta.storage.record import Header, InconsistentRecord, Record
 from apis.meta.storage.transaction import Delete, Put, Snapshot, Transaction, Write
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import valueclass
 
 AnyLedger = TypeVar("AnyLedger", bound=Ledger)
@@ -64,7 +65,7 @@ class QuotaAccount:
         return self.total or self.usage
 
     @property
-    def limits(self) -> tuple[QuotaLimit, ...]:
+    def limits(self) -> tuple[QuotaLimit[Nanos], ...]:
         """The limits for this namespace, including grants."""
         return granted_limits(self.quota.limits, self.limited.grants)
 
@@ -100,7 +101,7 @@ class QuotaAccount:
         """
         used = self.used
         return self.spending.with_used(
-            used | {metric: used.get(metric, 0) + nanos for metric, nanos in added.items()}
+            used | {metric: used.get(metric, ZERO) + nanos for metric, nanos in added.items()}
         )
 
     def refuse(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
@@ -148,13 +149,13 @@ class QuotaAccount:
         metrics: list[NearMetric | BudgetUse] = []
         if (budget := self.budget) is not None:
             growing = tuple(
-                budgeted for budgeted in budget.limits if asked.get(budgeted.metric, 0) > 0
+                budgeted for budgeted in budget.limits if asked.get(budgeted.metric, ZERO) > 0
             )
             uses = near_budgets(replace(budget, limits=growing), self.spending_with(asked), percent)
             metrics += (replace(use, currency=self.currency) for use in uses)
         for limit in self.limits:
-            nanos = asked.get(limit.metric, 0)
-            raised = used.get(limit.metric, 0) + nanos
+            nanos = asked.get(limit.metric, ZERO)
+            raised = used.get(limit.metric, ZERO) + nanos
             if nanos > 0 and raised * 100 >= percent * limit.nanos:
                 metrics.append(NearMetric(limit, raised, self.currency))
         if not metrics:

@@ -34,8 +34,9 @@ from dataclasses import field, replace
 from datetime import date, timedelta
 from typing import Any, NamedTuple
 
-from admission.quota.spending import DAY, HOUR, Spent, accrued, day_of, without_excess_names
+from admission.quota.spending import DAY, Spent, accrued, day_of, without_excess_names
 from admission.quota.usage import Usage, rate_of
+from apis.meta.types.units import AnyAmount, NanoHours, NanoMillis, to_nano_hours
 from apis.meta.values import Object, valueclass
 
 
@@ -75,7 +76,7 @@ class Day:
     """
 
     date: date
-    spent: Mapping[str, int]
+    spent: Mapping[str, NanoHours]
     owners: Owners
 
 
@@ -104,7 +105,7 @@ class Span:
         return cls(
             date.fromisoformat(stored["first"]),
             date.fromisoformat(stored["last"]),
-            decode_amounts(stored["daily"]),
+            decode_amounts(stored["daily"], NanoMillis),
             Owners.decode(stored["owners"]),
         )
 
@@ -198,7 +199,7 @@ class Books:
     @classmethod
     def decode(cls, stored: Mapping[str, Any], used: Usage, owners: Owners) -> "Books":
         ended = tuple(map(Span.decode, stored.get("ended", ())))
-        return cls(stored["at"], used, owners, decode_amounts(stored["today"]), ended)
+        return cls(stored["at"], used, owners, decode_amounts(stored["today"], NanoMillis), ended)
 
 
 def encode_amounts(amounts: Mapping[str, int]) -> dict[str, str]:
@@ -206,9 +207,11 @@ def encode_amounts(amounts: Mapping[str, int]) -> dict[str, str]:
     return {metric: str(amount) for metric, amount in amounts.items()}
 
 
-def decode_amounts(stored: Mapping[str, str]) -> dict[str, int]:
-    return {metric: int(text) for metric, text in stored.items()}
+def decode_amounts(stored: Mapping[str, str], unit: type[AnyAmount]) -> dict[str, AnyAmount]:
+    return {metric: unit(text) for metric, text in stored.items()}
 
 
-def _in_hours(spent: Spent) -> dict[str, int]:
-    return {metric: amount // HOUR for metric, amount in spent.items() if amount >= HOUR}
+def _in_hours(spent: Spent) -> dict[str, NanoHours]:
+    return {
+        metric: hours for metric, amount in spent.items() if (hours := to_nano_hours(amount)) > 0
+    }

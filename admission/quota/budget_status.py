@@ -3,13 +3,14 @@
 from collections.abc import Sequence
 
 from admission.quota.grants import granted_budget
-from admission.quota.spending import HOUR, MAX_CLOCK_LAG, Spending, moment_of, spending_of
+from admission.quota.spending import MAX_CLOCK_LAG, Spending, moment_of, spending_of
 from admission.quota.views import QuotaBudget, QuotaView
 from apis.garden.v1beta1.budget import WhenSpent
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.common import BELOW_THRESHOLD
 from apis.meta.storage.record import Header
 from apis.meta.types.times import format_rfc3339
+from apis.meta.types.units import ZERO, to_nano_hours, to_nano_millis
 from apis.meta.values import Object
 
 
@@ -19,13 +20,13 @@ def budget_uses(budget: QuotaBudget | None, spending: Spending) -> Sequence[Budg
         return ()
     uses = []
     for limit in budget.limits:
-        runs_out = spending.reaches_at(budget.period, limit.metric, limit.nanos * HOUR)
+        runs_out = spending.reaches_at(budget.period, limit.metric, limit.nanos)
         use = BudgetUse(
             name=limit.shown,
             is_size=limit.format == "BinarySI",
             hard=limit.nanos,
-            spent=spending.spent(budget.period, limit.metric) // HOUR,
-            rate=spending.rate.get(limit.metric, 0),
+            spent=to_nano_hours(spending.spent(budget.period, limit.metric)),
+            rate=spending.rate.get(limit.metric, ZERO),
             runs_out=None if runs_out is None else moment_of(runs_out),
         )
         uses.append(use)
@@ -61,7 +62,7 @@ def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
     if budget is None or spending is None:
         return None
     reached = (
-        spending.reaches_at(budget.period, limit.metric, -(-limit.nanos * percent // 100) * HOUR)
+        spending.reaches_at(budget.period, limit.metric, -(-limit.nanos * percent // 100))
         for limit in budget.limits
         for percent in (quota.warn_at, 100)
     )
@@ -86,5 +87,5 @@ def expiring_metrics(quota: QuotaView, ledger: Header, now_millis: int) -> set[s
     return {
         limit.metric
         for limit in budget.limits
-        if current.spent(budget.period, limit.metric) >= limit.nanos * HOUR
+        if current.spent(budget.period, limit.metric) >= to_nano_millis(limit.nanos)
     }

@@ -46,7 +46,7 @@ class DivisionSum:
     children's totals. `period` is the budget's period, or None for a limit. All amounts are in nanos (10^-9).
     """
 
-    declared: QuotaLimit
+    declared: QuotaLimit[int]
     period: Period | None
     total: int
     granted: int
@@ -96,10 +96,12 @@ def _effective_grants(share: Share) -> Grants:
 
 def _with_grants(
     quota: QuotaView, grants: Grants
-) -> list[tuple[QuotaLimit, QuotaLimit, Period | None]]:
+) -> list[tuple[QuotaLimit[int], QuotaLimit[int], Period | None]]:
     """Returns three values for each limit and budget: the declared amount, the amount with grants, and the period."""
     limits = zip(quota.limits, granted_limits(quota.limits, grants), strict=True)
-    found: list[tuple[QuotaLimit, QuotaLimit, Period | None]] = [(*pair, None) for pair in limits]
+    found: list[tuple[QuotaLimit[int], QuotaLimit[int], Period | None]] = [
+        (*pair, None) for pair in limits
+    ]
     if quota.budget is not None and (raised := granted_budget(quota.budget, grants)) is not None:
         budgets = zip(quota.budget.limits, raised.limits, strict=True)
         found += [(*pair, quota.budget.period) for pair in budgets]

@@ -17,7 +17,8 @@ from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.metric_names import canonical_metric, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.meta.storage.record import Grant, Grants
-from apis.meta.types.quantity import nanos_of, text_of
+from apis.meta.types.quantity import nano_hours_of, nanos_of, text_of
+from apis.meta.types.units import ZERO, NanoHours, Nanos
 from apis.meta.values import Object
 
 MAX_GRANTS: Final = 100
@@ -52,7 +53,9 @@ def _canonical(amounts: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def granted_limits(limits: tuple[QuotaLimit, ...], grants: Grants | None) -> tuple[QuotaLimit, ...]:
+def granted_limits(
+    limits: tuple[QuotaLimit[Nanos], ...], grants: Grants | None
+) -> tuple[QuotaLimit[Nanos], ...]:
     """Returns a quota's limits with the granted amounts added."""
     if not grants:
         return limits
@@ -64,14 +67,14 @@ def granted_budget(budget: QuotaBudget | None, grants: Grants | None) -> QuotaBu
     if budget is None or not grants:
         return budget
     limits = (
-        replace(limit, nanos=limit.nanos + _sum(grants, limit.metric, "budget"))
+        replace(limit, nanos=limit.nanos + _budget_sum(grants, limit.metric))
         for limit in budget.limits
     )
     return replace(budget, limits=tuple(limits))
 
 
 def granted_hard(
-    hard: Mapping[str, str], limits: Sequence[QuotaLimit], grants: Grants | None
+    hard: Mapping[str, str], limits: Sequence[QuotaLimit[Nanos]], grants: Grants | None
 ) -> dict[str, str]:
     """Returns the value of `status.hard`, which shows a quota's limits with the granted amounts added.
 
@@ -92,8 +95,14 @@ def granted_days(grants: Grants | None) -> int:
     return sum(grant["days"] for grant in grants.values()) if grants else 0
 
 
-def _sum(grants: Grants, metric: str, part: str = "metrics") -> int:
-    return sum(nanos_of(grant.get(part, {}).get(metric, "0")) for grant in grants.values())
+def _sum(grants: Grants, metric: str) -> Nanos:
+    amounts = (grant.get("metrics", {}).get(metric, "0") for grant in grants.values())
+    return sum(map(nanos_of, amounts), ZERO)
+
+
+def _budget_sum(grants: Grants, metric: str) -> NanoHours:
+    amounts = (grant.get("budget", {}).get(metric, "0") for grant in grants.values())
+    return sum(map(nano_hours_of, amounts), ZERO)
 
 
 def granted_lifetime(lifetime: QuotaLifetime | None, grants: Grants) -> QuotaLifetime | None:

@@ -36,6 +36,7 @@ from admission.quota.usage import decode
 from apis.garden.storage_keys import NAMESPACE_LEDGERS, namespace_of_ledger, parse_day_key
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Header, Record
+from apis.meta.types.units import NanoHours
 
 KEPT_DAYS: Final = 400
 """The number of days for which the history is kept, not counting today."""
@@ -99,4 +100,8 @@ def encode_day(day: Day) -> bytes:
 def read_day(record: Record) -> Day:
     """Decodes one day's spending from a history record stored under `~days/`."""
     stored = record.object()
-    return Day(parse_day_key(record.key)[0], decode_amounts(stored["spent"]), Owners.decode(stored))
+    return Day(
+        parse_day_key(record.key)[0],
+        decode_amounts(stored["spent"], NanoHours),
+        Owners.decode(stored),
+    )

@@ -17,6 +17,7 @@ from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.times import format_rfc3339
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import dict_at, find_condition
 from apis.meta.values import Object, valueclass
 
@@ -27,8 +28,8 @@ MAX_NAMED_METRICS: Final = 10
 class NearMetric:
     """A limit that is nearly or fully used, with its current usage in nanos (10^-9)."""
 
-    limit: QuotaLimit
-    used: int
+    limit: QuotaLimit[Nanos]
+    used: Nanos
     currency: str = ""
 
     @property
@@ -49,7 +50,7 @@ class NearMetric:
         return f"{text} ({self.used * 100 // most}%)" if most else text
 
 
-def near(limits: Sequence[QuotaLimit], used: Usage, percent: int) -> list[NearMetric]:
+def near(limits: Sequence[QuotaLimit[Nanos]], used: Usage, percent: int) -> list[NearMetric]:
     """Returns the metrics whose usage is at least `percent` of their limit.
 
     Unused metrics are never included, even if their limit is 0.
@@ -57,7 +58,7 @@ def near(limits: Sequence[QuotaLimit], used: Usage, percent: int) -> list[NearMe
     return [
         NearMetric(limit, amount)
         for limit in limits
-        if (amount := used.get(limit.metric, 0)) and amount * 100 >= percent * limit.nanos
+        if (amount := used.get(limit.metric, ZERO)) and amount * 100 >= percent * limit.nanos
     ]
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from admission.attributes import Attributes
-from admission.quota.spending import HOUR, Spending, moment_of
+from admission.quota.spending import SECOND, Spending, moment_of
 from admission.quota.usage import QuotaLimit, Usage
 from admission.quota.views import QuotaBudget
 from apis.garden.v1beta1.refusal_causes import (
@@ -17,11 +17,12 @@ from apis.garden.v1beta1.refusal_causes import (
     refusal_message,
 )
 from apis.meta import errors
+from apis.meta.types.units import ZERO, Nanos, spent_during, to_nano_hours, to_nano_millis
 
 
 def exceeded(
     quota: tuple[str, str],
-    limits: Sequence[QuotaLimit],
+    limits: Sequence[QuotaLimit[Nanos]],
     used: Usage,
     asked: Usage,
     next_steps: NextSteps = NO_NEXT_STEPS,
@@ -37,8 +38,8 @@ def exceeded(
             quota, limit.shown, limit.format, grown, before, limit.nanos, next_steps, currency
         )
         for limit in limits
-        if (grown := asked.get(limit.metric, 0)) > 0
-        and (before := used.get(limit.metric, 0)) + grown > limit.nanos
+        if (grown := asked.get(limit.metric, ZERO)) > 0
+        and (before := used.get(limit.metric, ZERO)) + grown > limit.nanos
     ]
 
 
@@ -62,8 +63,8 @@ def spent_budgets(
             quota, limit.shown, limit.format, spent, limit.nanos, renews_at, next_steps, currency
         )
         for limit in budget.limits
-        if asked.get(limit.metric, 0) > 0
-        and (spent := spending.spent(budget.period, limit.metric) // HOUR) >= limit.nanos
+        if asked.get(limit.metric, ZERO) > 0
+        and (spent := to_nano_hours(spending.spent(budget.period, limit.metric))) >= limit.nanos
     ]
 
 
@@ -74,7 +75,8 @@ def too_fast(
     return [
         TooFastForBudget(quota, limit.shown, limit.format, grown, limit.nanos, currency)
         for limit in budget.limits
-        if (grown := asked.get(limit.metric, 0)) >= 60 * limit.nanos
+        if (grown := asked.get(limit.metric, ZERO)) > 0
+        and spent_during(grown, 60 * SECOND) >= to_nano_millis(limit.nanos)
     ]
 
 

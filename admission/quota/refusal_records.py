@@ -41,6 +41,7 @@ from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object, valueclass
 
 MAX_CAUSES: Final = 8
@@ -129,14 +130,14 @@ class Tally(NamedTuple):
 
     requests: int
     last_time: datetime
-    max_requested: Mapping[str, int] = MappingProxyType({})
+    max_requested: Mapping[str, Nanos] = MappingProxyType({})
 
     def plus(self, other: "Tally | None") -> "Tally":
         if other is None:
             return self
         largest = dict(other.max_requested)
         for metric, nanos in self.max_requested.items():
-            largest[metric] = max(nanos, largest.get(metric, 0))
+            largest[metric] = max(nanos, largest.get(metric, ZERO))
         return Tally(self.requests + other.requests, max(self.last_time, other.last_time), largest)
 
     def without_amounts(self) -> "Tally":
@@ -233,11 +234,11 @@ class Excess:
     def tally(self, subject: Subject, now: datetime) -> Tally:
         """Returns the tally for just this request, with the amounts of the metrics that `subject` names."""
         named = {(cause.lineage[-1].name, cause.metric) for cause in subject.causes}
-        amounts: dict[str, int] = {}
+        amounts: dict[str, Nanos] = {}
         for shortage in (*self.refused, *self.tolerated):
             is_named = ("/".join(shortage.quota), shortage.name) in named
             if is_named and not isinstance(shortage, ExhaustedBudget):
-                amounts[shortage.name] = max(shortage.requested, amounts.get(shortage.name, 0))
+                amounts[shortage.name] = max(shortage.requested, amounts.get(shortage.name, ZERO))
         return Tally(1, now, amounts)
 
     def _causes(self, shortages: Iterable[Shortage]) -> tuple[RecordedCause, ...]:

@@ -61,6 +61,14 @@ from admission.quota.usage import Usage, decode, rate_of
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
 from apis.garden.v1beta1.period import Period
 from apis.meta.storage.record import Header
+from apis.meta.types.units import (
+    ZERO,
+    AnyAmount,
+    NanoHours,
+    NanoMillis,
+    spent_during,
+    to_nano_millis,
+)
 from apis.meta.values import Object, valueclass
 
 SECOND: Final = 1000
@@ -86,12 +94,8 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _LAST_SECOND: Final = 253_402_300_799 * SECOND
 """The end of the year 9999, which is the latest time that RFC 3339 can represent."""
 
-Spent = Mapping[str, int]
-"""Maps canonical metric names to spent amounts, in nanos (10^-9) times milliseconds. A missing metric is
-zero.
-
-Divide by `HOUR` to get the unit that budgets use.
-"""
+Spent = Mapping[str, NanoMillis]
+"""Maps canonical metric names to spent amounts. A missing metric is zero."""
 
 ByPeriod = Mapping[str, str]
 """Maps each canonical metric name to a string with one amount for each `Period`, separated by spaces.
@@ -125,19 +129,19 @@ def _bounds(period: Period, days_since_epoch: int) -> tuple[int, int] | None:
     return None if bounds is None else (millis_of(bounds[0]), millis_of(bounds[1]))
 
 
-def _amounts(columns: ByPeriod, metric: str) -> dict[Period, int]:
+def _amounts(columns: ByPeriod, metric: str) -> dict[Period, NanoMillis]:
     text = columns.get(metric)
     if text is None:
-        return dict.fromkeys(Period, 0)
-    return dict(zip(Period, map(int, text.split()), strict=True))
+        return dict.fromkeys(Period, ZERO)
+    return dict(zip(Period, map(NanoMillis, text.split()), strict=True))
 
 
-def _amount(columns: ByPeriod, metric: str, period: Period) -> int:
+def _amount(columns: ByPeriod, metric: str, period: Period) -> NanoMillis:
     text = columns.get(metric)
-    return 0 if text is None else int(text.split()[_COLUMN[period]])
+    return ZERO if text is None else NanoMillis(text.split()[_COLUMN[period]])
 
 
-def _changed(columns: ByPeriod, changes: Mapping[str, Mapping[Period, int]]) -> ByPeriod:
+def _changed(columns: ByPeriod, changes: Mapping[str, Mapping[Period, NanoMillis]]) -> ByPeriod:
     """Returns a copy of `columns` in which the amounts in `changes` replace the stored ones.
 
     Both arguments contain amounts by metric and budget period.
@@ -192,13 +196,13 @@ class Spending:
             starts = self._renewals_until(now_millis)
             opening = {
                 metric: {
-                    period: amount - rate.get(metric, 0) * (now_millis - start)
+                    period: amount - spent_during(rate.get(metric, ZERO), now_millis - start)
                     for period, start in starts.items()
                 }
                 for metric, amount in total.items()
             }
             before = _changed(before, opening)
-            corrected = _changed(corrected, dict.fromkeys(corrected, dict.fromkeys(starts, 0)))
+            corrected = _changed(corrected, dict.fromkeys(corrected, dict.fromkeys(starts, ZERO)))
         return Spending(self.uid, self.since, now_millis, self.used, total, before, corrected)
 
     def _renewals_until(self, now_millis: int) -> dict[Period, int]:
@@ -210,13 +214,13 @@ class Spending:
             period: times[0] for period, times in bounds.items() if times and times[0] > self.at
         }
 
-    def spent(self, period: Period, metric: str) -> int:
+    def spent(self, period: Period, metric: str) -> NanoMillis:
         """Returns the amount that counts against a budget at the time `at`, including corrections."""
         # `trimmed` can drop the total of a metric that still has a credit.
-        return max(self._net(period, metric), 0)
+        return max(self._net(period, metric), ZERO)
 
-    def _net(self, period: Period, metric: str) -> int:
-        measured = self.total.get(metric, 0) - _amount(self.before, metric, period)
+    def _net(self, period: Period, metric: str) -> NanoMillis:
+        measured = self.total.get(metric, ZERO) - _amount(self.before, metric, period)
         return measured + _amount(self.corrected, metric, period)
 
     def renews_at(self, period: Period) -> int | None:
@@ -224,13 +228,13 @@ class Spending:
         bounds = _bounds(period, self.at // DAY)
         return None if bounds is None else bounds[1]
 
-    def reaches_at(self, period: Period, metric: str, amount: int) -> int | None:
+    def reaches_at(self, period: Period, metric: str, amount: NanoHours) -> int | None:
         """Returns the time at which the spending on a metric will reach `amount`, at the current rate.
 
         Returns `at` if the amount has already been reached, and None if it won't be reached in this period.
         """
-        left = amount - self._net(period, metric)
-        rate = self.rate.get(metric, 0)
+        left = to_nano_millis(amount) - self._net(period, metric)
+        rate = self.rate.get(metric, ZERO)
         if left <= 0:
             return self.at
         if not rate:
@@ -291,7 +295,9 @@ class Spending:
 
         Metrics that have spent nothing yet are included, so that the record hardly grows as time passes.
         """
-        total = {metric: str(self.total.get(metric, 0)) for metric in {**self.total, **self.rate}}
+        total = {
+            metric: str(self.total.get(metric, ZERO)) for metric in {**self.total, **self.rate}
+        }
         stored: Object = {"uid": self.uid, "since": self.since, "at": self.at, "total": total}
         if self.before:
             stored["before"] = self.before
@@ -309,7 +315,7 @@ def spending_of(header: Header) -> Spending | None:
         stored["since"],
         stored["at"],
         decode(header.charge),
-        {metric: int(text) for metric, text in stored["total"].items() if text != "0"},
+        {metric: NanoMillis(text) for metric, text in stored["total"].items() if text != "0"},
         stored.get("before", {}),
         stored.get("corrected", {}),
     )
@@ -321,13 +327,15 @@ def accrued(spent: Spent, rate: Usage, millis: int) -> Spent:
         return spent
     summed = dict(spent)
     for metric, nanos in rate.items():
-        summed[metric] = summed.get(metric, 0) + nanos * millis
+        summed[metric] = summed.get(metric, ZERO) + spent_during(nanos, millis)
     return summed
 
 
-def added(first: Spent, second: Spent) -> Spent:
+def added(first: Mapping[str, AnyAmount], second: Mapping[str, AnyAmount]) -> dict[str, AnyAmount]:
     """Adds two sets of signed amounts. Metrics whose sum is zero are left out of the result."""
-    sums = {metric: first.get(metric, 0) + second.get(metric, 0) for metric in {**first, **second}}
+    sums = {
+        metric: first.get(metric, ZERO) + second.get(metric, ZERO) for metric in {**first, **second}
+    }
     return {metric: amount for metric, amount in sums.items() if amount}
 
 

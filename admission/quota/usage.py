@@ -2,13 +2,14 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final, Generic, TypeVar
 
 from apis.garden.v1beta1.metric_names import canonical_metric, format_of, format_of_limit
 from apis.meta.storage.record import Charge, InconsistentRecord
 from apis.meta.types.quantity import Format, nanos_of, text_of
+from apis.meta.types.units import ZERO, Nanos
 
-Usage = dict[str, int]
+Usage = dict[str, Nanos]
 """Maps canonical metric names to amounts in nanos (10^-9). A missing metric is zero.
 
 Stored charges and ledgers may also contain entries such as `-cpu` and `+cpu`. See `adjustments`.
@@ -16,11 +17,12 @@ Stored charges and ledgers may also contain entries such as `-cpu` and `+cpu`. S
 
 _SIGNS: Final = "+-"
 _Amount = TypeVar("_Amount")
+_Unit_co = TypeVar("_Unit_co", bound=int, covariant=True)
 
 
 @dataclass(frozen=True, slots=True)
-class QuotaLimit:
-    """A quota's limit on one metric.
+class QuotaLimit(Generic[_Unit_co]):
+    """A quota's limit on one metric, in `Nanos`, or its budget for that metric, in `NanoHours`.
 
     `shown` is the metric's name as written in the quota, and `metric` is its canonical name. `format` is the
     format in which amounts of the metric are displayed.
@@ -28,11 +30,11 @@ class QuotaLimit:
 
     shown: str
     metric: str
-    nanos: int
+    nanos: _Unit_co
     format: Format
 
 
-def limits_of(metrics: Mapping[str, str]) -> tuple[QuotaLimit, ...]:
+def limits_of(metrics: Mapping[str, str]) -> tuple[QuotaLimit[Nanos], ...]:
     """Parses a stored quota's `spec.metrics` into limits, sorted by name."""
     found = []
     for shown, quantity in sorted(metrics.items()):
@@ -61,9 +63,9 @@ def encode(usage: Usage) -> dict[str, str]:
 def difference(new: Usage, old: Usage) -> Usage:
     """Returns `new - old`, without metrics that stay the same."""
     changed = {
-        metric: nanos - old.get(metric, 0)
+        metric: nanos - old.get(metric, ZERO)
         for metric, nanos in new.items()
-        if nanos != old.get(metric, 0)
+        if nanos != old.get(metric, ZERO)
     }
     if old:
         changed.update(
@@ -79,7 +81,7 @@ def add(usage: Usage, delta: Usage) -> None:
     must be neither hidden nor made worse.
     """
     for metric, nanos in delta.items():
-        total = usage.get(metric, 0) + nanos
+        total = usage.get(metric, ZERO) + nanos
         if total < 0:
             raise InconsistentRecord(f"ledger of {metric} would become negative")
         if total:
@@ -118,7 +120,9 @@ def rate_of(stored: Usage) -> Usage:
         return stored
     rate = without_adjustments(stored)
     for name in signed:
-        rate[name[1:]] = rate.get(name[1:], 0) + (stored[name] if name[0] == "+" else -stored[name])
+        rate[name[1:]] = rate.get(name[1:], ZERO) + (
+            stored[name] if name[0] == "+" else -stored[name]
+        )
     return {metric: nanos for metric, nanos in rate.items() if nanos > 0}
 
 
@@ -130,13 +134,13 @@ def pending_of(stored: Usage) -> Usage:
     return {name[1:]: nanos for name, nanos in stored.items() if name[0] == "-"}
 
 
-def left_of(limits: Iterable[QuotaLimit], used: Usage) -> Usage:
+def left_of(limits: Iterable[QuotaLimit[Nanos]], used: Usage) -> Usage:
     """Returns the remaining quota for each limit, which is never negative."""
-    return {limit.metric: max(limit.nanos - used.get(limit.metric, 0), 0) for limit in limits}
+    return {limit.metric: max(limit.nanos - used.get(limit.metric, ZERO), ZERO) for limit in limits}
 
 
-def shown(limits: Iterable[QuotaLimit], used: Usage) -> dict[str, str]:
+def shown(limits: Iterable[QuotaLimit[Nanos]], used: Usage) -> dict[str, str]:
     """Formats usage for `status.used`. It includes only the metrics in `limits`, under the names that the
     quota uses.
     """
-    return {limit.shown: text_of(used.get(limit.metric, 0), limit.format) for limit in limits}
+    return {limit.shown: text_of(used.get(limit.metric, ZERO), limit.format) for limit in limits}

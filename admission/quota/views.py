@@ -12,6 +12,7 @@ from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
 from apis.garden.v1beta1.refusal_causes import NextSteps
 from apis.garden.v1beta1.secretbindings import allows_missing, secret_of
 from apis.meta.storage.record import Record
+from apis.meta.types.units import NanoHours, Nanos
 from apis.meta.values import Object, valueclass
 
 
@@ -25,14 +26,14 @@ class QuotaLifetime:
 
 @dataclass(frozen=True, slots=True)
 class QuotaBudget:
-    """A decoded `spec.budget`. The amounts in `limits` are in nanos (10^-9) of the metric times hours.
+    """A decoded `spec.budget`.
 
     `declared_when_spent` is the value of `whenSpent` in the spec, and `when_spent` is the behaviour that is
     currently in effect. They can differ, because a quota doesn't evict pods if it has `action: Warn` or is
     being deleted.
     """
 
-    limits: tuple[QuotaLimit, ...]
+    limits: tuple[QuotaLimit[NanoHours], ...]
     period: Period
     when_spent: WhenSpent
     declared_when_spent: WhenSpent
@@ -55,7 +56,7 @@ class QuotaView:
     scope: Scope
     selects: bool
     parent: tuple[str, str] | None
-    limits: tuple[QuotaLimit, ...]
+    limits: tuple[QuotaLimit[Nanos], ...]
     hard: Mapping[str, str]
     budget: QuotaBudget | None
     machine_types: frozenset[str] | None
@@ -112,7 +113,10 @@ def budget_of(quota: Object) -> QuotaBudget | None:
     if (budget := quota["spec"].get("budget")) is None:
         return None
     return QuotaBudget(
-        limits=limits_of(budget["metrics"]),
+        limits=tuple(
+            QuotaLimit(limit.shown, limit.metric, NanoHours(limit.nanos), limit.format)
+            for limit in limits_of(budget["metrics"])
+        ),
         period=Period(budget.get("period", Period.MONTH)),
         when_spent=when_spent_of(quota),
         declared_when_spent=declared_when_spent(quota),

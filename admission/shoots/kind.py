@@ -42,6 +42,7 @@ from apis.meta import errors
 from apis.meta.field_errors import MAX_ERRORS, go_quote, object_not_found
 from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Snapshot
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object, valueclass
 
 
@@ -97,7 +98,8 @@ class ShootKind:
             if old is not None and has_new_prices(priced.prices, prices):
                 admitted = charge(shoot, profile, prices, as_admitted=True)
                 if any(
-                    nanos > admitted.nanos.get(metric, 0) for metric, nanos in priced.nanos.items()
+                    nanos > admitted.nanos.get(metric, ZERO)
+                    for metric, nanos in priced.nanos.items()
                 ):
                     must_fit = difference(priced.nanos, charge(old, profile, prices).nanos)
                     priced = admitted

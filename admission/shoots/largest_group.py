@@ -19,6 +19,7 @@ from admission.shoots.prices.demand import demand_of, provider_of
 from admission.shoots.prices.metric_evaluators import add_machines
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.errors import StatusError
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object, valueclass
 
 
@@ -160,7 +161,7 @@ class WorkerGroup:
         for account in judgement.accounts:
             for limit in account.limits:
                 if per_machine := one.get(limit.metric):
-                    remaining = max(limit.nanos - account.used.get(limit.metric, 0), 0)
-                    rest = remaining - judgement.asked.get(limit.metric, 0)
+                    remaining = max(limit.nanos - account.used.get(limit.metric, ZERO), ZERO)
+                    rest = remaining - judgement.asked.get(limit.metric, ZERO)
                     most = min(most, machines + rest // per_machine)
         return most

@@ -18,6 +18,7 @@ from apis.meta import errors
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import Snapshot, TransactionConflict
 from apis.meta.storage.transactor import Transactor
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object, valueclass
 
 ATTEMPTS = 5
@@ -147,7 +148,8 @@ def _metrics(account: QuotaAccount, judgement: Judgement) -> Object:
     used = account.used
     added = judgement.added
     after = {
-        limit.metric: used.get(limit.metric, 0) + added.get(limit.metric, 0) for limit in limits
+        limit.metric: used.get(limit.metric, ZERO) + added.get(limit.metric, ZERO)
+        for limit in limits
     }
     columns = {
         "requested": shown(limits, judgement.asked),

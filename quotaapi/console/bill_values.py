@@ -13,10 +13,11 @@ from typing import Final, cast
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.wire.bill import RawBill, RawBillRow, RawForecast, RawRowCorrection
-from apis.meta.types.quantity import nanos_of
+from apis.meta.types.quantity import nano_hours_of
+from apis.meta.types.units import ZERO, NanoHours
 from apis.meta.values import Object
 from quotaapi.console.periods import DayRange
-from quotaapi.console.report_values import Amounts, Report, parse_amounts, parse_heading
+from quotaapi.console.report_values import Report, parse_heading
 
 _CORRECTION_TITLES: Final = ("correction", "corrected day", "reason", "created by")
 
@@ -45,16 +46,16 @@ class BillRow:
     """
 
     name: str
-    spent: Amounts
-    rounded_cost: int
-    net: Amounts
+    spent: Mapping[str, NanoHours]
+    rounded_cost: NanoHours
+    net: Mapping[str, NanoHours]
     labels: Mapping[str, str]
     day: date | None = None
     correction: Correction | None = None
 
-    def shown(self, metric: str) -> int:
+    def shown(self, metric: str) -> NanoHours:
         """Returns the amount to show for a metric: the rounded cost, or the exact amount of any other metric."""
-        return self.rounded_cost if metric == COST else self.spent.get(metric, 0)
+        return self.rounded_cost if metric == COST else self.spent.get(metric, ZERO)
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,9 +66,9 @@ class Forecast:
     on each day, starting with today.
     """
 
-    cost: int
-    rows: Mapping[str, int]
-    remaining_days: Mapping[date, int]
+    cost: NanoHours
+    rows: Mapping[str, NanoHours]
+    remaining_days: Mapping[date, NanoHours]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,7 +86,7 @@ class Bill(Report):
     restricted: frozenset[str]
     rows: Sequence[BillRow]
     total: BillRow
-    days: Mapping[date, Amounts]
+    days: Mapping[date, Mapping[str, NanoHours]]
     forecast: Forecast | None
     body: RawBill
 
@@ -142,7 +143,7 @@ def parse_bill(obj: Object, *, quota: str = "", namespace: str = "") -> Bill:
         # A total has some of the fields of a row, all of which are optional, so it can be read as a row.
         total=_row(cast("RawBillRow", body.get("total", {}))),
         days={
-            date.fromisoformat(day["date"]): parse_amounts(day.get("spent", {}))
+            date.fromisoformat(day["date"]): _parse_spent(day.get("spent", {}))
             for day in body.get("days", ())
         },
         forecast=_forecast(body["forecast"]) if "forecast" in body else None,
@@ -151,12 +152,12 @@ def parse_bill(obj: Object, *, quota: str = "", namespace: str = "") -> Bill:
 
 
 def _row(row: RawBillRow) -> BillRow:
-    spent = parse_amounts(row.get("spent", {}))
+    spent = _parse_spent(row.get("spent", {}))
     return BillRow(
         name=row.get("name", ""),
         spent=spent,
-        rounded_cost=nanos_of(row.get("roundedCost", "0")),
-        net=parse_amounts(row.get("net", {})) if "net" in row else spent,
+        rounded_cost=nano_hours_of(row.get("roundedCost", "0")),
+        net=_parse_spent(row.get("net", {})) if "net" in row else spent,
         labels=row.get("labels", {}),
         day=date.fromisoformat(row["date"]) if "date" in row else None,
         correction=_correction(row["correction"]) if "correction" in row else None,
@@ -175,9 +176,13 @@ def _correction(fields: RawRowCorrection) -> Correction:
 
 def _forecast(fields: RawForecast) -> Forecast:
     return Forecast(
-        cost=nanos_of(fields["cost"]),
-        rows={row["name"]: nanos_of(row["cost"]) for row in fields["rows"]},
+        cost=nano_hours_of(fields["cost"]),
+        rows={row["name"]: nano_hours_of(row["cost"]) for row in fields["rows"]},
         remaining_days={
-            date.fromisoformat(day["date"]): nanos_of(day["cost"]) for day in fields["days"]
+            date.fromisoformat(day["date"]): nano_hours_of(day["cost"]) for day in fields["days"]
         },
     )
+
+
+def _parse_spent(amounts: Mapping[str, str]) -> dict[str, NanoHours]:
+    return {metric: nano_hours_of(amount) for metric, amount in amounts.items()}

@@ -21,6 +21,7 @@ from apis.garden.v1beta1.quotaclaim import RUNNING
 from apis.garden.v1beta1.wire.quotaclaim import RawObjectRef
 from apis.garden.v1beta1.wire.usagereport import RawChargedObject
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.types.units import Nanos
 from quotaapi.console.report_values import Amounts
 from quotaapi.console.usage_values import UsageRow
 
@@ -161,7 +162,7 @@ def once_each(objects: Iterable[ChargedObject]) -> list[ChargedObject]:
     ]
 
 
-def nanos_by_metric(amounts: Mapping[str, str]) -> dict[str, int]:
+def nanos_by_metric(amounts: Mapping[str, str]) -> dict[str, Nanos]:
     return {metric: parsed_nanos(text) or 0 for metric, text in amounts.items()}
 
 

@@ -25,6 +25,7 @@ from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.types.units import spent_during, to_nano_hours
 from apis.meta.unstructured import dict_at, text_at
 from quotaapi.console.display import day_text
 from quotaapi.console.names import full_name, quota_name_of
@@ -215,7 +216,8 @@ class AppliedBudget(_Restriction):
 
         `moment` must be a later time in the current period.
         """
-        return self.use.spent + self.use.rate * int((moment - self.now).total_seconds()) // 3600
+        seconds = int((moment - self.now).total_seconds())
+        return self.use.spent + to_nano_hours(spent_during(self.use.rate, seconds * 1000))
 
     def urgency(self) -> tuple[datetime, int, int]:
         """Returns a sort key that orders budgets by when they run out, earliest first."""

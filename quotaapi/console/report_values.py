@@ -12,8 +12,9 @@ from apis.garden.v1beta1.wire.common import RawAmounts
 from apis.garden.v1beta1.wire.reports import RawReport
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.types.units import Nanos
 
-Amounts = Mapping[str, int]
+Amounts = Mapping[str, Nanos]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,6 +89,6 @@ def parse_heading(body: RawReport) -> Heading:
     )
 
 
-def parse_amounts(amounts: RawAmounts) -> dict[str, int]:
+def parse_amounts(amounts: RawAmounts) -> dict[str, Nanos]:
     """Converts the decimal numbers in a report to nanos."""
     return {metric: nanos_of(text) for metric, text in amounts.items()}

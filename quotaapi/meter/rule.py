@@ -56,6 +56,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from admission.quota.usage import Usage
+from apis.meta.types.units import ZERO
 from apis.meta.values import valueclass
 
 MAX_REQUESTS: Final = 8
@@ -174,7 +175,7 @@ def maximum(*amounts: Usage) -> Usage:
     largest: Usage = {}
     for usage in amounts:
         largest |= {
-            metric: nanos for metric, nanos in usage.items() if nanos > largest.get(metric, 0)
+            metric: nanos for metric, nanos in usage.items() if nanos > largest.get(metric, ZERO)
         }
     return largest
 
@@ -184,7 +185,7 @@ def excess(amounts: Usage, over: Usage) -> Usage:
     return {
         metric: more
         for metric, nanos in amounts.items()
-        if (more := nanos - over.get(metric, 0)) > 0
+        if (more := nanos - over.get(metric, ZERO)) > 0
     }
 
 
@@ -256,7 +257,7 @@ def settle(
     observed = {
         metric: nanos
         for metric, nanos in target.items()
-        if metric in price or nanos > asked.get(metric, 0)
+        if metric in price or nanos > asked.get(metric, ZERO)
     }
     return ClaimState(asked, state.observed if is_right else observed, requests, running, uid=uid)
 

@@ -29,6 +29,7 @@ from admission.quota.usage import decode
 from apis.garden.v1beta1.claim_owners import is_metered
 from apis.garden.v1beta1.quotaclaim import charged_of
 from apis.meta import errors
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 
 GUARD_SECONDS: Final = 15.0
@@ -66,4 +67,4 @@ def _reserves(claim: Object, old: Object | None) -> bool:
     """
     before = decode(charged_of(old)) if old else {}
     after = decode(charged_of(claim))
-    return is_metered(claim) and any(after[metric] > before.get(metric, 0) for metric in after)
+    return is_metered(claim) and any(after[metric] > before.get(metric, ZERO) for metric in after)

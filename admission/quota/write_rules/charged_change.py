@@ -27,6 +27,7 @@ from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors, field_errors
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import Snapshot
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object, valueclass
 
 CHECKED_BINDINGS: Final = "checked bindings"
@@ -141,7 +142,7 @@ class ChargedChange(ObjectChange):
         prolonged = self._kind.prolonged(self._attributes, obj, charge)
         asked = without_adjustments(added)
         asked |= {
-            metric: max(nanos, added.get(metric, 0)) for metric, nanos in cost.must_fit.items()
+            metric: max(nanos, added.get(metric, ZERO)) for metric, nanos in cost.must_fit.items()
         }
         accounts = self.path.accounts(balances)
         objections = self._kind.objections(self._attributes, obj, cost, accounts)

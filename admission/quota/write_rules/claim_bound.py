@@ -16,6 +16,7 @@ from admission.quota.balances import QuotaAccount
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO
 
 
 def too_many_claims(
@@ -26,9 +27,9 @@ def too_many_claims(
     `added` is the usage that the request adds, and `own` is the namespace's current usage. A `max_claims` of
     0 allows any number.
     """
-    count = own.get(CLAIM_COUNT, 0) // NANOS
+    count = own.get(CLAIM_COUNT, ZERO) // NANOS
     # A QuotaReview can add many claims at once.
-    more = added.get(CLAIM_COUNT, 0) // NANOS
+    more = added.get(CLAIM_COUNT, ZERO) // NANOS
     if more <= 0 or not max_claims or count + more <= max_claims:
         return
     top_level = (account.quota for account in accounts if account.quota.parent is None)

@@ -18,7 +18,7 @@ from admission.quota.books import Day, OwningQuota, decode_amounts, encode_amoun
 from admission.quota.charge_targets import usage_key
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.history import KEPT_DAYS, books_of, read_day
-from admission.quota.spending import HOUR, added, day_of
+from admission.quota.spending import added, day_of
 from admission.quota.write_rules.change import ObjectChange
 from apis.garden.storage_keys import (
     corrected_key,
@@ -36,6 +36,7 @@ from apis.meta.encoding import codec
 from apis.meta.field_errors import FieldError
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.storage.transaction import Snapshot
+from apis.meta.types.units import ZERO, NanoHours, to_nano_millis
 from apis.meta.values import Object
 
 
@@ -78,7 +79,7 @@ class CorrectionChange(ObjectChange):
         balances.read(self.key)
         day = self._find_day(balances)
         stored = balances.read(self._sum_key)
-        earlier = {} if stored is None else decode_amounts(stored.object()["spent"])
+        earlier = {} if stored is None else decode_amounts(stored.object()["spent"], NanoHours)
         if faults := list(self._below_zero(added(day.spent, earlier))):
             raise self._attributes.invalid(*faults)
         if not enter:
@@ -115,10 +116,10 @@ class CorrectionChange(ObjectChange):
             field_errors.invalid("spec.date", self._spec["date"], detail)
         )
 
-    def _below_zero(self, spent: Mapping[str, int]) -> Iterator[FieldError]:
+    def _below_zero(self, spent: Mapping[str, NanoHours]) -> Iterator[FieldError]:
         for name, written in self._spec["metrics"].items():
             metric = canonical_metric(name) or name
-            available = spent.get(metric, 0)
+            available = spent.get(metric, ZERO)
             if available + self._amounts[metric] < 0:
                 detail = (
                     f"would take the spending of namespace {self._namespace} on {self._date} "
@@ -136,7 +137,7 @@ class CorrectionChange(ObjectChange):
         quota = balances.quota(_quota_key(owner))
         if quota is None or quota.uid != owner.uid:
             return
-        amounts = {metric: nanos * HOUR for metric, nanos in self._amounts.items()}
+        amounts = {metric: to_nano_millis(amount) for metric, amount in self._amounts.items()}
         if quota.scope.has_total:
             balances.quota_ledger(quota.key).correct(self._date, amounts)
         else:

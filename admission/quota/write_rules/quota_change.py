@@ -40,6 +40,7 @@ from apis.meta.encoding import codec
 from apis.meta.storage.record import NO_HEADER, encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 
 REFRESHED_USAGES = 50
@@ -116,7 +117,7 @@ class QuotaChange(ObjectChange):
     def _refuse_if_used(self, balances: Balances) -> None:
         references = balances.count_ledger(self._references_key)
         selects = selector_of(self._old) is not None
-        count = references.used.get(GRANTS, 0) // NANOS if selects else references.count
+        count = references.used.get(GRANTS, ZERO) // NANOS if selects else references.count
         if not count:
             return
         namespace = self._attributes.namespace

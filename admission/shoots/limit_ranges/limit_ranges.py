@@ -7,9 +7,10 @@ from typing import Any
 from admission.shoots.prices.price_lists import nanos
 from apis.garden.v1beta1.amounts import shown_amount
 from apis.garden.v1beta1.shootlimitrange import AMOUNTS, ORDER
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 
-Amounts = Mapping[str, int]
+Amounts = Mapping[str, Nanos]
 """Maps metrics to amounts in nanos (10^-9). It is sorted by metric, so that messages always come in the same order."""
 
 
@@ -33,7 +34,7 @@ class LimitRange:
     default_volume_type: str | None
     limits: tuple[LimitRangeItem, ...]
 
-    def amount(self, limit_type: str, name: str, metric: str) -> int | None:
+    def amount(self, limit_type: str, name: str, metric: str) -> Nanos | None:
         """Returns one setting for a metric in nanos (10^-9), or None if it isn't set.
 
         `name` is the setting, such as `min` or `max`. `limit_type` is `Shoot`, `Worker` or `Machine`.

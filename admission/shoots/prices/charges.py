@@ -19,6 +19,7 @@ from admission.shoots.prices.pricing import Pricing
 from apis.garden.v1beta1.metric_names import format_of
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import text_of
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object, valueclass
 
 
@@ -35,7 +36,7 @@ class ShootCharge:
     """
 
     charge: dict[str, str]
-    nanos: dict[str, int]
+    nanos: dict[str, Nanos]
     prices: dict[str, Any]
     machines: Sequence[Machine]
     unknown_cost: Set[TypeName]
@@ -47,8 +48,8 @@ class ResourceUsage:
     autoScalerMax.
     """
 
-    requests: Mapping[str, int]
-    limits: Mapping[str, int]
+    requests: Mapping[str, Nanos]
+    limits: Mapping[str, Nanos]
 
 
 @valueclass
@@ -79,7 +80,7 @@ def charge(
     """
     demand = demand_of(shoot)
     pricing = Pricing(demand, _lists(profile), stored_prices, as_admitted=as_admitted)
-    totals: dict[str, int] = {}
+    totals: dict[str, Nanos] = {}
     for pool, machine in zip(demand.pools, pricing.machines, strict=True):
         add_machines(totals, machine, pool.charged)
     add_shoot(totals, demand)
@@ -111,14 +112,14 @@ def requests_and_limits(
     """
     demand = demand_of(shoot)
     pricing = Pricing(demand, _lists(profile), stored_prices)
-    requests: dict[str, int] = {}
-    limits: dict[str, int] = {}
+    requests: dict[str, Nanos] = {}
+    limits: dict[str, Nanos] = {}
     workers: list[ResourceUsage] = []
     machines: list[ResourceUsage] = []
     for pool, machine in zip(demand.pools, pricing.machines, strict=True):
-        low: dict[str, int] = {}
-        high: dict[str, int] = {}
-        single: dict[str, int] = {}
+        low: dict[str, Nanos] = {}
+        high: dict[str, Nanos] = {}
+        single: dict[str, Nanos] = {}
         for totals, count in (
             (low, pool.minimum), (requests, pool.minimum),
             (high, pool.maximum), (limits, pool.maximum), (single, 1),

@@ -12,6 +12,7 @@ from typing import Any
 from admission.shoots.prices.price_lists import nanos
 from apis.garden.v1beta1.workers import OWN_VOLUMES, PROVIDERS
 from apis.meta.field_errors import MAX_ERRORS, FieldError, not_supported
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object, valueclass
 
 TypeName = tuple[str, str]
@@ -33,7 +34,7 @@ class WorkerPool:
     name: str
     machine_type: str
     volume_type: str
-    volume_size: int | None
+    volume_size: Nanos | None
     minimum: int
     maximum: int
     charged: int
@@ -169,7 +170,7 @@ def _charged_machines(worker: Mapping[str, Any]) -> int:
     return maximum + max(min(surge, maximum) - 1, 0)
 
 
-def _size(value: object) -> int | None:
+def _size(value: object) -> Nanos | None:
     return None if value is None else nanos(value)
 
 

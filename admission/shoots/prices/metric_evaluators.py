@@ -8,6 +8,7 @@ from collections.abc import Callable
 from admission.shoots.prices.demand import Demand
 from apis.garden.v1beta1.metric_names import COST, METRICS
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import valueclass
 
 _CLASS = "<class>"
@@ -17,12 +18,12 @@ _CLASS = "<class>"
 class Machine:
     """The resources of one machine and its volume, in nanos (10^-9). `cost` is the hourly price of both together."""
 
-    cpu: int
-    gpu: int
-    memory: int
+    cpu: Nanos
+    gpu: Nanos
+    memory: Nanos
     volume_class: str
-    volume_size: int
-    cost: int
+    volume_size: Nanos
+    cost: Nanos
 
 
 @valueclass
@@ -37,8 +38,8 @@ class MetricEvaluator:
     """
 
     metric: str
-    per_machine: Callable[[Machine], int] | None = None
-    per_shoot: Callable[[Demand], int] | None = None
+    per_machine: Callable[[Machine], Nanos] | None = None
+    per_shoot: Callable[[Demand], Nanos] | None = None
 
 
 EVALUATORS: tuple[MetricEvaluator, ...] = (
@@ -60,18 +61,20 @@ if {metric.name for metric in METRICS} != _EVALUATED | UNCHARGED:
     raise AssertionError("every metric has an evaluator or is declared as uncharged")
 
 
-def add_machines(totals: dict[str, int], machine: Machine, count: int) -> None:
+def add_machines(totals: dict[str, Nanos], machine: Machine, count: int) -> None:
     """Adds the usage of `count` machines to `totals`."""
     for evaluator in EVALUATORS:
         if evaluator.per_machine is not None and (
             machine.volume_class or _CLASS not in evaluator.metric
         ):
             name = evaluator.metric.replace(_CLASS, machine.volume_class)
-            totals[name] = totals.get(name, 0) + evaluator.per_machine(machine) * count
+            totals[name] = totals.get(name, ZERO) + evaluator.per_machine(machine) * count
 
 
-def add_shoot(totals: dict[str, int], demand: Demand) -> None:
+def add_shoot(totals: dict[str, Nanos], demand: Demand) -> None:
     """Adds the usage that counts once per shoot, such as load balancers, to `totals`."""
     for evaluator in EVALUATORS:
         if evaluator.per_shoot is not None:
-            totals[evaluator.metric] = totals.get(evaluator.metric, 0) + evaluator.per_shoot(demand)
+            totals[evaluator.metric] = totals.get(evaluator.metric, ZERO) + evaluator.per_shoot(
+                demand
+            )

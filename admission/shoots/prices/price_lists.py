@@ -22,6 +22,7 @@ from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
 from apis.garden.v1beta1.workers import PROVIDERS
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import canonical_quantity, coerce, nanos_of, text_of
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object
 
 _QUANTITIES = ("cpu", "gpu", "memory", "volumeSize")
@@ -35,14 +36,14 @@ class MachinePrice:
     is the price in money, or None if the profile doesn't give one.
     """
 
-    cpu: int
-    gpu: int
-    memory: int
+    cpu: Nanos
+    gpu: Nanos
+    memory: Nanos
     listed: Mapping[str, str]
     usable: bool = True
     volume_class: str = ""
-    volume_size: int = 0
-    per_hour: int | None = None
+    volume_size: Nanos = ZERO
+    per_hour: Nanos | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +56,7 @@ class VolumePrice:
 
     storage_class: str
     usable: bool = True
-    per_gibi_hour: int | None = None
+    per_gibi_hour: Nanos | None = None
 
     @property
     def listed(self) -> str | Mapping[str, str]:
@@ -109,7 +110,7 @@ def of_stored(stored: Mapping[str, Any] | None) -> PriceList:
     return PriceList(machines, volumes)
 
 
-def nanos(value: object) -> int:
+def nanos(value: object) -> Nanos:
     """Converts a quantity field to nanos (10^-9). A missing field counts as 0.
 
     The field is expected to have been validated. Raises ValueError if it is not a quantity.
@@ -170,7 +171,7 @@ def _machine(item: Mapping[str, Any]) -> MachinePrice:
     )
 
 
-def _money(value: object) -> int | None:
+def _money(value: object) -> Nanos | None:
     """Returns a price in nanos, or None if there is none."""
     return None if value is None else nanos(value)
 

@@ -14,8 +14,9 @@ from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.period import Period
 from apis.meta.resource import Column
-from apis.meta.types.quantity import NANOS, nanos_of
+from apis.meta.types.quantity import NANOS, nano_hours_of, nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.types.units import ZERO, NanoHours, Nanos, spent_during, to_nano_hours
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, valueclass
 
@@ -40,17 +41,16 @@ class BudgetUse:
     """The state of one metric's budget at one point in time.
 
     * `name` is the metric's name as written in the quota.
-    * `hard` is the budget, and `spent` is how much of it has been spent. Both are in nanos (10^-9) of the
-      metric multiplied by hours.
+    * `hard` is the budget, and `spent` is how much of it has been spent.
     * `rate` is the amount that is being spent per hour, in nanos.
     * `runs_out` is the time at which the budget will be used up, or None if it will last until it renews.
     """
 
     name: str
     is_size: bool
-    hard: int
-    spent: int
-    rate: int
+    hard: NanoHours
+    spent: NanoHours
+    rate: Nanos
     runs_out: datetime | None
     currency: str = ""
 
@@ -98,7 +98,7 @@ class BudgetUse:
         outlook = f", runs out at {format_rfc3339(runs_out)}" if runs_out else ""
         return f"{self.name} budget {self.amounts(' of ')} ({self.percent}%{outlook})"
 
-    def _rounded(self) -> int:
+    def _rounded(self) -> NanoHours:
         """Returns `spent`, rounded down for display.
 
         An exhausted budget must still look exhausted, so in that case the result is at least `hard`.
@@ -106,7 +106,7 @@ class BudgetUse:
         step = self.unit.nanos // 100
         while step % 10 == 0 and step * _SHOWN_STEPS > self.hard:
             step //= 10
-        return max(self.spent - self.spent % step, self.hard if self.is_exhausted else 0)
+        return max(self.spent - self.spent % step, self.hard if self.is_exhausted else ZERO)
 
 
 def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Sequence[BudgetUse]:
@@ -126,9 +126,11 @@ def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Seq
     seconds = (now - since) // timedelta(seconds=1)
     uses = []
     for name, entry in sorted(budget["metrics"].items()):
-        hard = nanos_of(entry["hard"])
+        hard = nano_hours_of(entry["hard"])
         rate = nanos_of(entry["running"])
-        spent = (0 if new_period else nanos_of(entry["spent"])) + rate * seconds // 3600
+        spent = to_nano_hours(spent_during(rate, seconds * 1000))
+        if new_period is None:
+            spent += nano_hours_of(entry["spent"])
         is_size = any(entry[amount].endswith("i") for amount in ("hard", "spent", "running"))
         runs_out = parse_rfc3339(entry["exhaustionTime"]) if "exhaustionTime" in entry else None
         if new_period is not None:
@@ -137,7 +139,7 @@ def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Seq
     return uses
 
 
-def _runs_out(start: datetime, renewal: datetime, hard: int, rate: int) -> datetime | None:
+def _runs_out(start: datetime, renewal: datetime, hard: NanoHours, rate: Nanos) -> datetime | None:
     """Returns when a budget will run out if spending starts from zero at `start`. Returns None if it lasts
     until `renewal`.
     """

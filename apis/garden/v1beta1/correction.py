@@ -23,7 +23,8 @@ from apis.meta.schema.common_fields import namespace_name
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import MapOf, QuantityText, String, Struct
 from apis.meta.storage.record import Header
-from apis.meta.types.quantity import nanos_of
+from apis.meta.types.quantity import nano_hours_of
+from apis.meta.types.units import NanoHours
 from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object
 
@@ -71,13 +72,15 @@ def date_of(correction: Object) -> date:
     return date.fromisoformat(correction["spec"]["date"])
 
 
-def amounts_of(correction: Object) -> dict[str, int]:
+def amounts_of(correction: Object) -> dict[str, NanoHours]:
     """Returns the amounts in a valid Correction, keyed by canonical metric name.
 
-    They are in nanos (10^-9) of the metric multiplied by hours. A negative amount is a credit.
+    A negative amount is a credit.
     """
     metrics = correction["spec"]["metrics"]
-    return {canonical_metric(name) or name: nanos_of(amount) for name, amount in metrics.items()}
+    return {
+        canonical_metric(name) or name: nano_hours_of(amount) for name, amount in metrics.items()
+    }
 
 
 def _rules(correction: Object, _old: Object | None) -> Iterator[FieldError]:

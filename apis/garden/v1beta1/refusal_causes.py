@@ -27,8 +27,9 @@ from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of_limit
 from apis.meta.errors import Cause
 from apis.meta.field_errors import go_quote
-from apis.meta.types.quantity import Format, nanos_of, text_of
+from apis.meta.types.quantity import Format, nano_hours_of, nanos_of, text_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.types.units import ZERO, NanoHours, Nanos
 from apis.meta.unstructured import text_at
 from apis.meta.values import valueclass
 
@@ -95,14 +96,14 @@ class ExceededLimit(_QuotaMetric):
     """
 
     reason: ClassVar[str] = QUOTA_EXCEEDED
-    requested: int
-    used: int
-    limited: int
+    requested: Nanos
+    used: Nanos
+    limited: Nanos
     next_steps: NextSteps = NO_NEXT_STEPS
     currency: str = ""
 
     @property
-    def excess(self) -> int:
+    def excess(self) -> Nanos:
         return self.used + self.requested - self.limited
 
     def cause(self) -> Cause:
@@ -125,8 +126,8 @@ class ExhaustedBudget(_QuotaMetric):
     """
 
     reason: ClassVar[str] = BUDGET_SPENT
-    spent: int
-    budget: int
+    spent: NanoHours
+    budget: NanoHours
     renews_at: datetime | None
     next_steps: NextSteps = NO_NEXT_STEPS
     currency: str = ""
@@ -142,7 +143,7 @@ class ExhaustedBudget(_QuotaMetric):
         if self.renews_at is not None:
             renewal = f"it renews at {format_rfc3339(self.renews_at)}"
         is_size = self.format == "BinarySI"
-        use = BudgetUse(self.name, is_size, self.budget, self.spent, 0, None, self.currency)
+        use = BudgetUse(self.name, is_size, self.budget, self.spent, ZERO, None, self.currency)
         return f"the budget of {self.name} is spent ({use.amounts(' of ')}), and {renewal}"
 
 
@@ -155,8 +156,8 @@ class TooFastForBudget(_QuotaMetric):
     """
 
     reason: ClassVar[str] = BUDGET_TOO_SMALL
-    requested: int
-    budget: int
+    requested: Nanos
+    budget: NanoHours
     currency: str = ""
 
     def cause(self) -> Cause:
@@ -216,11 +217,11 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
         yield ExceededLimit(quota, name, form, requested, used, limited, next_steps, currency)
         return
     form = format_of_limit(name, pairs["budget"])
-    budget = nanos_of(pairs["budget"])
+    budget = nano_hours_of(pairs["budget"])
     if reason == BUDGET_TOO_SMALL:
         yield TooFastForBudget(quota, name, form, nanos_of(pairs["requested"]), budget, currency)
     elif reason == BUDGET_SPENT:
-        spent = nanos_of(pairs["spent"])
+        spent = nano_hours_of(pairs["spent"])
         renews_at = parse_rfc3339(pairs["renewalTime"]) if "renewalTime" in pairs else None
         yield ExhaustedBudget(quota, name, form, spent, budget, renews_at, next_steps, currency)
 

@@ -13,9 +13,11 @@ from functools import lru_cache
 from math import isfinite
 from typing import Final, Literal, Self
 
+from apis.meta.types.units import NanoHours, Nanos
+
 Format = Literal["DecimalSI", "BinarySI", "DecimalExponent"]
 
-NANOS: Final = 10**9
+NANOS: Final = Nanos(10**9)
 """The number of nanos in one whole unit. Quantities are represented as integer numbers of nanos."""
 
 MAX_LENGTH: Final = 256
@@ -91,9 +93,14 @@ def _exponent(suffix: str) -> int:
 
 
 @lru_cache(maxsize=1024)
-def nanos_of(text: str) -> int:
+def nanos_of(text: str) -> Nanos:
     """Parses a quantity, and returns its value in nanos (billionths of a unit). Raises ValueError."""
-    return _parse(text)[0]
+    return Nanos(_parse(text)[0])
+
+
+def nano_hours_of(text: str) -> NanoHours:
+    """Parses a quantity that is multiplied by hours, such as a budget or a Correction. Raises ValueError."""
+    return NanoHours(nanos_of(text))
 
 
 @lru_cache(maxsize=4096)  # the same totals are formatted again and again

@@ -18,7 +18,7 @@ These rules ensure that the history is correct when it is written, so a periodic
 read it again.
 """
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
 from datetime import date
@@ -26,10 +26,11 @@ from datetime import date
 from admission.quota.history import KEPT_DAYS
 from apis.garden.storage_keys import ACCOUNT_INDEX, DAYS, account_index_prefix, day_key, object_key
 from apis.meta.storage.record import Record
+from apis.meta.types.units import AnyAmount, NanoHours
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.step import Step, account_of, keys_of, split_dated_key
 from quotaapi.cli.verify.stored_books import Day, StoredBooks, read_books, read_day
-from quotaapi.cli.verify.stored_objects import StoredQuota
+from quotaapi.cli.verify.stored_objects import StoredQuota, Sums
 from quotaapi.cli.verify.stored_spending import date_of, end_of
 
 TO_STAY = f"to be kept for {KEPT_DAYS} days"
@@ -124,15 +125,13 @@ def _check_account(
         "/" in account and _is_taken_over(before, quotas) and not (news and news[0].owners.quotas)
     )
     if is_closed and not news:
-        before = replace(before, today=Counter())
+        before = replace(before, today=Sums())
     after = news[0] if news else StoredBooks(_time_of_removal(before, recorded), before.owners)
     if after.at < before.at:
         findings.add(key, "ledger timestamp", f"at least {before.at}", after.at)
         return
     expected = before.carried_to(after.at)
-    findings.compare_spent(
-        key, "spent today", Counter() if is_closed else expected.today, after.today
-    )
+    findings.compare_spent(key, "spent today", Sums() if is_closed else expected.today, after.today)
     _check_ended_days(step, account, expected, after, recorded, findings)
 
 
@@ -161,10 +160,10 @@ def _check_ended_days(
     """
     key = keys_of(account)[0]
     for day in sorted({*expected.ended, *after.ended, *recorded}):
-        wanted = expected.ended.get(day, Day(Counter(), expected.owners))
+        wanted = expected.ended.get(day, Day(Sums(), expected.owners))
         if day in after.ended:
             _compare_days(key, day, wanted, after.ended[day], findings)
-            wanted = Day(Counter(), wanted.owners)
+            wanted = Day(Sums(), wanted.owners)
         if day in recorded or day >= step.oldest_day:
             _check_recorded(step, day_key(day, account), wanted.in_hours(), findings)
 
@@ -179,7 +178,7 @@ def _time_of_removal(books: StoredBooks, recorded: Mapping[date, Record]) -> int
     return max([books.at, *map(end_of, days)])
 
 
-def _check_recorded(step: Step, key: str, added: Day, findings: Findings) -> None:
+def _check_recorded(step: Step, key: str, added: Day[NanoHours], findings: Findings) -> None:
     """Checks that a revision adds exactly the amounts in `added` to one day of the history.
 
     If `added` is empty, the day's amounts must stay the same.
@@ -187,7 +186,7 @@ def _check_recorded(step: Step, key: str, added: Day, findings: Findings) -> Non
     day, _ = split_dated_key(key)
     record = step.changes.get(key)
     if record is None:
-        findings.compare_spent(key, f"spent on {day}", added.spent, Counter())
+        findings.compare_spent(key, f"spent on {day}", added.spent, Sums())
         return
     expected = added
     if (old := step.before(key)) is not None:
@@ -197,7 +196,9 @@ def _check_recorded(step: Step, key: str, added: Day, findings: Findings) -> Non
     _compare_days(key, day, expected, read_day(record), findings)
 
 
-def _compare_days(key: str, day: date, expected: Day, found: Day, findings: Findings) -> None:
+def _compare_days(
+    key: str, day: date, expected: Day[AnyAmount], found: Day[AnyAmount], findings: Findings
+) -> None:
     findings.compare_spent(key, f"spent on {day}", expected.spent, found.spent)
     if found.owners != expected.owners:
         findings.add(key, f"owners of {day}", expected.owners, found.owners)

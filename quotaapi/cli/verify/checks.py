@@ -1,6 +1,5 @@
 """Compares the usage sums that the server has stored (the *ledgers*) with the sums that the verifier has computed."""
 
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -15,6 +14,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.metric_names import canonical_name, format_of
 from apis.meta.types.quantity import nanos_of, text_of
+from apis.meta.types.units import AnyAmount, Nanos
 from quotaapi.cli.verify.state import Affected, QuotaInNamespace, VerifiedState
 from quotaapi.cli.verify.stored_objects import (
     GrantedTerms,
@@ -45,11 +45,15 @@ class Findings:
             LedgerViolation(self.revision, subject, what, str(expected), str(found))
         )
 
-    def compare(self, subject: str, what: str, expected: Sums, found: Sums) -> None:
+    def compare(
+        self, subject: str, what: str, expected: Sums[AnyAmount], found: Sums[AnyAmount]
+    ) -> None:
         if any(expected[metric] != found[metric] for metric in expected.keys() | found.keys()):
             self.add(subject, what, text_of_sums(expected), text_of_sums(found))
 
-    def compare_spent(self, subject: str, what: str, expected: Sums, found: Sums) -> None:
+    def compare_spent(
+        self, subject: str, what: str, expected: Sums[AnyAmount], found: Sums[AnyAmount]
+    ) -> None:
         """Compares two amounts of spending, and reports differences as the raw integers that are stored."""
         for metric in wrong_metrics(expected, found):
             self.add(subject, f"{metric} {what}", expected[metric], found[metric])
@@ -170,13 +174,13 @@ def _check_usages(
             continue
         if usage.used.keys() != limits.hard.keys():
             findings.add(key, "metrics of status.used", sorted(limits.hard), sorted(usage.used))
-        hard = Counter() if limits.has_total else _limits_in(state, limits, quota_in_namespace)
+        hard = Sums() if limits.has_total else _limits_in(state, limits, quota_in_namespace)
         findings.compare(key, "status.hard", hard, sums_of(usage.shown_hard))
         reason = _near_limit(hard, limits.warn_at, expected.charge, usage.budget_states)
         _check_near_limit(key, reason, usage.near_limit, findings)
 
 
-def _limits_in(state: VerifiedState, quota: StoredQuota, of: str | QuotaInNamespace) -> Sums:
+def _limits_in(state: VerifiedState, quota: StoredQuota, of: str | QuotaInNamespace) -> Sums[Nanos]:
     """Returns a quota's limits, plus the extra amounts from approved QuotaRequests.
 
     `of` selects the QuotaRequests. Pass the quota's key to include all of them. Pass a (quota, namespace)
@@ -189,7 +193,9 @@ def _limits_in(state: VerifiedState, quota: StoredQuota, of: str | QuotaInNamesp
     return hard
 
 
-def _near_limit(hard: Sums, warn_at: int, used: Sums, budget_states: frozenset[str]) -> str:
+def _near_limit(
+    hard: Sums[Nanos], warn_at: int, used: Sums[Nanos], budget_states: frozenset[str]
+) -> str:
     """Returns the expected reason of the NearLimit condition, or "" if the condition shouldn't be True."""
     if "Exhausted" in budget_states:
         return "Exhausted"
@@ -221,7 +227,9 @@ def _text_of_grants(grants: Mapping[str, GrantedTerms]) -> str:
     return "; ".join(f"{name}: {grants[name]}" for name in sorted(grants)) or "none"
 
 
-def _check_shown(key: str, expected: Sums, shown: Mapping[str, str], findings: Findings) -> None:
+def _check_shown(
+    key: str, expected: Sums[Nanos], shown: Mapping[str, str], findings: Findings
+) -> None:
     wanted = {name: expected[canonical_name(name)] for name in shown}
     found = {name: nanos_of(quantity) for name, quantity in shown.items()}
     if wanted != found:
@@ -255,16 +263,16 @@ def check_increases(state: VerifiedState, affected: Affected, findings: Findings
 class _Grown:
     """A charge before and after a revision. `exempt` is the part of the change that isn't subject to limits."""
 
-    before: Sums
-    after: Sums
-    exempt: Sums
+    before: Sums[Nanos]
+    after: Sums[Nanos]
+    exempt: Sums[Nanos]
 
 
-def _exempt(affected: Affected, key: str | QuotaInNamespace) -> Sums:
+def _exempt(affected: Affected, key: str | QuotaInNamespace) -> Sums[Nanos]:
     return affected.exempt.get(key, NO_BALANCE.charge)
 
 
-def _check_grown(subject: str, hard: Sums, grown: _Grown, findings: Findings) -> None:
+def _check_grown(subject: str, hard: Sums[Nanos], grown: _Grown, findings: Findings) -> None:
     findings.checks += 1
     for metric, limit in hard.items():
         exempt = grown.exempt[metric]

@@ -8,13 +8,14 @@ A Correction is an object that adds to or subtracts from a namespace's spending 
 * A Correction must not make the day's spending negative.
 """
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from datetime import date
 
 from admission.quota.charge_targets import usage_key
 from apis.garden.storage_keys import CORRECTED, corrected_key, day_key, object_key
 from apis.meta.storage.record import Record
+from apis.meta.types.units import NanoHours
 from quotaapi.cli.verify.books_checks import TO_STAY, books_in
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.spending_checks import BudgetCorrections
@@ -46,7 +47,7 @@ def check_corrections(step: Step, findings: Findings) -> None:
     """Checks each Correction that a revision changes. Also checks the stored sum of Corrections for each
     affected day.
     """
-    added: dict[str, Sums] = defaultdict(Counter)
+    added: dict[str, Sums[NanoHours]] = defaultdict(Sums)
     for correction in _created(step):
         added[corrected_key(correction.date, correction.namespace)].update(correction.spent)
     for key, record in step.changes.items():
@@ -57,7 +58,7 @@ def check_corrections(step: Step, findings: Findings) -> None:
             elif record is not None and read_correction(record) != stored:
                 findings.add(key, "spec", stored, read_correction(record))
         elif key.startswith(CORRECTED) and record is not None:
-            added.setdefault(key, Counter())
+            added.setdefault(key, Sums())
         elif key.startswith(CORRECTED) and split_dated_key(key)[0] >= step.oldest_day:
             findings.add(key, "history", TO_STAY, "that it was deleted")
     for key, amounts in added.items():
@@ -68,11 +69,13 @@ def check_corrections(step: Step, findings: Findings) -> None:
         check_floor(key, _find_day(step, *split_dated_key(key)), expected, findings)
 
 
-def check_floor(key: str, day: Day | None, corrected: Sums, findings: Findings) -> None:
+def check_floor(
+    key: str, day: Day[NanoHours] | None, corrected: Sums[NanoHours], findings: Findings
+) -> None:
     """Checks that spending was recorded for a day, and that adding the day's Corrections doesn't
     make it negative.
 
-    `corrected` is the sum of the Corrections. `day` must have been converted to hours (see `Day.in_hours`).
+    `corrected` is the sum of the Corrections.
     """
     if day is None:
         findings.add(key, "corrected day", "spending", "none")
@@ -107,8 +110,8 @@ def budget_corrections(step: Step, quotas: Mapping[str, StoredQuota]) -> BudgetC
     return found
 
 
-def corrected_sum(record: Record | None) -> Sums:
-    return read_amounts(record.object()["spent"]) if record else Counter()
+def corrected_sum(record: Record | None) -> Sums[NanoHours]:
+    return read_amounts(record.object()["spent"], NanoHours) if record else Sums()
 
 
 def _created(step: Step) -> list[StoredCorrection]:
@@ -119,7 +122,7 @@ def _created(step: Step) -> list[StoredCorrection]:
     ]
 
 
-def _find_day(step: Step, day: date, namespace: str) -> Day | None:
+def _find_day(step: Step, day: date, namespace: str) -> Day[NanoHours] | None:
     """Returns a namespace's spending on one day, as of the end of the revision, or None if none is recorded.
 
     The result is in the history's unit. Like the server, this looks in the history first, and then in the

@@ -7,12 +7,13 @@ there is no other copy to compare them with. Two things can still be checked lat
 * The Corrections must match their stored sums.
 """
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable
 from datetime import date
 
 from apis.garden.storage_keys import ACCOUNT_INDEX, CORRECTED, DAYS, corrected_key
 from apis.meta.storage.record import Record
+from apis.meta.types.units import NanoHours
 from quotaapi.cli.verify.books_checks import index_keys
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.correction_checks import check_floor, corrected_sum
@@ -33,11 +34,11 @@ class HistoryCheck:
     ) -> None:
         self.findings = findings
         self._oldest_day = oldest_day
-        self._corrected: dict[str, Sums] = defaultdict(Counter)
+        self._corrected: dict[str, Sums[NanoHours]] = defaultdict(Sums)
         for correction in corrections:
             key = corrected_key(correction.date, correction.namespace)
             self._corrected[key].update(correction.spent)
-        self._stored_sums: dict[str, Sums] = {}
+        self._stored_sums: dict[str, Sums[NanoHours]] = {}
         self._missing_entries: set[str] = set()
 
     def add(self, records: Iterable[Record]) -> None:
@@ -64,5 +65,5 @@ class HistoryCheck:
         for key in sorted({*self._corrected, *self._stored_sums}):
             if split_dated_key(key)[0] >= self._oldest_day:
                 self.findings.checks += 1
-                stored = self._stored_sums.get(key, Counter())
+                stored = self._stored_sums.get(key, Sums())
                 self.findings.compare_spent(key, "corrected", self._corrected[key], stored)

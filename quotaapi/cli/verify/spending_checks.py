@@ -15,17 +15,17 @@ A quota's own total must always equal the sum over its namespaces. So when a nam
 namespace's total and the quota's total must be brought up to the same time.
 """
 
-from collections import Counter
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from apis.garden.storage_keys import RETIRED_SPENDING, object_key
 from apis.garden.v1beta1.common import quota_of
 from apis.meta.storage.record import Record
+from apis.meta.types.units import ZERO, NanoMillis
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.step import QUOTAS, USAGES, Step, account_of, keys_of
 from quotaapi.cli.verify.stored_books import StoredCorrection
-from quotaapi.cli.verify.stored_objects import sums_of
+from quotaapi.cli.verify.stored_objects import Sums, sums_of
 from quotaapi.cli.verify.stored_spending import (
     HOUR,
     PERIODS,
@@ -125,12 +125,12 @@ def _corrected(spending: StoredSpending, corrections: Sequence[StoredCorrection]
 
     A credit is capped, so that the spending in a budget period never becomes negative.
     """
-    sums = {period: Counter(amounts) for period, amounts in spending.corrected.items()}
+    sums = {period: Sums(amounts) for period, amounts in spending.corrected.items()}
     for correction in corrections:
-        amounts = {metric: hours * HOUR for metric, hours in correction.spent.items()}
+        amounts = {metric: NanoMillis(hours * HOUR) for metric, hours in correction.spent.items()}
         for period in shared_periods(correction.date, date_of(spending.at)):
             for metric, amount in amounts.items():
-                balance = max(0, spending.spent[period][metric] + sums[period][metric])
+                balance = max(ZERO, spending.spent[period][metric] + sums[period][metric])
                 sums[period][metric] += max(amount, -balance)
     return replace(spending, corrected=sums)
 

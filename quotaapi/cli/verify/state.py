@@ -30,6 +30,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.secretbindings import allows_missing
 from apis.meta.storage.record import Record
+from apis.meta.types.units import Nanos
 from quotaapi.cli.verify.stored_objects import (
     BINDINGS,
     GrantedTerms,
@@ -71,13 +72,13 @@ class Affected:
 
     charged: set[str] = field(default_factory=set)
     bindings: set[str] = field(default_factory=set)
-    namespaces: dict[str, Sums] = field(default_factory=dict)
+    namespaces: dict[str, Sums[Nanos]] = field(default_factory=dict)
     references: set[str] = field(default_factory=set)
     ledgers: set[str] = field(default_factory=set)
     usages: set[str] = field(default_factory=set)
-    quotas: dict[str, Sums] = field(default_factory=dict)
-    quotas_in_namespaces: dict[QuotaInNamespace, Sums] = field(default_factory=dict)
-    exempt: dict[str | QuotaInNamespace, Sums] = field(default_factory=dict)
+    quotas: dict[str, Sums[Nanos]] = field(default_factory=dict)
+    quotas_in_namespaces: dict[QuotaInNamespace, Sums[Nanos]] = field(default_factory=dict)
+    exempt: dict[str | QuotaInNamespace, Sums[Nanos]] = field(default_factory=dict)
 
 
 class VerifiedState:
@@ -157,21 +158,21 @@ class VerifiedState:
             self.charged[key] = new
             self._charge(resource, namespace, new, 1)
             if old is not None and old.body == new.body:
-                repriced = Counter(new.balance.charge)
+                repriced = Sums(new.balance.charge)
                 repriced.subtract(old.balance.charge)
                 self._exempt_object(namespace, new, repriced)
             elif new.observed:
-                before = Counter() if old is None else old.balance.charge
+                before = Sums() if old is None else old.balance.charge
                 self._exempt_object(namespace, new, new.observed - before)
 
-    def _exempt_object(self, namespace: str, new: StoredCharge, change: Sums) -> None:
+    def _exempt_object(self, namespace: str, new: StoredCharge, change: Sums[Nanos]) -> None:
         self._affected.namespaces[namespace].update(change)
         for quota in self._quotas_of(namespace, new):
             self._exempt(quota, namespace, change)
 
-    def _exempt(self, quota: str, namespace: str, change: Sums) -> None:
+    def _exempt(self, quota: str, namespace: str, change: Sums[Nanos]) -> None:
         for account in (quota, (quota, namespace)):
-            self._affected.exempt.setdefault(account, Counter()).update(change)
+            self._affected.exempt.setdefault(account, Sums()).update(change)
 
     def _quotas_of(self, namespace: str, charged: StoredCharge) -> list[str]:
         bound = [quota for binding in charged.bindings for quota in self.bindings.get(binding, ())]
@@ -292,15 +293,13 @@ class VerifiedState:
             )
 
     def _touch_namespace(self, namespace: str) -> None:
-        self._affected.namespaces.setdefault(
-            namespace, Counter(self.by_namespace[namespace].charge)
-        )
+        self._affected.namespaces.setdefault(namespace, Sums(self.by_namespace[namespace].charge))
 
     def _touch_quota(self, quota: str) -> None:
-        self._affected.quotas.setdefault(quota, Counter(self.by_quota[quota].charge))
+        self._affected.quotas.setdefault(quota, Sums(self.by_quota[quota].charge))
 
     def _touch_quota_in_namespace(self, quota: str, namespace: str) -> None:
         quota_in_namespace = (quota, namespace)
         self._affected.quotas_in_namespaces.setdefault(
-            quota_in_namespace, Counter(self.by_quota_in_namespace[quota_in_namespace].charge)
+            quota_in_namespace, Sums(self.by_quota_in_namespace[quota_in_namespace].charge)
         )

@@ -7,15 +7,15 @@ called the *history*.
 This module also computes how the books should change over time.
 """
 
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
-from typing import Any, NamedTuple
+from typing import Any, Generic, NamedTuple
 
 from apis.garden.storage_keys import NAMESPACE_LEDGERS, split_object_key
 from apis.meta.storage.record import Record
-from quotaapi.cli.verify.stored_objects import Sums, rate_of, sums_of
+from apis.meta.types.units import AnyAmount, NanoHours, NanoMillis, Nanos
+from quotaapi.cli.verify.stored_objects import Sums, hour_sums_of, rate_of, sums_of
 from quotaapi.cli.verify.stored_spending import DAY, HOUR, daily_steps, date_of
 
 
@@ -40,19 +40,19 @@ class Owners:
 
 
 @dataclass(frozen=True, slots=True)
-class Day:
+class Day(Generic[AnyAmount]):
     """One day's spending, measured as an amount multiplied by a time.
 
     The amount is in nanos (billionths). The time is in milliseconds at first, and is converted to hours when
     the day has ended and moves to the history. For example, one CPU hour in the history is 10^9.
     """
 
-    spent: Sums
+    spent: Sums[AnyAmount]
     owners: Owners
 
-    def in_hours(self) -> "Day":
+    def in_hours(self: "Day[NanoMillis]") -> "Day[NanoHours]":
         """Converts a day from the ledger's unit to the history's unit, rounding down and dropping any zeros."""
-        spent = Counter({metric: amount // HOUR for metric, amount in self.spent.items()})
+        spent = Sums({metric: NanoHours(amount // HOUR) for metric, amount in self.spent.items()})
         return Day(+spent, self.owners)
 
 
@@ -65,22 +65,22 @@ class StoredBooks:
 
     at: int
     owners: Owners
-    charge: Sums = field(default_factory=Counter)
-    today: Sums = field(default_factory=Counter)
-    ended: Mapping[date, Day] = field(default_factory=dict)
+    charge: Sums[Nanos] = field(default_factory=Sums)
+    today: Sums[NanoMillis] = field(default_factory=Sums)
+    ended: Mapping[date, Day[NanoMillis]] = field(default_factory=dict)
 
     def carried_to(self, until: int) -> "StoredBooks":
         """Returns the daily spending that the ledger should have at the time `until`.
 
         Days that have ended by then are still included, as if none had moved to the history.
         """
-        today = Counter(self.today)
+        today = Sums(self.today)
         ended = dict(self.ended)
         for end, amounts in daily_steps(rate_of(self.charge), self.at, until):
             today.update(amounts)
             if end % DAY == 0 and today:
                 ended[date_of(end - 1)] = Day(today, self.owners)
-                today = Counter()
+                today = Sums()
         return replace(self, at=until, today=today, ended=ended)
 
 
@@ -90,16 +90,16 @@ class StoredCorrection:
 
     namespace: str
     date: date
-    spent: Sums
+    spent: Sums[NanoHours]
 
 
 def read_books(record: Record | None) -> StoredBooks | None:
     """Parses the daily spending in a record's header. Returns None if the record has none."""
     if record is None or (stored := record.header.books) is None:
         return None
-    ended: dict[date, Day] = {}
+    ended: dict[date, Day[NanoMillis]] = {}
     for span in stored.get("ended", ()):
-        day = Day(read_amounts(span["daily"]), _read_owners(span["owners"]))
+        day = Day(read_amounts(span["daily"], NanoMillis), _read_owners(span["owners"]))
         first = date.fromisoformat(span["first"])
         last = date.fromisoformat(span["last"])
         ended.update((first + timedelta(offset), day) for offset in range((last - first).days + 1))
@@ -109,25 +109,25 @@ def read_books(record: Record | None) -> StoredBooks | None:
         at=stored["at"],
         owners=_selection_of(record) if is_namespace else _read_owners(stored.get("owners", {})),
         charge=sums_of(record.header.charge if is_open else None),
-        today=read_amounts(stored["today"]),
+        today=read_amounts(stored["today"], NanoMillis),
         ended=ended,
     )
 
 
-def read_day(record: Record) -> Day:
+def read_day(record: Record) -> Day[NanoHours]:
     """Parses the record of one day in the history."""
     body = record.object()
-    return Day(read_amounts(body["spent"]), _read_owners(body))
+    return Day(read_amounts(body["spent"], NanoHours), _read_owners(body))
 
 
 def read_correction(record: Record) -> StoredCorrection:
     spec = record.object()["spec"]
     day = date.fromisoformat(spec["date"])
-    return StoredCorrection(spec["namespace"], day, sums_of(spec["metrics"]))
+    return StoredCorrection(spec["namespace"], day, hour_sums_of(spec["metrics"]))
 
 
-def read_amounts(stored: Mapping[str, str]) -> Sums:
-    return Counter({metric: int(text) for metric, text in stored.items()})
+def read_amounts(stored: Mapping[str, str], unit: type[AnyAmount]) -> Sums[AnyAmount]:
+    return Sums({metric: unit(text) for metric, text in stored.items()})
 
 
 def _read_owners(stored: Mapping[str, Any]) -> Owners:

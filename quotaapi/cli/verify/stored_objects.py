@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any, Self
 
 from admission.quota.charged_kind import ChargedKind
 from apis.garden.storage_keys import object_key
@@ -16,12 +16,24 @@ from apis.garden.v1beta1.quotarequest_conditions import GRANTED
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Charge, Record
 from apis.meta.types.quantity import NANOS, nanos_of, text_of
+from apis.meta.types.units import AnyAmount, NanoHours, Nanos
 from apis.meta.values import Object
 
-Sums = Counter[str]
-"""Maps canonical metric names to amounts in nanos (billionths of a unit). Zeros may be omitted."""
+if TYPE_CHECKING:
 
-_NOTHING: Sums = Counter()
+    class Sums(dict[str, AnyAmount]):
+        """A `Counter` of amounts by canonical metric name. Unlike `Counter`, this type keeps their unit."""
+
+        def update(self, other: Mapping[str, AnyAmount], /) -> None: ...  # type: ignore[override]
+        def subtract(self, other: Mapping[str, AnyAmount], /) -> None: ...
+        def __add__(self, other: Self, /) -> Self: ...
+        def __sub__(self, other: Self, /) -> Self: ...
+        def __pos__(self) -> Self: ...
+
+else:
+    Sums = Counter
+
+_NOTHING: Sums[Nanos] = Sums()
 
 BINDINGS = frozenset(BINDING_PLURALS.values())
 
@@ -53,7 +65,7 @@ class LedgerViolation:
 class LedgerBalance:
     """A sum of charges, and the number of objects that contribute to it."""
 
-    charge: Sums = field(default_factory=Counter)
+    charge: Sums[Nanos] = field(default_factory=Sums)
     count: int = 0
 
     def add(self, other: "LedgerBalance", sign: int = 1) -> None:
@@ -79,8 +91,8 @@ class StoredCharge:
     bindings: tuple[str, ...]
     balance: LedgerBalance
     body: int
-    observed: Sums
-    spends: Sums | None
+    observed: Sums[Nanos]
+    spends: Sums[Nanos] | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +114,7 @@ class StoredQuota:
     shown_hard: Mapping[str, str]
     near_limit: str
     budget_states: frozenset[str]
-    charge: Sums
+    charge: Sums[Nanos]
     granted: Mapping[str, "GrantedTerms"]
 
 
@@ -110,9 +122,9 @@ class StoredQuota:
 class GrantedTerms:
     """The additions that a grant makes to a quota's limits (`metrics`), lifetime (`days`) and `budget`."""
 
-    metrics: Sums
+    metrics: Sums[Nanos]
     days: int
-    budget: Sums
+    budget: Sums[NanoHours]
 
     def __str__(self) -> str:
         budget = f",budget {text_of_sums(self.budget)}" if self.budget else ""
@@ -133,7 +145,7 @@ class StoredUsage:
     shown_hard: Mapping[str, str]
     near_limit: str
     budget_states: frozenset[str]
-    charge: Sums
+    charge: Sums[Nanos]
     granted: Mapping[str, GrantedTerms]
 
 
@@ -158,7 +170,7 @@ def read_charged(kind: ChargedKind, record: Record) -> StoredCharge:
     return StoredCharge(kind.bindings(obj), balance, hash(record.body), observed, spends)
 
 
-def _shared(sums: Sums) -> LedgerBalance:
+def _shared(sums: Sums[Nanos]) -> LedgerBalance:
     """Returns the balance of a single object whose charge is `sums`. Equal charges share one cached balance.
 
     All pods of a workload have the same charge, so this sharing saves most of the memory.
@@ -167,11 +179,11 @@ def _shared(sums: Sums) -> LedgerBalance:
 
 
 @lru_cache(maxsize=4096)
-def _balance_of(amounts: tuple[tuple[str, int], ...]) -> LedgerBalance:
-    return LedgerBalance(Counter(dict(amounts)), 1)
+def _balance_of(amounts: tuple[tuple[str, Nanos], ...]) -> LedgerBalance:
+    return LedgerBalance(Sums(dict(amounts)), 1)
 
 
-def _running(claim: Object) -> Sums | None:
+def _running(claim: Object) -> Sums[Nanos] | None:
     """Returns the amounts that a claim should be billed for, which come from its `status.running`.
 
     The number of claims is a metric too (`CLAIM_COUNT`). It is 1 in the result if anything is running.
@@ -182,10 +194,10 @@ def _running(claim: Object) -> Sums | None:
     if not (claim["spec"].get("objectRef") or {}).get("cluster"):
         return None
     running = +sums_of(_status(claim, "running"))
-    return running + Counter({CLAIM_COUNT: NANOS}) if running else running
+    return running + Sums({CLAIM_COUNT: NANOS}) if running else running
 
 
-def _observed(claim: Object) -> Sums:
+def _observed(claim: Object) -> Sums[Nanos]:
     """Returns the amounts of a claim that are allowed to exceed a limit, which come
     from its `status.observed`.
 
@@ -246,7 +258,9 @@ def read_usage(record: Record) -> StoredUsage:
 
 def _granted(ledger: Record) -> dict[str, GrantedTerms]:
     return {
-        name: GrantedTerms(sums_of(grant["metrics"]), grant["days"], sums_of(grant.get("budget")))
+        name: GrantedTerms(
+            hour_sums_of(grant["metrics"]), grant["days"], sums_of(grant.get("budget"))
+        )
         for name, grant in (ledger.header.grants or {}).items()
     }
 
@@ -262,7 +276,7 @@ def read_grant(record: Record) -> StoredGrant | None:
     terms = GrantedTerms(
         sums_of(granted.get("metrics")),
         granted.get("additionalLifetimeDays", 0),
-        sums_of(granted.get("budget", {}).get("metrics")),
+        hour_sums_of(granted.get("budget", {}).get("metrics")),
     )
     return StoredGrant(quota, "{namespace}/{name}".format_map(obj["metadata"]), terms)
 
@@ -282,20 +296,25 @@ def _near_limit(obj: Object) -> str:
     return ""
 
 
-def sums_of(charge: Charge | None) -> Sums:
-    return Counter(
+def sums_of(charge: Charge | None) -> Sums[Nanos]:
+    return Sums(
         {canonical_name(metric): nanos_of(quantity) for metric, quantity in (charge or {}).items()}
     )
 
 
-def rate_of(charge: Sums) -> Sums:
+def hour_sums_of(amounts: Mapping[str, str] | None) -> Sums[NanoHours]:
+    """Parses the amounts of a budget or a Correction."""
+    return Sums({metric: NanoHours(amount) for metric, amount in sums_of(amounts).items()})
+
+
+def rate_of(charge: Sums[Nanos]) -> Sums[Nanos]:
     """Returns the amounts that are being billed, given the amounts that count against quotas (the `charge`).
 
     The two can differ. For example, a pending pod counts against quotas, but isn't billed. The charge stores
     the difference in extra entries whose names begin with `-` or `+`. So the entries `cpu: 4`, `-cpu: 3` and
     `+cpu: 1` give a `cpu` rate of 4 - 3 + 1 = 2.
     """
-    rate: Sums = Counter()
+    rate: Sums[Nanos] = Sums()
     for name, nanos in charge.items():
         rate[name.lstrip("+-")] += -nanos if name.startswith("-") else nanos
     return +rate

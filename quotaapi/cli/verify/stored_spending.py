@@ -4,7 +4,6 @@ This deliberately reimplements the server's arithmetic in a different way, so th
 bugs.
 """
 
-from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date
@@ -13,6 +12,7 @@ from typing import Final
 from admission.quota.spending import MAX_IDLE_NAMES
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
 from apis.meta.storage.record import Record
+from apis.meta.types.units import AnyAmount, NanoMillis, Nanos
 from quotaapi.cli.verify.stored_objects import Sums, rate_of, sums_of
 
 HOUR: Final = 3_600_000
@@ -31,12 +31,12 @@ PERIODS: Final = (
 )
 """The budget periods, in the order in which their values are stored."""
 
-PeriodSums = Mapping[str, Sums]
+PeriodSums = Mapping[str, Sums[NanoMillis]]
 """The amounts for each of the current `PERIODS`, in nanos times milliseconds."""
 
 
 def no_sums() -> PeriodSums:
-    return {period: Counter() for period in PERIODS}
+    return {period: Sums() for period in PERIODS}
 
 
 def shared_periods(first: date, second: date) -> list[str]:
@@ -60,7 +60,7 @@ class StoredSpending:
     uid: str
     since: int
     at: int
-    charge: Sums = field(default_factory=Counter)
+    charge: Sums[Nanos] = field(default_factory=Sums)
     spent: PeriodSums = field(default_factory=no_sums)
     corrected: PeriodSums = field(default_factory=no_sums)
 
@@ -72,7 +72,9 @@ def read_spending(record: Record | None) -> StoredSpending | None:
     spent = no_sums()
     before = _read_periods(stored.get("before", {}))
     for period, sums in spent.items():
-        sums.update({metric: int(text) for metric, text in stored["total"].items() if text != "0"})
+        sums.update(
+            {metric: NanoMillis(text) for metric, text in stored["total"].items() if text != "0"}
+        )
         sums.subtract(before[period])
     return StoredSpending(
         uid=stored["uid"],
@@ -87,7 +89,7 @@ def read_spending(record: Record | None) -> StoredSpending | None:
 def _read_periods(stored: Mapping[str, str]) -> PeriodSums:
     sums = no_sums()
     for metric, text in stored.items():
-        for period, amount in zip(PERIODS, map(int, text.split()), strict=True):
+        for period, amount in zip(PERIODS, map(NanoMillis, text.split()), strict=True):
             if amount:
                 sums[period][metric] = amount
     return sums
@@ -95,7 +97,7 @@ def _read_periods(stored: Mapping[str, str]) -> PeriodSums:
 
 def carried_to(before: StoredSpending, until: int) -> StoredSpending:
     """Returns the spending that a ledger should have at the time `until`, assuming no new Corrections."""
-    spent = {period: Counter(sums) for period, sums in before.spent.items()}
+    spent = {period: Sums(sums) for period, sums in before.spent.items()}
     corrected = dict(before.corrected)
     for end, amounts in daily_steps(rate_of(before.charge), before.at, until):
         continuing = shared_periods(date_of(end - 1), date_of(end))
@@ -103,12 +105,14 @@ def carried_to(before: StoredSpending, until: int) -> StoredSpending:
             if period in continuing:
                 spent[period].update(amounts)
             else:
-                spent[period] = Counter()
-                corrected[period] = Counter()
+                spent[period] = Sums()
+                corrected[period] = Sums()
     return replace(before, at=until, spent=spent, corrected=corrected)
 
 
-def daily_steps(rate: Sums, start: int, until: int) -> Iterator[tuple[int, Sums]]:
+def daily_steps(
+    rate: Sums[Nanos], start: int, until: int
+) -> Iterator[tuple[int, Sums[NanoMillis]]]:
     """Splits a time span into pieces at each midnight.
 
     For each piece, it yields the end time and the amounts that are spent during the piece at the given
@@ -116,7 +120,10 @@ def daily_steps(rate: Sums, start: int, until: int) -> Iterator[tuple[int, Sums]
     """
     while start < until:
         end = min(until, start - start % DAY + DAY)
-        yield end, Counter({metric: nanos * (end - start) for metric, nanos in rate.items()})
+        yield (
+            end,
+            Sums({metric: NanoMillis(nanos * (end - start)) for metric, nanos in rate.items()}),
+        )
         start = end
 
 
@@ -129,7 +136,7 @@ def end_of(day: date) -> int:
     return (day.toordinal() - _EPOCH + 1) * DAY
 
 
-def wrong_metrics(expected: Sums, found: Sums) -> list[str]:
+def wrong_metrics(expected: Sums[AnyAmount], found: Sums[AnyAmount]) -> list[str]:
     """Returns the metrics whose amounts differ between `expected` and `found`.
 
     The server only stores a limited number of metrics. If `found` is at that limit, the server may have

@@ -14,6 +14,7 @@ from apis.garden.v1beta1.metric_names import is_gpu
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.types.units import ZERO
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
@@ -144,7 +145,7 @@ def node_usage(node: Object) -> Usage:
     capacity = amounts((node.get("status") or {}).get("capacity"))
     gpus = (nanos for name, nanos in capacity.items() if is_gpu(name))
     return {
-        "nodes.cpu": capacity.get("cpu", 0),
-        "nodes.memory": capacity.get("memory", 0),
+        "nodes.cpu": capacity.get("cpu", ZERO),
+        "nodes.memory": capacity.get("memory", ZERO),
         "nodes.gpu": sum(gpus),
     }

@@ -31,6 +31,7 @@ from apis.garden.v1beta1.metric_names import (
 from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.meter.pricing import built_in
@@ -70,7 +71,7 @@ class Price:
     changes_at: float | None = None
     running: Usage = field(default_factory=dict)
     node: str = ""
-    own_cost: int = 0
+    own_cost: Nanos = ZERO
     rates: Rates | None = None
 
     def charged(self, limited: Container[str]) -> Usage:
@@ -243,7 +244,7 @@ class Pricer:
         if not self.prices.metrics or is_inactive_pod:
             return price
         node = text_at(obj, "spec", "nodeName") if running and self.prices.keys else ""
-        price = replace(price, node=node, own_cost=usage.get(COST, 0))
+        price = replace(price, node=node, own_cost=usage.get(COST, ZERO))
         return _at_rates(
             price, self.prices, self.prices.highest(dict_at(obj, "spec", "nodeSelector"))
         )
@@ -284,12 +285,12 @@ def _at_rates(price: Price, prices: MeterPrices, rates: Rates) -> Price:
     return replace(price, usage=usage, running=usage if running == usage else running, rates=rates)
 
 
-def _with_cost(usage: Usage, cost: int) -> Usage:
+def _with_cost(usage: Usage, cost: Nanos) -> Usage:
     others = {metric: nanos for metric, nanos in usage.items() if metric != COST}
     return others | {COST: cost} if cost else others
 
 
-def _running_cost(price: Price, prices: MeterPrices, rates: Rates) -> tuple[int, list[CostPart]]:
+def _running_cost(price: Price, prices: MeterPrices, rates: Rates) -> tuple[Nanos, list[CostPart]]:
     """Returns the hourly cost that an object spends, and the parts of it that come from prices.
 
     The largest parts are left out if that is needed to keep the cost below `LARGEST`. If the whole cost were
@@ -308,7 +309,7 @@ def _plus(amounts: Amounts, more: Usage) -> Amounts:
     """Adds `more` to the charged amounts, and also to the running amounts if the object is running."""
 
     def raised(usage: Usage) -> Usage:
-        return usage | {metric: usage.get(metric, 0) + nanos for metric, nanos in more.items()}
+        return usage | {metric: usage.get(metric, ZERO) + nanos for metric, nanos in more.items()}
 
     running = None if amounts.running is None else raised(amounts.running)
     return Amounts(raised(amounts.charged), running, amounts.changes_at)

@@ -80,7 +80,7 @@ def _unready_since(meter: MeterState, metering: Metering, scope: ReportScope) ->
     return meter.unready_since if uncounted else meter.down_since
 
 
-def limits_of(quota: QuotaView) -> tuple[QuotaLimit, ...]:
+def limits_of(quota: QuotaView) -> tuple[QuotaLimit[int], ...]:
     """Returns a quota's limits, followed by the amounts of its budget."""
     return (*quota.limits, *(quota.budget.limits if quota.budget else ()))
 

@@ -17,6 +17,7 @@ from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message, shortages_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of
+from apis.meta.types.units import spent_during, to_nano_hours
 from apis.meta.values import Object
 from quotaapi.console.headroom import Headroom
 from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
@@ -66,7 +67,9 @@ def lacking(quota: RawAppliedQuota, now: datetime) -> Object:
     for budget in applied_budgets([quota], now):
         use = budget.use
         seconds = int(((budget.renews or budget.now) - budget.now).total_seconds())
-        if (missing := use.spent + use.rate * seconds // 3600 - use.hard) > 0:
+        if (
+            missing := use.spent + to_nano_hours(spent_during(use.rate, seconds * 1000)) - use.hard
+        ) > 0:
             # Ask for one more unit, because a budget that is exactly spent still causes refusals.
             budgets[budget.name] = f"{missing // use.unit.nanos + 1}{'Gi' * use.is_size}"
             end = (

@@ -15,10 +15,10 @@ from apis.garden.v1beta1.amounts import GIBI, PlainUnit, metric_title, rounded_p
 from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import NanoHours
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.display import day_text
 from quotaapi.console.periods import DayRange
-from quotaapi.console.report_values import Amounts
 from quotaapi.console.web.models.plot import (
     Plot,
     Point,
@@ -57,7 +57,7 @@ class History:
         seconds_today = max(1, now.hour * 3600 + now.minute * 60 + now.second)
         self.hours = [24.0] * (period.last - period.first).days
         self.hours.append(seconds_today / 3600 if self.ongoing else 24.0)
-        self.groups = defaultdict[str, dict[int, Amounts]](dict)
+        self.groups = defaultdict[str, dict[int, Mapping[str, NanoHours]]](dict)
         for row in (row for page in pages for row in page.rows):
             if row.day and not row.correction:
                 self.groups[row.name][(row.day - self.first).days] = row.net

@@ -13,6 +13,7 @@ from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.reports import BY_QUOTA
 from apis.meta.types.times import next_month
+from apis.meta.types.units import ZERO, NanoHours, Nanos, spent_during, to_nano_hours
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.accounts import included_accounts
 from quotaapi.quotaserver.reports.bill.query import BillQuery
@@ -33,15 +34,15 @@ def forecast(query: BillQuery, sums: BillSums, books: Mapping[str, Books]) -> Ob
     end = next_month(query.now)
     costs = sums.costs()
     total = sums.total_cost()
-    total_hourly = 0
+    total_hourly = Nanos(0)
     owners = {
         account: of_account.owners for account, of_account in books.items() if of_account.used
     }
     for included in included_accounts(query.scope, query.group_by, owners):
-        hourly = rate_of(books[included.account].used).get(COST, 0)
+        hourly = rate_of(books[included.account].used).get(COST, ZERO)
         to_come = _cost(hourly, query.now, end)
         for name in included.groups:
-            costs[name] = costs.get(name, 0) + to_come
+            costs[name] = costs.get(name, ZERO) + to_come
         if not included.is_repeated:
             total += to_come
             total_hourly += hourly
@@ -57,7 +58,7 @@ def forecast(query: BillQuery, sums: BillSums, books: Mapping[str, Books]) -> Ob
     }
 
 
-def _remaining_days(hourly: int, now: datetime, end: datetime) -> dict[date, int]:
+def _remaining_days(hourly: Nanos, now: datetime, end: datetime) -> dict[date, NanoHours]:
     days = {}
     start = now
     while hourly and start < end:
@@ -67,11 +68,11 @@ def _remaining_days(hourly: int, now: datetime, end: datetime) -> dict[date, int
     return days
 
 
-def _cost(hourly: int, start: datetime, end: datetime) -> int:
-    return hourly * ((end - start) // timedelta(milliseconds=1)) // 3_600_000
+def _cost(hourly: Nanos, start: datetime, end: datetime) -> NanoHours:
+    return to_nano_hours(spent_during(hourly, (end - start) // timedelta(milliseconds=1)))
 
 
-def _days(costs: Mapping[date, int]) -> list[Object]:
+def _days(costs: Mapping[date, NanoHours]) -> list[Object]:
     rounded = zip(costs, round_to_cents(list(costs.values())), strict=True)
     return [{"date": day.isoformat(), "cost": _money(cost)} for day, cost in rounded]
 

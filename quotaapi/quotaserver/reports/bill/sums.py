@@ -19,20 +19,21 @@ from apis.garden.v1beta1.amounts import decimal_text, rounded_parts
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO, NanoHours
 from apis.meta.values import Object, valueclass
 from quotaapi.quotaserver.reports.accounts import included_accounts
 from quotaapi.quotaserver.reports.bill.query import BillQuery
 
 _CENT: Final = NANOS // 100
 
-Amounts = dict[str, int]
+Amounts = dict[str, NanoHours]
 
 
 @valueclass
 class CorrectionLine:
     """A Correction as it appears in a bill. `spent` can be negative, and `details` is the row's `correction` field."""
 
-    spent: Mapping[str, int]
+    spent: Mapping[str, NanoHours]
     details: Object
 
 
@@ -94,20 +95,20 @@ class BillSums:
         amounts = (*self._days.values(), *(group.spent for group in self._groups.values()))
         return {metric for spent in amounts for metric in spent}
 
-    def costs(self) -> dict[str, int]:
+    def costs(self) -> dict[str, NanoHours]:
         """Returns the cost of each group of the bill, including the group's corrections.
 
         Only valid if the bill isn't split by day.
         """
         return {
-            name: group.spent.get(COST, 0)
-            + sum(line.spent.get(COST, 0) for line in group.corrections)
+            name: group.spent.get(COST, ZERO)
+            + sum((line.spent.get(COST, ZERO) for line in group.corrections), ZERO)
             for (_, name), group in self._groups.items()
         }
 
-    def total_cost(self) -> int:
+    def total_cost(self) -> NanoHours:
         """Returns the cost of the whole page, including corrections."""
-        return sum(spent.get(COST, 0) for spent in self._days.values())
+        return sum((spent.get(COST, ZERO) for spent in self._days.values()), ZERO)
 
     def rows(self) -> Iterator[Object]:
         """Yields the items of the bill's `rows` field."""
@@ -138,9 +139,12 @@ class BillSums:
         days = [
             {"date": when.isoformat(), "spent": _texts(spent)} for when, spent in self._days.items()
         ]
-        return {"total": _spending(total, iter([nearest_cent(total.get(COST, 0))])), "days": days}
+        return {
+            "total": _spending(total, iter([nearest_cent(total.get(COST, ZERO))])),
+            "days": days,
+        }
 
-    def _wanted(self, spent: Mapping[str, int]) -> Mapping[str, int]:
+    def _wanted(self, spent: Mapping[str, NanoHours]) -> Mapping[str, NanoHours]:
         if not self._query.metrics:
             return spent
         return {metric: nanos for metric, nanos in spent.items() if metric in self._query.metrics}
@@ -166,7 +170,7 @@ def nearest_cent(nanos: int) -> int:
     return (nanos + _CENT // 2) // _CENT * _CENT
 
 
-def _spending(spent: Mapping[str, int], rounded: Iterator[int]) -> Object:
+def _spending(spent: Mapping[str, NanoHours], rounded: Iterator[int]) -> Object:
     """Returns the `spent` and `roundedCost` fields.
 
     If the amounts in `spent` include a cost, `roundedCost` is the next value from the iterator `rounded`.
@@ -177,19 +181,19 @@ def _spending(spent: Mapping[str, int], rounded: Iterator[int]) -> Object:
     return fields
 
 
-def _add(sums: Amounts, amounts: Mapping[str, int]) -> None:
+def _add(sums: Amounts, amounts: Mapping[str, NanoHours]) -> None:
     for metric, nanos in amounts.items():
-        sums[metric] = sums.get(metric, 0) + nanos
+        sums[metric] = sums.get(metric, ZERO) + nanos
 
 
-def _sum(parts: Iterable[Mapping[str, int]]) -> Amounts:
+def _sum(parts: Iterable[Mapping[str, NanoHours]]) -> Amounts:
     sums: Amounts = {}
     for amounts in parts:
         _add(sums, amounts)
     return sums
 
 
-def _texts(amounts: Mapping[str, int]) -> dict[str, str]:
+def _texts(amounts: Mapping[str, NanoHours]) -> dict[str, str]:
     return {metric: _text(amounts[metric]) for metric in sorted(amounts)}
 
 

@@ -18,6 +18,7 @@ from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.register import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.reports.usage.coverage import bindings_by_namespace, children_of
@@ -36,7 +37,7 @@ def reported_limits(sources: ReportSources, record: Record, now: datetime) -> li
     for amount in division_sums(_share(sources, quota), children):
         item = _item(amount, quota, has_children=bool(children))
         if amount.period is None:
-            nanos = used.get(amount.declared.metric, 0)
+            nanos = used.get(amount.declared.metric, ZERO)
             item |= {
                 "used": decimal_text(nanos),
                 "state": _state(nanos, amount.total, quota.warn_at),
