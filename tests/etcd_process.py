@@ -58,7 +58,7 @@ class EtcdProcess:
         self.binary = binary or next(iter(BINARIES.values()))
         self._port = reserved_port(self)
         self._peer_port = reserved_port(self)
-        self._arguments = (f"--max-txn-ops={max_txn_ops}", *arguments)
+        self.arguments = (f"--max-txn-ops={max_txn_ops}", *arguments)
         self._process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -110,7 +110,7 @@ class EtcdProcess:
                     # because, with a heartbeat of 10 ms, each idle etcd would use 2% of a core.
                     "--heartbeat-interval=50",
                     "--election-timeout=250",
-                    *self._arguments,
+                    *self.arguments,
                 ],
                 stdin=subprocess.DEVNULL,
                 stdout=log,

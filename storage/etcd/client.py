@@ -154,12 +154,24 @@ class Client:
             lambda endpoint: self._request(endpoint, method, body, timeout_seconds)
         )
 
-    async def metrics(self) -> str:
-        """Fetches `/metrics` from the preferred endpoint and returns the text. Raises Unavailable.
+    @property
+    def urls(self) -> Sequence[str]:
+        """The URLs of all endpoints, starting with the preferred one."""
+        return [endpoint.url for endpoint in self._by_preference()]
+
+    async def call_member(
+        self, url: str, method: str, *, timeout_seconds: float | None = None
+    ) -> wire.Message:
+        """Sends a request without parameters to one of `urls`, and to no other. Raises the same errors as `call`."""
+        endpoint = next(endpoint for endpoint in self._endpoints if endpoint.url == url)
+        return await self._request(endpoint, method, b"{}", timeout_seconds)
+
+    async def metrics(self, member_url: str) -> str:
+        """Fetches `/metrics` from one of `urls` and returns the text. Raises Unavailable.
 
         A failure doesn't mark the endpoint as unhealthy, because a proxy may be blocking just this path.
         """
-        url = f"{self._by_preference()[0].url}/metrics"
+        url = f"{normal_url(member_url, has_tls=False)}/metrics"
         plain = {"Accept-Encoding": "identity"}  # the session does not decompress
         try:
             async with (

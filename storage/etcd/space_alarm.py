@@ -1,7 +1,7 @@
 """Tracks whether etcd is refusing writes because its database has reached its size limit.
 
-When that happens, etcd raises the NOSPACE alarm and refuses writes from all clients until an operator frees
-up space and disarms the alarm. Reads and watches keep working.
+When that happens, etcd raises the NOSPACE alarm and refuses writes from all clients until space has been freed
+and the alarm cleared (`space_recovery.py`). Reads and watches keep working.
 """
 
 import asyncio
@@ -11,18 +11,35 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from apis.meta.storage.transaction import TransactionError
+from apis.meta.storage.transaction import TransactionError, Unavailable
 from storage.etcd import wire
 from storage.etcd.client import Client
 from storage.interface import StorageError
 
 WARN_SECONDS: Final = 60.0
 """The minimum interval between log messages while the alarm is active."""
-_ALARM = "NOSPACE"
+ALARM: Final = "NOSPACE"
 _LIMIT_SECONDS: Final = 60.0
-_LIMIT_METRIC: Final = re.compile(r"^etcd_server_quota_backend_bytes (\d[\d.e+]*)$", re.MULTILINE)
+_LIMIT_METRIC: Final = re.compile(
+    r"^etcd_server_quota_backend_bytes ([1-9][\d.e+]*)$", re.MULTILINE
+)
 
 _log = logging.getLogger(__name__)
+
+
+def has_alarm(status: wire.Message) -> bool:
+    """Returns whether a member's status reports the NOSPACE alarm."""
+    return any(ALARM in alarm for alarm in status.get("errors", ()))
+
+
+async def read_limit(client: Client, url: str) -> int:
+    """Returns the size limit of the member at `url` in bytes. Raises Unavailable.
+
+    It is read from etcd's metrics, because the status doesn't include it before version 3.6.
+    """
+    if found := _LIMIT_METRIC.search(await client.metrics(url)):
+        return int(float(found[1]))
+    raise Unavailable(f"etcd at {url} reports no size limit")
 
 
 class SpaceAlarm:
@@ -35,6 +52,8 @@ class SpaceAlarm:
         self.full = False
         self.database_bytes = 0
         """The size of etcd's database file, or 0 if it isn't known yet."""
+        self.used_bytes = 0
+        """The part of that file that holds live data and history. etcd reuses the rest."""
         self.limit_bytes = 0
         """The size at which the database is full, or 0 if it isn't known."""
 
@@ -44,10 +63,10 @@ class SpaceAlarm:
         if not self.full or instant - self._warned_at >= WARN_SECONDS:
             self._warned_at = instant
             _log.error(
-                "etcd's database is full: it refuses every write, but reads still work. To free "
-                "up space, compact it and defragment each member (etcdctl compact REVISION; "
-                "etcdctl defrag --cluster), or give it a larger --quota-backend-bytes; then "
-                "disarm the alarm (etcdctl alarm disarm)"
+                "etcd's database is full: it refuses every write, but reads still work. Unless "
+                "it is embedded or the server has --etcd-maintenance, you must compact it and "
+                "defragment each member (etcdctl compact REVISION; etcdctl defrag --cluster), and "
+                "then disarm the alarm (etcdctl alarm disarm)"
             )
         self.full = True
 
@@ -63,22 +82,19 @@ class SpaceAlarm:
             _log.debug("etcd's status is not known: %s", error)
             return
         self.database_bytes = wire.number(status, "dbSize")
+        self.used_bytes = wire.number(status, "dbSizeInUse")
         self.limit_bytes = wire.number(status, "dbSizeQuota") or self.limit_bytes
-        if any(_ALARM in alarm for alarm in status.get("errors", ())):
+        if has_alarm(status):
             self.raised()
         elif self.full:
             self.full = False
             _log.warning("etcd accepts writes again: its NOSPACE alarm has been disarmed")
 
     async def follow_limit(self) -> None:
-        """Reads the database size limit from etcd's metrics once a minute, until cancelled.
-
-        This is needed because etcd's status doesn't include the limit before version 3.6.
-        """
+        """Reads the database size limit once a minute, until cancelled."""
         while True:
             try:
-                if found := _LIMIT_METRIC.search(await self._client.metrics()):
-                    self.limit_bytes = int(float(found[1]))
+                self.limit_bytes = await read_limit(self._client, self._client.urls[0])
             except TransactionError as error:
                 _log.debug("etcd's limit is not known: %s", error)
             await asyncio.sleep(_LIMIT_SECONDS)

@@ -199,14 +199,19 @@ class EtcdStore:
         except FutureRevision as error:
             raise Expired(f"etcd is no longer at revision {revision}") from error
 
-    async def compact(self, revision: int) -> None:
-        """Deletes etcd's history before `revision`, unless it has already been compacted. Raises Unavailable."""
+    async def compact(self, revision: int, *, wait_seconds: float | None = None) -> bool:
+        """Deletes etcd's history before `revision`. Returns False if it had already been compacted.
+
+        etcd frees the space in the background. Pass `wait_seconds` to wait for that. Raises Unavailable.
+        """
+        request = wire.encode({"revision": str(revision), "physical": wait_seconds is not None})
         try:
-            await self.client.call("/kv/compaction", wire.encode({"revision": str(revision)}))
+            await self.client.call("/kv/compaction", request, timeout_seconds=wait_seconds)
         except Expired:
-            return
+            return False
         except Unanswered as error:
             raise Unavailable(str(error)) from error
+        return True
 
     async def events(
         self, after_revision: int

@@ -20,7 +20,7 @@ PROGRESS_SECONDS = 3.0
 class Stack:
     backend: Backend
     commit: Callable[[Transaction], Awaitable[Committed]]
-    compact: Callable[[int], Awaitable[None]]
+    compact: Callable[[int], Awaitable[object]]
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ import asyncio
 import signal
 import subprocess
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -68,7 +68,9 @@ class Member:
 
 
 class Cluster:
-    def __init__(self, members: list[Member]) -> None:
+    def __init__(self, members: list[Member], binary: str, arguments: Sequence[str]) -> None:
+        self._binary = binary
+        self._arguments = arguments
         self.members = members
 
     @property
@@ -81,7 +83,7 @@ class Cluster:
         with (member.directory / "log").open("ab") as log:
             member.process = subprocess.Popen(
                 [
-                    next(iter(BINARIES.values())),
+                    self._binary,
                     f"--name={member.name}",
                     f"--data-dir={member.directory / 'data'}",
                     f"--listen-client-urls={member.endpoint}",
@@ -92,6 +94,7 @@ class Cluster:
                     "--log-level=warn",
                     "--heartbeat-interval=100",
                     "--election-timeout=1000",
+                    *self._arguments,
                 ],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -139,7 +142,9 @@ class Cluster:
 
 
 @asynccontextmanager
-async def three_members(directory: Path, seed: int) -> AsyncIterator[Cluster]:
+async def three_members(
+    directory: Path, seed: int, *, binary: str = "", arguments: Sequence[str] = ()
+) -> AsyncIterator[Cluster]:
     async with AsyncExitStack() as ending:
         members = []
         for number in range(3):
@@ -148,7 +153,7 @@ async def three_members(directory: Path, seed: int) -> AsyncIterator[Cluster]:
             proxy = await ending.enter_async_context(fault_proxy(peer_port, seed=seed))
             name = f"m{number}"
             members.append(Member(name, directory / name, port, peer_port, proxy))
-        cluster = Cluster(members)
+        cluster = Cluster(members, binary or next(iter(BINARIES.values())), arguments)
         ending.callback(cluster.stop)
         for member in members:
             cluster.launch(member)

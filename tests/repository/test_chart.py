@@ -225,6 +225,12 @@ def test_the_verification_gets_the_memory_limit_of_a_server() -> None:
     assert job["template"]["spec"]["containers"][0]["resources"]["limits"] == {"memory": "3Gi"}
 
 
+def test_the_servers_only_maintain_the_charts_etcd() -> None:
+    for values, is_maintained in (({}, True), (OWN_ETCD, False)):
+        (server,) = rendered(values)[SERVERS]["spec"]["template"]["spec"]["containers"]
+        assert ("--etcd-maintenance" in server["args"]) == is_maintained
+
+
 def test_servers_and_verification_use_the_given_etcd() -> None:
     objects = rendered({**OWN_ETCD, "extraArgs": ["--v=3"]})
     server = objects["Deployment", "quotaapi"]["spec"]["template"]["spec"]

@@ -248,14 +248,13 @@ groups:
       summary: A member of quotaapi's etcd is down or cut off from the others. etcd stops working unless most of its members are up.
   - alert: QuotaapiEtcdNearlyFull
     # The chart's etcd reports the size of every member. For any other etcd, the servers report it.
+    # The file's size would be misleading, since it never shrinks. There is no `for`, since etcd can fill up in minutes.
     expr: |
       (
-        max by (job) (etcd_mvcc_db_total_size_in_bytes{job="quotaapi-etcd"} / etcd_server_quota_backend_bytes)
+        max by (job) (etcd_mvcc_db_total_size_in_use_in_bytes{job="quotaapi-etcd"} / etcd_server_quota_backend_bytes)
         or on ()
-        max by (job) (apiserver_storage_size_bytes and on (job, instance) quotaapi_build_info)
-          / min by (job) (quotaapi_etcd_size_limit_bytes)
+        max by (job) (quotaapi_etcd_size_in_use_bytes / quotaapi_etcd_size_limit_bytes)
       ) > 0.8
-    for: 5m
     labels:
       severity: warning
     annotations:
@@ -266,6 +265,13 @@ groups:
       severity: critical
     annotations:
       summary: etcd's database is full. No changes can be stored.
+  - alert: QuotaapiEtcdFullOfLiveData
+    expr: max by (job) (quotaapi_etcd_full_of_live_data) > 0
+    for: 1m
+    labels:
+      severity: critical
+    annotations:
+      summary: etcd is full of live data, so quotaapi cannot free up space. Raise etcd's size limit.
 
 - name: quotaapi-admission
   rules:

@@ -331,22 +331,32 @@ tests:
 - name: etcd fills up, and no limit is assumed if it is not known
   interval: 1m
   input_series:
-  - series: 'quotaapi_build_info{job="known", instance="a"}'
-    values: '1x30'
   - series: 'quotaapi_etcd_size_limit_bytes{job="known", instance="a"}'
     values: '4000x30'
+  # The file is large from the start, but mostly free.
   - series: 'apiserver_storage_size_bytes{job="known", instance="a", storage_cluster_id="etcd-0"}'
     values: '3600x30'
+  - series: 'quotaapi_etcd_size_in_use_bytes{job="known", instance="a"}'
+    values: '400x9 3600x20'
   - series: 'quotaapi_etcd_full{job="known", instance="a"}'
     values: '0x20 1x10'
-  - series: 'quotaapi_build_info{job="unknown", instance="a"}'
-    values: '1x30'
-  - series: 'apiserver_storage_size_bytes{job="unknown", instance="a", storage_cluster_id="etcd-0"}'
+  - series: 'quotaapi_etcd_full_of_live_data{job="known", instance="a"}'
+    values: '0x25 1x5'
+  - series: 'quotaapi_etcd_size_in_use_bytes{job="unknown", instance="a"}'
     values: '1932735283x30'
-  # kube-apiserver has an etcd of its own.
-  - series: 'apiserver_storage_size_bytes{job="kube-apiserver", instance="a", storage_cluster_id="etcd-0"}'
-    values: '8000000000x30'
   alert_rule_test:
+  - eval_time: 25m
+    alertname: QuotaapiEtcdFullOfLiveData
+    exp_alerts: []
+  - eval_time: 27m
+    alertname: QuotaapiEtcdFullOfLiveData
+    exp_alerts:
+    - exp_labels: {severity: critical, job: known}
+      exp_annotations:
+        summary: etcd is full of live data, so quotaapi cannot free up space. Raise etcd's size limit.
+  - eval_time: 9m
+    alertname: QuotaapiEtcdNearlyFull
+    exp_alerts: []
   - eval_time: 10m
     alertname: QuotaapiEtcdNearlyFull
     exp_alerts:
@@ -372,7 +382,7 @@ tests:
     values: '1x50'
   - series: 'up{job="quotaapi-etcd", instance="2"}'
     values: '1x5 0x3 1x15 stale'
-  - series: 'etcd_mvcc_db_total_size_in_bytes{job="quotaapi-etcd", instance="0"}'
+  - series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="quotaapi-etcd", instance="0"}'
     values: '100x20 900x30'
   - series: 'etcd_server_quota_backend_bytes{job="quotaapi-etcd", instance="0"}'
     values: '1000x50'

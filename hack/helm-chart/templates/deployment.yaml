@@ -49,6 +49,9 @@ spec:
         - --tls-private-key-file=/serving/tls.key
         - --billing-labels={{ join "," .Values.billingLabels }}
         {{- include "quotaapi.etcdArgs" . | nindent 8 }}
+        {{- if not .Values.etcd.servers }}
+        - --etcd-maintenance
+        {{- end }}
         {{- with .Values.currency }}
         - --currency={{ . }}
         {{- end }}

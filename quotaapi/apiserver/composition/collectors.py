@@ -43,6 +43,14 @@ _CA_EXPIRES = metrics.sampled(
 _ETCD_FULL = metrics.sampled(
     "quotaapi_etcd_full", "1 if etcd's database is full.", stability="BETA"
 )
+_ETCD_FULL_OF_LIVE_DATA = metrics.sampled(
+    "quotaapi_etcd_full_of_live_data",
+    "1 if etcd's database is full even without its history. Only reported if the server maintains etcd.",
+)
+_ETCD_USED = metrics.sampled(
+    "quotaapi_etcd_size_in_use_bytes",
+    "The part of etcd's database file that holds live data and history. etcd reuses the rest.",
+)
 _STORAGE_SIZE = metrics.sampled(
     "apiserver_storage_size_bytes",
     "Size of etcd's database file, as reported by the etcd member that responded last.",
@@ -150,6 +158,9 @@ class EtcdCollector:
         yield _ETCD_FULL.of(space.full)
         if space.database_bytes:
             yield _STORAGE_SIZE.by({("etcd-0",): space.database_bytes})
+            yield _ETCD_USED.of(space.used_bytes)
+        if (recovery := self.storage.space_recovery) is not None:
+            yield _ETCD_FULL_OF_LIVE_DATA.of(space.full and recovery.full_of_live_data)
         if space.limit_bytes:
             yield _ETCD_SIZE_LIMIT.of(space.limit_bytes)
         found = self.storage.group_commit.statistics()

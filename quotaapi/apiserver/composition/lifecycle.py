@@ -32,6 +32,7 @@ from quotaapi.apiserver.composition.server import Implementation, Server, build,
 from quotaapi.apiserver.composition.storage_backend import Storage, build_storage
 from quotaapi.apiserver.options.config import Config
 from quotaapi.https.listener import Listener
+from storage.etcd.compaction import EarlyCompaction
 from storage.etcd.embedded import EmbeddedEtcd
 from storage.etcd.releases import check_external_release
 
@@ -121,6 +122,7 @@ def _start_background(
         "group commit": storage.group_commit.run(),
         "reflector": storage.stack.reflector.run(),
         "compaction": storage.compaction.run(),
+        "etcd size limit": storage.store.space_alarm.follow_limit(),
         "etcd health": server.etcd_health.run(),
         "event loop monitor": server.event_loop.run(),
         "certificates": keep_reloading(serving.reload),
@@ -132,7 +134,9 @@ def _start_background(
         running["embedded etcd"] = etcd.run()
     else:
         running["etcd release"] = check_external_release(storage.client)
-        running["etcd size limit"] = storage.store.space_alarm.follow_limit()
+    if storage.space_recovery is not None:
+        running["early compaction"] = EarlyCompaction(storage.store).run()
+        running["etcd space recovery"] = storage.space_recovery.run()
     return [tasks.create_task(coroutine, name=name) for name, coroutine in running.items()]
 
 

@@ -20,9 +20,8 @@ from quotaapi.apiserver.registry.selection import extracts
 from storage import stack
 from storage.etcd.client import Client
 from storage.etcd.compaction import Compaction
-from storage.etcd.embedded import QUOTA_BACKEND_BYTES
-from storage.etcd.gateway import UNIX
 from storage.etcd.group_commit import GroupCommit
+from storage.etcd.space_recovery import SpaceRecovery
 from storage.etcd.store import EtcdStore
 from storage.etcd.txn_merging import TxnLimits
 
@@ -40,6 +39,8 @@ class Storage:
     store: EtcdStore
     group_commit: GroupCommit
     compaction: Compaction
+    space_recovery: SpaceRecovery | None
+    """None if somebody else maintains etcd."""
     stack: stack.Stack
 
 
@@ -52,8 +53,6 @@ def build_storage(
     client = Client(endpoints, tls=certificate.context if certificate is not None else None)
     operations = config.etcd_max_txn_ops
     store = EtcdStore(client, prefix=config.etcd_prefix, max_operations=operations)
-    if endpoints[0].startswith(UNIX):
-        store.space_alarm.limit_bytes = QUOTA_BACKEND_BYTES
     request_bytes = int(config.etcd_max_request_bytes * _REQUEST_SHARE)
     group_commit = GroupCommit(
         store, limits=TxnLimits(operations=operations, request_bytes=request_bytes)
@@ -69,4 +68,5 @@ def build_storage(
     )
     interval = config.etcd_compaction_interval_seconds
     compaction = Compaction(store, group_commit.commit, interval_seconds=interval)
-    return Storage(client, certificate, store, group_commit, compaction, built)
+    recovery = SpaceRecovery(store) if config.embedded_etcd or config.etcd_maintenance else None
+    return Storage(client, certificate, store, group_commit, compaction, recovery, built)

@@ -40,6 +40,7 @@ class Config:
     etcd_max_txn_ops: int = 128
     etcd_max_request_bytes: int = 1536 * 1024
     etcd_compaction_interval_seconds: float = 300.0
+    etcd_maintenance: bool = False
     watch_cache_size: int = 10_000
     admission_timeout_seconds: float = 10.0
     request_timeout_seconds: float = 60.0

@@ -64,8 +64,8 @@ def write_error(error: LowerError, resource: Resource, verb: str, name: str) -> 
             return read_error(error)
         case NoSpace():
             return errors.insufficient_storage(
-                "etcd's database is full, so it accepts only reads: an administrator must compact "
-                "and defragment it or raise its --quota-backend-bytes, and then disarm the alarm; "
+                "etcd's database is full, so it accepts only reads: if this lasts for more than a "
+                "few minutes, an administrator must free up space or raise its --quota-backend-bytes; "
                 f"the {verb} of {subject} was not {_done(verb)}"
             )
         case Unavailable():

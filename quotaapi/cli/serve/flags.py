@@ -157,6 +157,11 @@ def _add_etcd_flags(add: _Add) -> None:
         dest="etcd_compaction_interval_seconds",
         help="how often to compact etcd's history (default 5m)",
     )  # fmt: skip
+    add(
+        "--etcd-maintenance", action="store_true",
+        help="compact etcd early when it is half full, and defragment it and clear its alarm when it "
+        "is full. --etcd-servers must list every member (always on for the embedded etcd)",
+    )  # fmt: skip
 
 
 def _add_quota_flags(add: _Add) -> None:

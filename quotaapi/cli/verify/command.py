@@ -4,6 +4,7 @@ import argparse
 import asyncio
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import asdict
 from datetime import UTC, datetime
 
@@ -15,12 +16,12 @@ from quotaapi.cli.verify.checkpoint import (
     load_checkpoint,
     save_checkpoint,
 )
-from quotaapi.cli.verify.revisions import RevisionRange, Unreadable, verify
+from quotaapi.cli.verify.revisions import Compacted, RevisionRange, Unreadable, verify
 from quotaapi.cli.verify.stored_objects import LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
 from storage.etcd.releases import EmbeddedEtcdError
 from storage.etcd.store import EtcdStore
-from storage.interface import StorageError
+from storage.interface import Expired, StorageError
 
 SHOWN_VIOLATIONS = 20
 DESCRIPTION = (
@@ -77,19 +78,39 @@ async def _run(options: argparse.Namespace) -> int:
     try:
         async with etcd_client(options) as client:
             store = EtcdStore(client, prefix=options.etcd_prefix)
-            first = await load_checkpoint(store) if options.continued else options.from_revision
-            wanted = RevisionRange(first, options.to_revision)
-            span, verifier, violations = await _verify(
-                store, wanted, check_limits=options.check_limits, with_history=options.history
-            )
+            checkpoint = await load_checkpoint(store) if options.continued else 0
+            span, verifier, violations = await _verify_available(store, options, checkpoint)
             if options.continued:
                 await save_checkpoint(store, span.last)
     except (Unreadable, EmbeddedEtcdError, StorageError, Unavailable, OSError) as error:
         where = options.etcd_servers or f"the etcd of {options.data_dir.absolute()}"
         print(f"quotaapi verify: {options.etcd_prefix} in {where}: {error}", file=sys.stderr)
         return 2
-    _print(span, verifier, violations, as_json=options.json)
+    unchecked = range(checkpoint + 1, span.first) if checkpoint else range(0)
+    _print(span, verifier, violations, unchecked, as_json=options.json)
     return 1 if violations else 0
+
+
+async def _verify_available(
+    store: EtcdStore, options: argparse.Namespace, checkpoint: int
+) -> tuple[RevisionRange, Verifier, list[LedgerViolation]]:
+    """Like `_verify`, but starts at a later revision if compaction gets in the way and the flags allow it."""
+
+    async def verify_from(first: int) -> tuple[RevisionRange, Verifier, list[LedgerViolation]]:
+        wanted = RevisionRange(first, options.to_revision)
+        return await _verify(
+            store, wanted, check_limits=options.check_limits, with_history=options.history
+        )
+
+    if options.from_revision:
+        return await verify_from(options.from_revision)
+    if checkpoint:
+        with suppress(Compacted, Expired):
+            return await verify_from(checkpoint)
+    with suppress(Compacted, Expired):
+        return await verify_from(0)
+    # While the servers compact early, the oldest revision only lasts for seconds, but the newest for minutes.
+    return await verify_from(options.to_revision or await store.current_revision())
 
 
 async def verify_whole_store(store: EtcdStore, revision: int) -> int:
@@ -100,7 +121,7 @@ async def verify_whole_store(store: EtcdStore, revision: int) -> int:
     """
     wanted = RevisionRange(revision, revision)
     span, verifier, violations = await _verify(store, wanted, check_limits=False, with_history=True)
-    _print(span, verifier, violations, as_json=False)
+    _print(span, verifier, violations, range(0), as_json=False)
     return 1 if violations else 0
 
 
@@ -120,12 +141,23 @@ async def _verify(
         if len(violations) < SHOWN_VIOLATIONS:
             violations.append(violation)
 
-    span = await verify(store, wanted, verifier, report, with_history=with_history)
+    try:
+        span = await verify(store, wanted, verifier, report, with_history=with_history)
+    except Expired:
+        if not violations:
+            raise
+        # Starting again at a later revision would hide what has been found.
+        span = RevisionRange(wanted.first or violations[0].revision, violations[-1].revision)
     return span, verifier, violations
 
 
 def _print(
-    span: RevisionRange, verifier: Verifier, violations: Sequence[LedgerViolation], *, as_json: bool
+    span: RevisionRange,
+    verifier: Verifier,
+    violations: Sequence[LedgerViolation],
+    unchecked: range,
+    *,
+    as_json: bool,
 ) -> None:
     statistics = verifier.statistics
     state = verifier.state
@@ -133,6 +165,7 @@ def _print(
         result = {
             "firstRevision": span.first,
             "lastRevision": span.last,
+            "uncheckedRevisions": len(unchecked),
             **asdict(statistics),
             "objects": len(verifier.versions),
             "quotas": len(state.quotas),
@@ -141,6 +174,11 @@ def _print(
         }
         print(encode(result).decode())
         return
+    if unchecked:
+        print(
+            f"unchecked: {_counted(len(unchecked), 'revisions')} ({unchecked[0]} to {unchecked[-1]}), "
+            "because etcd has been compacted since the last run"
+        )
     for violation in violations:
         print(violation)
     if statistics.violations > len(violations):

@@ -31,6 +31,10 @@ class Unreadable(Exception):
     """Raised when the requested revisions can't be read completely."""
 
 
+class Compacted(Unreadable):
+    """Raised when the first revision has been compacted."""
+
+
 @dataclass(frozen=True, slots=True)
 class RevisionRange:
     """An inclusive range of etcd revisions. A `first` of 0 means the oldest revision, and a `last` of 0 the newest."""
@@ -64,7 +68,7 @@ async def verify(
             verifier.add(page)
     except Expired:
         oldest = await _oldest(backend, newest)
-        raise Unreadable(
+        raise Compacted(
             f"revision {first} has been compacted: the oldest available revision is {oldest}"
         ) from None
     for violation in verifier.load(first):

@@ -225,10 +225,12 @@ async def test_a_verification_continues_where_the_last_one_ended(
             assert second["firstRevision"] == first["lastRevision"]
             assert second["changes"] > 0
             assert server.is_ready()  # The server's own watch delivers the verification's key, too.
+            assert second["uncheckedRevisions"] == 0
+            await api.have(a_shoot(name="missed"))
 
     etcd(own_etcd_url, "compaction", revision=str(counters(own_etcd_url).revision))
-    code, text = verify_in_new_process("--etcd-servers", own_etcd_url, "--continue")  # It logs.
-    assert (code, mentions(text, "compacted")) == (0, True), text
+    code, text = verify(own_etcd_url, "--continue")
+    assert (code, mentions(text, "unchecked", second["lastRevision"] + 1)) == (0, True), text
 
 
 async def test_old_history_is_read_only_on_request(own_etcd_url: str) -> None:

@@ -1,23 +1,25 @@
 """etcd's database is full: error responses, what still works, and the recovery."""
 
 import asyncio
-import base64
 import os
 import shlex
 import subprocess
 import sys
 from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
+from itertools import combinations
 from pathlib import Path
-from typing import Any
 
 import aiohttp
 import pytest
 
+from storage.etcd import wire
 from storage.etcd.releases import find_binary
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
+from tests.builders import a_binding, a_claim, a_profile, a_quota, a_shoot, a_worker
 from tests.documented import example
-from tests.etcd_process import EtcdProcess
-from tests.harness.api import Answer, Api
+from tests.etcd_process import BINARIES, EtcdProcess
+from tests.faults.etcd_cluster import Member, three_members
+from tests.harness.api import Answer, Api, Object
 from tests.harness.etcd import assert_exact
 from tests.harness.server import ServerProcess
 from tests.waiting import until
@@ -25,6 +27,7 @@ from tests.waiting import until
 QUOTA_BYTES = 4 << 20
 WRITES = 60
 SECONDS = 30
+RECOVERY_SECONDS = 120
 
 
 @pytest.fixture
@@ -63,22 +66,15 @@ async def text(session: aiohttp.ClientSession, path: str) -> tuple[int, str]:
         return answer.status, await answer.text()
 
 
-async def free_space(etcd: EtcdProcess) -> None:
-    """The recovery steps for an operator."""
-    async with aiohttp.ClientSession(etcd.endpoint) as session:
-
-        async def call(path: str, body: dict[str, object]) -> dict[str, Any]:
-            async with session.post(f"/v3{path}", json=body) as answer:
-                assert answer.status == 200, await answer.text()
-                found: dict[str, Any] = await answer.json(content_type=None)
-                return found
-
-        key = base64.b64encode(b"x").decode()
-        newest = (await call("/kv/range", {"key": key}))["header"]["revision"]
-        await call("/kv/compaction", {"revision": newest, "physical": True})
-        await call("/maintenance/defragment", {})
-        for alarm in (await call("/maintenance/alarm", {"action": "GET"}))["alarms"]:
-            await call("/maintenance/alarm", {"action": "DEACTIVATE", **alarm})
+def free_space(etcd: EtcdProcess) -> None:
+    """Runs the guide's commands for an etcd that the servers don't maintain."""
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    subprocess.run(
+        ["sh", "-ec", example("docs/tasks/etcd.md", "free-space")],
+        env={**os.environ, "PATH": path, "ETCDCTL_ENDPOINTS": etcd.endpoint},
+        timeout=SECONDS,
+        check=True,
+    )
 
 
 async def test_clients_and_operators_are_told_and_reads_go_on(
@@ -108,7 +104,8 @@ async def test_clients_and_operators_are_told_and_reads_go_on(
             assert (await api.create(huge)).status == 403
             assert (await api.create(a_shoot(name="dry"), dry_run=True)).status == 201
 
-            await free_space(full_etcd)
+            assert "quotaapi_etcd_full_of_live_data" not in (await text(session, "/metrics"))[1]
+            await asyncio.to_thread(free_space, full_etcd)
 
             async def is_well() -> bool:
                 return (await text(session, "/healthz/etcd-space"))[0] == 200
@@ -120,38 +117,66 @@ async def test_clients_and_operators_are_told_and_reads_go_on(
     assert await asyncio.to_thread(assert_exact, full_etcd.endpoint)
 
 
+async def until_created(api: Api, obj: Object) -> None:
+    async def is_created() -> bool:
+        return (await api.create(obj)).status == 201
+
+    await until(is_created, seconds=RECOVERY_SECONDS)
+
+
 @pytest.mark.slow
-async def test_the_guides_commands_free_space_in_an_embedded_etcd(tmp_path: Path) -> None:
-    binaries = Path(sys.executable).parent
-    if not (binaries / "etcdctl").exists():
-        pytest.skip("etcdctl is not there")
-    script = "\n".join(
-        [
-            "set -e",
-            example("docs/tasks/etcd.md", "embedded-environment"),
-            example("docs/tasks/etcd.md", "free-space"),
-        ]
-    )
-    data = tmp_path / "quotaapi.data"
+async def test_an_embedded_etcd_recovers_by_itself(tmp_path: Path) -> None:
     small_etcd = tmp_path / "small-etcd"
     etcd = shlex.quote(str(find_binary(os.environ).path))
     small_etcd.write_text(f'#!/bin/sh\nexec {etcd} "$@" --quota-backend-bytes={QUOTA_BYTES}\n')
     small_etcd.chmod(0o700)
-    with ServerProcess(data, environment={"QUOTAAPI_ETCD": str(small_etcd)}) as server:
+    with ServerProcess(tmp_path / "data", environment={"QUOTAAPI_ETCD": str(small_etcd)}) as server:
         async with server.client() as session:
             api = Api(session)
             assert await fill(api) == 507
 
-            done = await asyncio.to_thread(
-                subprocess.run,
-                ["sh", "-c", script],
-                cwd=tmp_path,
-                env={**os.environ, "PATH": f"{binaries}:{os.environ['PATH']}"},
-                capture_output=True,
-                text=True,
-                timeout=SECONDS,
-                check=False,
-            )
+            await until_created(api, a_quota(name="more"))
 
-            assert done.returncode == 0, done.stderr
-            await api.have(a_quota(name="more"))
+
+def defragmentation_times(member: Member) -> list[tuple[str, str]]:
+    """Returns when each defragmentation began and ended, according to a member's log."""
+    lines = (member.directory / "log").read_text().splitlines()
+    entries = [wire.decode(line.encode()) for line in lines if line.startswith("{")]
+    began = [entry["ts"] for entry in entries if entry["msg"] == "starting defragment"]
+    ended = [entry["ts"] for entry in entries if entry["msg"] == "finished defragment"]
+    return list(zip(began, ended, strict=True))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("binary", BINARIES)
+async def test_two_servers_recover_three_members_one_at_a_time(tmp_path: Path, binary: str) -> None:
+    flags = (f"--quota-backend-bytes={QUOTA_BYTES}", "--logger=zap", "--log-level=info")
+    async with AsyncExitStack() as ending:
+        members = three_members(tmp_path, 1, binary=BINARIES[binary], arguments=flags)
+        etcd = await ending.enter_async_context(members)
+        apis = []
+        for name in ("one", "two"):
+            server = ServerProcess(
+                tmp_path / name, etcd_servers=etcd.endpoints, arguments=("--etcd-maintenance",)
+            )
+            # The members talk to each other through proxies, which need the event loop.
+            await asyncio.to_thread(ending.enter_context, server)
+            apis.append(Api(await ending.enter_async_context(server.client())))
+        await apis[0].have(a_quota(), a_binding(quotas=["quota"]), a_claim("before"))
+        await asyncio.to_thread(assert_exact, etcd.endpoints, "--continue")
+        assert await fill(apis[0]) == 507
+        assert (await apis[1].create(a_claim("refused"))).status == 507
+
+        for number, api in enumerate(apis):
+            await until_created(api, a_claim(f"after-{number}"))
+
+        verified = await asyncio.to_thread(assert_exact, etcd.endpoints, "--continue")
+        assert (verified["quotaclaims"], verified["uncheckedRevisions"] > 0) == (3, True)
+        busy = sorted(
+            (*times, member.name)
+            for member in etcd.members
+            for times in defragmentation_times(member)
+        )
+        assert 0 < len(busy) <= len(apis) * len(etcd.members)
+        for (_, ended, first), (began, _, second) in combinations(busy, 2):
+            assert first == second or ended <= began, busy
