@@ -3,7 +3,8 @@
 A refusal must stay cheap, or one team's retries would slow down everybody else. So admission only adds to a
 tally in memory. A background task adds each tally to the namespace's stored record
 (`admission.quota.refusal_records`). It sends one transaction at a time, and pauses after each round. The
-number of writes therefore doesn't grow with the number of refusals.
+number of writes therefore doesn't grow with the number of refusals. A round also ends after `ROUND_BYTES`,
+because tenants can make their records large, and etcd keeps every version for minutes.
 
 Every replica does this for its own requests. A transaction only succeeds if the record hasn't changed since
 it was read, so replicas don't lose each other's counts. A tally that could not be stored is kept for the next
@@ -13,6 +14,7 @@ crash loses the tallies in memory.
 
 import asyncio
 import logging
+import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -41,6 +43,9 @@ _log = logging.getLogger(__name__)
 
 PAUSE_SECONDS: Final = 2.0
 """The pause after each round of writes."""
+
+ROUND_BYTES: Final = 256 * 1024
+"""A round ends once it has written this much. The namespaces that it hasn't reached come first in the next one."""
 
 MAX_PENDING_RECORDS: Final = 2000
 """The maximum number of namespaces whose refusals wait in memory to be stored.
@@ -127,7 +132,7 @@ class RefusalRecorder:
         """Stores the counted refusals in the background. After `close` is called, it stores the rest and returns."""
         while not self._closed.is_set():
             await self._has_work.wait()
-            await self.flush()
+            await self.flush(ROUND_BYTES)
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._closed.wait(), PAUSE_SECONDS)
         await self.flush()
@@ -136,16 +141,22 @@ class RefusalRecorder:
         self._closed.set()
         self._has_work.set()
 
-    async def flush(self) -> None:
-        """Tries once to store all refusals that are in memory."""
+    async def flush(self, max_bytes: float = math.inf) -> None:
+        """Tries once to store the refusals that are in memory, and stops when it has written `max_bytes`."""
         self._has_work.clear()
         self._forget_deleted_quotas()
+        written_bytes = 0
         for key in list(self._pending):
+            if written_bytes >= max_bytes:
+                self._has_work.set()
+                return
             refusals = self._pending.pop(key, None)
             if refusals is None:
                 continue
             try:
-                if not await self._store(key, refusals):
+                if size := await self._store(key, refusals):
+                    written_bytes += size
+                else:
                     self._keep(key, refusals)
             except Unavailable:
                 self._keep(key, refusals)
@@ -154,8 +165,8 @@ class RefusalRecorder:
                 _log.warning("cannot store the refusals under %s: %r", key, error)
                 _count_dropped(refusals)
 
-    async def _store(self, key: str, refusals: DayRefusals) -> bool:
-        """Adds refusals to their stored record. Returns False if every attempt conflicted with another replica."""
+    async def _store(self, key: str, refusals: DayRefusals) -> int:
+        """Adds refusals to their stored record. Returns its size in bytes, or 0 if every attempt conflicted."""
         for _ in range(_ATTEMPTS):
             stored = (await self._transactor.newest([key]))[key]
             merged = DayRefusals.of_record(stored.record)
@@ -163,8 +174,8 @@ class RefusalRecorder:
             with suppress(TransactionConflict):
                 write = Put(key, merged.encode())
                 await self._transactor.commit(Transaction({key: stored.mod_revision}, [write]))
-                return True
-        return False
+                return len(write.body)
+        return 0
 
     def _forget_deleted_quotas(self) -> None:
         for quota, action in list(self._by_quota):

@@ -313,3 +313,20 @@ async def test_the_counter_has_a_series_for_each_quota_that_exists(world: World)
         ("research", "Deny"): 1,
         ("research", "Warn"): 0,
     }
+
+
+async def test_a_round_stops_at_its_size_limit_and_the_next_one_serves_the_others_first(
+    world: World,
+) -> None:
+    recorder = world.registry.recorder
+    written = []
+    for _ in range(3):
+        with patch.object(recorder, "flush"):
+            await attempt(world, a_pod("a", "vision", cpu="99"), a_pod("b", "speech", cpu="99"))
+        with patch.object(CachedTransactor, "commit") as commit:
+            await recorder.flush(max_bytes=1)
+        written.append(
+            [call.args[0].writes[0].key.rpartition("/")[2] for call in commit.call_args_list]
+        )
+
+    assert written == [["vision"], ["speech"], ["vision"]]
