@@ -23,7 +23,7 @@ from apis.meta.values import Object
 MAX_GRANTS: Final = 100
 """The maximum number of grants in one ledger. They are all rewritten whenever the ledger is charged."""
 
-MAX_CHILD_GRANT_BYTES: Final = 12 * 1024
+MAX_CHILD_GRANT_BYTES: Final = 2 * 1024
 """The maximum size of the grants in one ledger of a child quota, as JSON. A grant for one metric has about 90 bytes."""
 
 

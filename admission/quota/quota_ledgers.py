@@ -59,7 +59,7 @@ class QuotaLedger(SpendingLedger):
         fill_status(obj, obj.get("status"), view, self.grants, spending, self._dependencies.clock)
         body = encode_body(obj)
         self._views.wrote(body, view)
-        return [Put(self.key, body, total_header(spending, view, self.grants))]
+        return [Put(self.key, body, total_header(spending, view, self.grants, self._header.base))]
 
 
 def fill_status(

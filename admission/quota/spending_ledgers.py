@@ -56,13 +56,15 @@ def total_spending(header: Header, uid: str, now_millis: int) -> Spending:
     return spending_of(header) or Spending(uid, now_millis, now_millis, decode(header.charge))
 
 
-def total_header(spending: Spending, quota: QuotaView, grants: Grants) -> Header:
+def total_header(spending: Spending, quota: QuotaView, grants: Grants, base: str | None) -> Header:
     """Builds the storage header of a quota that keeps a total across namespaces.
 
-    The header contains the usage, the grants and the spending.
+    The header contains the usage, the grants, the spending and the ID of the quota's base.
     """
     kept = spending.trimmed(quota.restricts)
-    return Header(charge=encode(spending.used), grants=grants or None, spending=kept.encode())
+    return Header(
+        charge=encode(spending.used), grants=grants or None, spending=kept.encode(), base=base
+    )
 
 
 class SpendingLedger(Ledger):

@@ -6,7 +6,7 @@ calls *compares*. The full protocol is explained in `group_commit`.
 """
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 
@@ -202,7 +202,7 @@ class Attempt:
         inapplicable_after = state.inapplicable_after()
         # If the Txn was already inapplicable when it was sent, no copy was applied and no search is needed.
         if inapplicable_after is None or 0 < inapplicable_after <= self._not_applied_until:
-            return self._raise_conflicts(state.moved, revision)
+            return await self._raise_conflicts(state.moved, revision)
         self._inapplicable_after = inapplicable_after
         reason = Unavailable("another copy of the write may have been applied")
         return await self._find_out(reason, lambda: self._raise_conflicts(state.moved, revision))
@@ -216,16 +216,17 @@ class Attempt:
             if not member.outcome.done():
                 member.outcome.set_result(committed)
 
-    def _raise_conflicts(
+    async def _raise_conflicts(
         self, found: Mapping[str, wire.Message], revision: int
     ) -> Sequence[Pending]:
         """Fails each transaction that required one of the keys in `found` to be unchanged.
         Returns the other transactions.
 
         `found` contains the keys that have changed, as read at `revision`. The failed transactions get a
-        TransactionConflict as their outcome. This method doesn't raise it.
+        TransactionConflict as their outcome. This method doesn't raise it, but can raise Unavailable or
+        StorageError, so only call it once the Txn is known not to have been applied.
         """
-        moved = {key: self._store.snapshot(key, answer) for key, answer in found.items()}
+        moved = await self._store.snapshots(found, revision)
         again = []
         for member in self._group.members:
             concerned = moved.keys() & member.transaction.guards.keys()
@@ -241,7 +242,7 @@ class Attempt:
     async def _find_out(
         self,
         error: TransactionError | StorageError,
-        if_not_applied: Callable[[], Sequence[Pending]] | None = None,
+        if_not_applied: Callable[[], Awaitable[Sequence[Pending]]] | None = None,
     ) -> Sequence[Pending]:
         """Handles an unclear response by finding out whether the Txn was applied. Returns the transactions to
         send again.
@@ -272,7 +273,7 @@ class Attempt:
                 if applied_at:
                     self._succeed(applied_at)
                     return ()
-                return if_not_applied() if if_not_applied else self._group.members
+                return await if_not_applied() if if_not_applied else self._group.members
         self._fail_unknown(error)
         return ()
 

@@ -1,7 +1,8 @@
 """Implements `storage.interface.Backend` for etcd: consistent reads of keys, range reads and watches."""
 
-from collections.abc import AsyncGenerator, Collection, Sequence
+from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
+from dataclasses import replace
 
 from apis.meta.storage.keys import INTERNAL, UNCACHED
 from apis.meta.storage.record import NO_HEADER, Record
@@ -9,6 +10,7 @@ from apis.meta.storage.transaction import NoSpace, Snapshot, TransactionError, U
 from storage import versioner
 from storage.coalesced_reads import CoalescedReads
 from storage.etcd import records, wire
+from storage.etcd.base_reader import BaseReader
 from storage.etcd.client import Client
 from storage.etcd.errors import FutureRevision, Unanswered
 from storage.etcd.request_durations import timed
@@ -51,6 +53,7 @@ class EtcdStore:
         self._progress_seconds = progress_seconds
         self._max_operations = max_operations
         self._revision_reads = CoalescedReads(self._read_revision)
+        self._bases = BaseReader(self._read_at)
         self.cluster_id = ""
         """The ID of the etcd cluster that responded most recently. It is empty before the first response."""
         self.newest_revision = 0
@@ -79,15 +82,18 @@ class EtcdStore:
         return revision
 
     async def read(self, keys: Collection[str]) -> tuple[int, dict[str, Snapshot]]:
+        return await self._read_at(keys, 0)
+
+    async def _read_at(
+        self, keys: Collection[str], revision: int
+    ) -> tuple[int, dict[str, Snapshot]]:
         wanted = list(keys)
-        revision = 0
         found: dict[str, Snapshot] = {}
         for start in range(0, len(wanted), self._max_operations):
             part = wanted[start : start + self._max_operations]
             newest, ranges = await self.ranges(part, revision)
             revision = revision or newest
-            for key, answer in zip(part, ranges, strict=True):
-                found[key] = self.snapshot(key, answer)
+            found |= await self.snapshots(dict(zip(part, ranges, strict=True)), revision)
         if not wanted:
             revision = await self.current_revision()
         return revision, found
@@ -121,24 +127,35 @@ class EtcdStore:
         request = wire.range_request(self.full_key(key), revision=str(revision), **options)
         return await self.client.read("/kv/range", wire.encode(request))
 
-    def snapshot(self, key: str, answer: wire.Message) -> Snapshot:
-        """Decodes etcd's response to reading `key`."""
-        kvs = answer.get("kvs")
-        return Snapshot(key, self._record(kvs[0]) if kvs else None)
+    async def snapshots(
+        self, answers: Mapping[str, wire.Message], revision: int
+    ) -> dict[str, Snapshot]:
+        """Decodes etcd's responses to reading single keys at `revision`. Raises Unavailable or StorageError."""
+        kvs = [kv for answer in answers.values() for kv in answer.get("kvs", ())]
+        found = {record.key: record for record in await self._records(kvs, revision)}
+        return {key: Snapshot(key, found.get(key)) for key in answers}
 
-    def _record(self, kv: wire.Message, *, is_cached: bool = False) -> Record:
-        """Decodes one of etcd's key-value pairs. It also remembers which write stored the value, to detect a
-        later restore of etcd.
+    async def _records(
+        self, kvs: Sequence[wire.Message], revision: int, *, is_cached: bool = False
+    ) -> Sequence[Record]:
+        """Decodes key-value pairs that etcd had at `revision`. It also remembers which writes stored the values,
+        to detect a later restore of etcd.
         """
-        key = self.relative_key(wire.unb64(kv["key"]))
-        revision = wire.number(kv, "mod_revision")
-        value = wire.value_of(kv)
-        # Uncached keys are always read from etcd, so remembering their write IDs would only evict useful
-        # ones.
-        if is_cached or not key.startswith(UNCACHED):
-            write = SeenWrite(key, revision, records.write_id_of(value))
+        decoded = []
+        writes = []
+        for kv in kvs:
+            key = self.relative_key(wire.unb64(kv["key"]))
+            mod_revision = wire.number(kv, "mod_revision")
+            value = wire.value_of(kv)
+            decoded.append(records.decode(key, mod_revision, value))
+            # Uncached keys are always read from etcd, so remembering their write IDs would only evict useful
+            # ones.
+            if is_cached or not key.startswith(UNCACHED):
+                writes.append(SeenWrite(key, mod_revision, records.write_id_of(value)))
+        whole = await self._bases.complete(decoded, revision)
+        for write in writes:
             self.restores.learn(write, is_cached=is_cached)
-        return records.decode(key, revision, value)
+        return whole
 
     async def range(
         self,
@@ -166,7 +183,7 @@ class EtcdStore:
             at = at or self.observe(answer)
             total = wire.number(answer, "count") if total < 0 else total
             more = answer.get("more", False)
-            result += (self._record(kv, is_cached=not prefix) for kv in answer.get("kvs", ()))
+            result += await self._records(answer.get("kvs", ()), at, is_cached=not prefix)
             if result:
                 first = result[-1].key + "\0"
         return RawPage(result, at, more, total)
@@ -220,16 +237,22 @@ class EtcdStore:
         self._last_delivered = 0
         async with aclosing(self.raw_events(after_revision)) as revisions:
             async for revision, raw in revisions:
-                yield revision, [self._event(event, index) for index, event in enumerate(raw)]
+                yield revision, await self._events(raw, revision)
 
-    def _event(self, raw: wire.Message, index: int) -> RawEvent:
-        kv = raw["kv"]
-        revision = wire.number(kv, "mod_revision")
-        self._last_delivered = revision
-        if raw.get("type") == "DELETE":
-            return RawEvent(self.relative_key(wire.unb64(kv["key"])), None, revision, index)
-        record = self._record(kv, is_cached=True)
-        return RawEvent(record.key, record, revision, record.position)
+    async def _events(self, raw: Sequence[wire.Message], revision: int) -> list[RawEvent]:
+        puts = [event["kv"] for event in raw if event.get("type") != "DELETE"]
+        stored = iter(await self._records(puts, revision, is_cached=True))
+        events = []
+        for index, event in enumerate(raw):
+            if event.get("type") == "DELETE":
+                key = self.relative_key(wire.unb64(event["kv"]["key"]))
+                events.append(RawEvent(key, None, revision, index))
+            else:
+                record = next(stored)
+                events.append(RawEvent(record.key, record, revision, record.position))
+        if events:
+            self._last_delivered = revision
+        return events
 
     async def history(
         self, after_revision: int, until_revision: int
@@ -251,10 +274,21 @@ class EtcdStore:
                 yield (
                     revision,
                     [
-                        decode_history_event(self.relative_key, event, index)
+                        await self._history_event(event, revision, index)
                         for index, event in enumerate(raw)
                     ],
                 )
+
+    async def _history_event(self, raw: wire.Message, revision: int, index: int) -> HistoryEvent:
+        decoded = decode_history_event(self.relative_key, raw, index)
+        event = decoded.event
+        before = decoded.before
+        if event.record is not None:
+            (record,) = await self._bases.complete([event.record], revision)
+            event = replace(event, record=record)
+        if before is not None:
+            (before,) = await self._bases.complete([before], revision - 1)
+        return HistoryEvent(event, before)
 
     async def _write_id_at(self, key: str, revision: int) -> bytes:
         """Returns the ID of the write that gave `key` the value that it had at `revision`.

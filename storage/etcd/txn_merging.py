@@ -13,6 +13,7 @@ from asyncio import Future
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from apis.meta.storage.bases import without_base
 from apis.meta.storage.record import POSITIONS, Record
 from apis.meta.storage.transaction import Committed, Put, TooLarge, Transaction, TransactionError
 from storage import versioner
@@ -102,7 +103,7 @@ def prepare(
         name = names[write.key]
         size += len(name) + _WRITE_BYTES
         if isinstance(write, Put):
-            rest = records.rest(write.header, write.body)
+            rest = records.rest(write.header, without_base(write.body, write.header))
             size += records.WRITE_ID_BYTES + len(rest)
             writes.append((b'{"request_put":{"key":"%b","value":"' % name, wire.b64(rest)))
         elif not guards[write.key]:

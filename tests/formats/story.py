@@ -55,6 +55,8 @@ async def _have_quotas(api: Api) -> None:
     department = _quota("research", "shared", "Quarter", namespaceSelector=research)
     department["metadata"]["namespace"] = "platform"
     parent = {"namespace": "platform", "name": "research"}
+    child = _quota("vision", "shared", "Year", namespaceSelector=vision, parentRef=parent)
+    child["metadata"]["annotations"] = {"note": "This is large enough to have a base. " * 30}
     once = _quota("once", "shared", "Once", namespaceSelector=vision)
     once["spec"]["budget"] |= {"metrics": {GPU: "5000"}, "whenSpent": "Evict", "gracePeriod": "2h"}
     per_namespace = _quota("per-namespace", "project", "Week", namespaceSelector=research)
@@ -62,7 +64,7 @@ async def _have_quotas(api: Api) -> None:
     await api.have(
         builders.a_meter("pods", action="Deny", prices=[{"metric": GPU, "perHour": "2"}]),
         department,
-        _quota("vision", "shared", "Year", namespaceSelector=vision, parentRef=parent),
+        child,
         _quota("daily", "shared", "Day", namespaceSelector=vision),
         _quota("deleted", "shared", "Month", namespaceSelector=vision),
         once,

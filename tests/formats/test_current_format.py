@@ -7,6 +7,7 @@ If one of them fails, don't regenerate the sample. Follow the steps in docs/refe
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from io import BytesIO
 
 import pytest
@@ -27,6 +28,7 @@ from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.register import RESOURCES
+from apis.meta.storage.bases import base_key, missing_base, with_base
 from apis.meta.storage.record import HEADER_FIELDS, Record
 from apis.meta.unstructured import text_at
 from quotaapi.cli.transfer.export_file import ExportWriter
@@ -57,7 +59,7 @@ def test_the_sample_has_every_kind_of_record() -> None:
 
     for prefix in prefixes:
         assert any(under(prefix)), prefix
-    for field in HEADER_FIELDS:
+    for field in set(HEADER_FIELDS) - ({"base"} if SAMPLE.name == "format-5" else set()):
         assert any(field in record.header.to_fields() for record in RECORDS.values()), field
 
 
@@ -81,6 +83,8 @@ def test_values_and_the_export_are_encoded_as_in_the_sample() -> None:
         record = records.decode(key, 1, value)
         write_id = records.write_id(record.position, records.txn_id_of(value))
         assert write_id + records.rest(record.header, record.body) == value
+        if missing_base(record):
+            record = replace(record, body=with_base(record.body, RECORDS[base_key(key)].body))
         if is_exported(key):
             writer.add(record)
     writer.finish()

@@ -15,10 +15,12 @@ from the old selectors.
 """
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from admission.interface import InUseError, ObjectWrite
 from admission.quota.balances import Balances
 from admission.quota.charge_targets import references_of
+from admission.quota.child_size import base_of
 from admission.quota.dependencies import ReferenceIndex, RequiredKeys
 from admission.quota.ledgers import HIDDEN
 from admission.quota.quota_ledgers import fill_status, shows_limits
@@ -37,6 +39,7 @@ from apis.garden.storage_keys import SELECTORS, pending_lifetime_key
 from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.quota import changes_selection, is_moved, ready_condition, selector_of
 from apis.meta.encoding import codec
+from apis.meta.storage.bases import base_id, base_key
 from apis.meta.storage.record import NO_HEADER, encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import NANOS
@@ -62,6 +65,9 @@ class QuotaChange(ObjectChange):
         self._pending_lifetime = pending_lifetime_key(write.key)
         self._changes_selection = changes_selection(self._obj, self._old)
         self.move = QuotaMove(write) if is_moved(self._obj, self._old) else None
+        self._base = None if self._obj is None else base_of(self._obj)
+        self._base_id = None if self._base is None else base_id(self._base)
+        self._changes_base = self._base_id != self._header.base
 
     def _to_refresh(self) -> frozenset[str]:
         if self._obj is None or self._old is None:
@@ -83,6 +89,8 @@ class QuotaChange(ObjectChange):
 
     def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
         exclusive = self._usages | {SELECTORS} if self._changes_selection else self._usages
+        if self._changes_base:
+            exclusive |= {base_key(self.key)}
         if self._obj is None:
             return RequiredKeys(exclusive | {self._references_key, self._pending_lifetime})
         if self._shortens_lives:
@@ -103,6 +111,8 @@ class QuotaChange(ObjectChange):
             balances.read(SELECTORS)
             change = {"quota": self.key, "id": balances.dependencies.new_uid()}
             balances.put(SELECTORS, codec.encode(change), NO_HEADER)
+        if self._changes_base:
+            self._store_base(balances)
         if self._obj is None:
             balances.count_ledger(self._references_key).touched = True
             balances.remove(self.key)
@@ -130,9 +140,15 @@ class QuotaChange(ObjectChange):
         meanwhile = "stays" if selects else "stays in effect"
         raise InUseError(self._attributes, describe_users(count, noun, names), meanwhile=meanwhile)
 
+    def _store_base(self, balances: Balances) -> None:
+        if self._base is None:
+            balances.remove(base_key(self.key))
+        else:
+            balances.put(base_key(self.key), self._base, NO_HEADER)
+
     def _store_quota(self, balances: Balances, obj: Object) -> None:
         view = quota_view(self.key, obj)
-        header = self._header
+        header = replace(self._header, base=self._base_id)
         if view.scope.has_total:
             spending = total_spending(header, view.uid, balances.now_millis).advanced(
                 balances.now_millis
@@ -140,13 +156,17 @@ class QuotaChange(ObjectChange):
             stored = self._old.get("status") if self._old is not None else None
             grants = header.grants or {}
             fill_status(obj, stored, view, grants, spending, balances.dependencies.clock)
-            header = total_header(spending, view, grants)
+            header = total_header(spending, view, grants, header.base)
         if view.selects:
             stored = None if self._changes_selection else self._old
             ready = ready_condition(stored) or PROGRESSING
             is_same = stored is not None and stored["spec"] == obj["spec"]
             enforced = enforced_condition(stored if is_same else None) or NOT_JUDGED
             set_conditions(obj, self._old, ready, enforced, balances.dependencies.clock())
+        if "status" in obj:
+            obj["status"] = obj.pop(
+                "status"
+            )  # It must come last, or the body wouldn't begin with its base.
         balances.put(self.key, encode_body(obj), header)
         for key in self._usages:
             if balances.read(key) is not None:

@@ -49,10 +49,11 @@ class Header:
       limits it raises.
     * `spending`: the cumulative totals of a budget (see `admission.quota.spending`).
     * `books`: daily spending that hasn't been moved to the history yet (see `admission.quota.books`).
+    * `base`: identifies a separately stored copy of the metadata and spec (see `apis.meta.storage.bases`).
 
     This class is the only part of the generic API server code that knows about quotas. It declares these
-    fields because every write reads them, so it is worth giving them types. The storage code never uses a
-    field by name, so it doesn't have to change when you add one.
+    fields because every write reads them, so it is worth giving them types. The storage code uses only
+    `base` by name, so it doesn't have to change when you add a field.
     """
 
     charge: Charge | None = None
@@ -61,6 +62,7 @@ class Header:
     grants: Grants | None = None
     spending: Mapping[str, Any] | None = None
     books: Mapping[str, Any] | None = None
+    base: str | None = None
 
     def to_fields(self) -> dict[str, object]:
         """Returns the fields that are set, as a dict that can be encoded as JSON."""
@@ -77,6 +79,8 @@ class Header:
             fields["spending"] = dict(self.spending)
         if self.books is not None:
             fields["books"] = dict(self.books)
+        if self.base is not None:
+            fields["base"] = self.base
         return fields
 
     def entry_count(self) -> int:
@@ -86,7 +90,7 @@ class Header:
 
 NO_HEADER = Header()
 
-HEADER_FIELDS = ("charge", "count", "prices", "grants", "spending", "books")
+HEADER_FIELDS = ("charge", "count", "prices", "grants", "spending", "books", "base")
 """The names of the Header fields, in the order of the constructor's arguments."""
 
 UNIQUE_HEADER_MARK = b'"at":'

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field
 
 from apis.meta.encoding import codec
+from apis.meta.storage.bases import without_base
 from apis.meta.storage.record import NO_HEADER, Header, Record
 from apis.meta.values import valueclass
 
@@ -88,7 +89,8 @@ class Committed:
         for key in keys:
             record = self.records.get(key)
             if record is not None:
-                size += len(record.body) + len(codec.encode(record.header.to_fields()))
+                size += len(without_base(record.body, record.header))
+                size += len(codec.encode(record.header.to_fields()))
             if record is not None or key in self.deleted:
                 size += len(key) + _REVISION_BYTES
         return size

@@ -306,7 +306,7 @@ async def test_a_limit_that_older_siblings_have_displaced_is_not_enforced(
     api: Api, clock: SetClock
 ) -> None:
     parent = a_quota(name="company", namespace="platform", scope="shared", selects={})
-    invented = [f"requests.x.io/m{number}" for number in range(MAX_ADDED_NAMES)]
+    invented = [f"requests.x.io/{number}" for number in range(MAX_ADDED_NAMES)]
 
     def child(name: str, metrics: list[str], selects: dict[str, str]) -> Object:
         limits = dict.fromkeys(metrics, "1")

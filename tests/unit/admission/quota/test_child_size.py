@@ -11,6 +11,7 @@ from admission.quota.selection import MAX_QUOTAS
 from admission.quota.spending import MAX_IDLE_NAMES
 from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
+from apis.meta.storage.bases import without_base
 from apis.meta.values import Object
 from tests.builders import a_claim, a_quota, a_request
 from tests.fakes.quota_simulator import QuotaSimulator
@@ -108,9 +109,12 @@ async def test_the_largest_children_leave_space_for_a_claim(
     simulator.put(claim("last", ["pods"]))
 
     written = [r for r in simulator.records.values() if r.mod_revision == simulator.revision]
-    total = sum(len(r.key) + len(r.body) + len(codec.encode(r.header.to_fields())) for r in written)
+    total = sum(
+        len(r.key) + len(without_base(r.body, r.header)) + len(codec.encode(r.header.to_fields()))
+        for r in written
+    )
     assert len(written) > MAX_QUOTAS
-    assert total < 0.9 * ETCD_REQUEST_BYTES
+    assert total < 0.5 * ETCD_REQUEST_BYTES
 
 
 async def test_an_update_of_annotations_is_checked_and_a_large_quota_may_shrink() -> None:
@@ -122,5 +126,19 @@ async def test_an_update_of_annotations_is_checked_and_a_large_quota_may_shrink(
     with pytest.raises(StatusError) as refusal:
         await Department(padded(1)).write(padded(2500))
     await Department(padded(2500)).write(padded(2400))
+
+    assert refusal.value.code == 413
+
+
+@pytest.mark.parametrize("scope", ["shared", "project"])
+async def test_a_child_has_room_for_ordinary_limits_but_not_for_a_padded_status(scope: str) -> None:
+    quota = child("team", scope)
+    quota["spec"]["metrics"] = dict.fromkeys(names("limit", 40, 20), "100")
+    quota["spec"]["budget"] = {"metrics": dict.fromkeys(names("limit", 5, 20), "1000")}
+    await Department().write(quota)
+    add_limits(quota, 5)
+
+    with pytest.raises(StatusError, match=r"spec\.metrics") as refusal:
+        await Department().write(quota)
 
     assert refusal.value.code == 413
