@@ -41,7 +41,7 @@ from apis.garden.v1beta1.common import (
     action_of,
     some_names,
 )
-from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE, PODS
+from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE, PODS, RESOURCE_CLAIMS
 from apis.garden.v1beta1.meter_status import (
     EMERGENCY_ANNOTATION,
     EMERGENCY_SWITCH,
@@ -166,7 +166,24 @@ class Metering:
 
     def charging(self, metric: str) -> list[MeterState]:
         """Returns the Meters that can charge a canonical metric."""
-        return [meter for meter in self.meters.values() if metric in meter.metrics]
+        found = [meter for meter in self.meters.values() if metric in meter.metrics]
+        devices = self.meters.get(RESOURCE_CLAIMS)
+        if (
+            devices
+            and not devices.is_skipped
+            and devices not in found
+            and self._includes_gpus(metric)
+        ):
+            found.append(devices)
+        return found
+
+    def _includes_gpus(self, metric: str) -> bool:
+        """Reports whether the GPUs of pods count toward a metric. If so, those of ResourceClaims do too."""
+        if (pods := self.meters.get(PODS)) is None:
+            return False
+        if metric == COST:
+            return any(price["metric"] in ACCELERATORS for price in list_at(pods.spec, "prices"))
+        return metric in ACCELERATORS
 
 
 def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Metering) -> Verdict:

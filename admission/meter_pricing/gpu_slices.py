@@ -3,7 +3,7 @@
 Device plugins offer slices under their own resource names, such as `nvidia.com/mig-3g.40gb` and
 `amd.com/cpx_nps1`. A ResourceQuota treats those as unrelated to `nvidia.com/gpu` and `amd.com/gpu`, so a limit or
 price for GPUs wouldn't apply to them. Here, a pod is charged for its slices under their own names, and also for the
-equivalent amount of their vendor's metric.
+equivalent amount of their vendor's metric. The devices in a ResourceClaim are converted in the same way.
 """
 
 import re
@@ -14,7 +14,13 @@ from math import floor
 from typing import Final
 
 from admission.quota.usage import Usage
-from apis.garden.v1beta1.metric_names import GAUDI, NEURON, TPU
+from apis.garden.v1beta1.metric_names import (
+    DEVICE_CLASS_RESOURCE,
+    DEVICES_OF_CLASS,
+    GAUDI,
+    NEURON,
+    TPU,
+)
 from apis.meta.types.quantity import NANOS, coerce, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import ReadOnlyObject
@@ -26,14 +32,27 @@ _VENDORS: Final = {
     "gpu.intel.com": "requests.gpu.intel.com/i915",
     "google.com": TPU,
     "aws.amazon.com": NEURON,
+    "aws.com": NEURON,
     "habana.ai": GAUDI,
+    "gaudi.intel.com": GAUDI,
 }
 """Maps a vendor's domain to the metric for its whole devices.
 
 Any other domain counts as NVIDIA's, because those are the GPUs that third-party sharing tools usually offer.
 """
 
+_DEVICE_CLASSES: Final = (
+    "gpu.nvidia.com",
+    "mig.nvidia.com",
+    "vfio.gpu.nvidia.com",
+    "gpu.amd.com",
+    "gpu.intel.com",
+    "tpu.google.com",
+    "neuron.aws.com",
+    "gaudi.intel.com",
+)
 _DEFAULTS: Final[dict[str, Fraction | int]] = {
+    **{name + DEVICES_OF_CLASS: 1 for name in _DEVICE_CLASSES},
     "requests.nvidia.com/gpu.shared": 1,
     "requests.aws.amazon.com/neurondevice": 1,
     "requests.aws.amazon.com/neuroncore": Fraction(1, 2),
@@ -63,7 +82,7 @@ class GpuWeights:
 
     def __init__(self, spec: ReadOnlyObject) -> None:
         self._chosen = {
-            f"requests.{resource}": Fraction(nanos_of(coerce(weight) or "0"), NANOS)
+            _metric_of(resource): Fraction(nanos_of(coerce(weight) or "0"), NANOS)
             for resource, weight in dict_at(spec, "gpuWeights").items()
         }
 
@@ -96,10 +115,16 @@ class GpuWeights:
 
 def whole_metric(metric: str) -> str:
     """Returns the vendor's metric that a slice counts toward, such as `requests.amd.com/gpu`."""
-    name = metric.partition("/")[0]
+    name = metric.removesuffix(DEVICES_OF_CLASS).partition("/")[0]
     return next(
         (whole for domain, whole in _VENDORS.items() if f".{name}".endswith(f".{domain}")), GPU
     )
+
+
+def _metric_of(resource: str) -> str:
+    if resource.startswith(DEVICE_CLASS_RESOURCE):
+        return resource.removeprefix(DEVICE_CLASS_RESOURCE) + DEVICES_OF_CLASS
+    return f"requests.{resource}"
 
 
 DEFAULT_WEIGHTS: Final = GpuWeights({})

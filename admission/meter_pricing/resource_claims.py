@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from typing import Final
 
 from admission.quota.usage import Usage
-from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS
+from apis.garden.v1beta1.metric_names import ACCELERATORS, DEVICES_OF_CLASS
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import dict_at, list_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 _MOST_DEVICES: Final = 32
 """The maximum number of devices in one allocation, which is the worst case for `allocationMode: All`."""
@@ -52,6 +52,21 @@ def allocated_devices(claim: Object) -> Usage | None:
         return None
     counts = Counter(metrics.get(text_at(result, "request")) for result in occupied)
     return {metric: count * NANOS for metric, count in counts.items() if metric}
+
+
+def allocated_node(claim: Object) -> str:
+    """Returns the node of a ResourceClaim's devices, or an empty string if they aren't tied to a single node."""
+    match list_at(claim, "status", "allocation", "nodeSelector", "nodeSelectorTerms"):
+        case [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [str(name)]}]}]:
+            return name
+    return ""
+
+
+def with_gpu_prices(spec: ReadOnlyObject, pods: ReadOnlyObject) -> Object:
+    """Returns the spec of the Meter for ResourceClaims, with the GPU prices and weights of the Meter `pods`."""
+    own = [price for price in list_at(spec, "prices") if price["metric"] not in ACCELERATORS]
+    shared = [price for price in list_at(pods, "prices") if price["metric"] in ACCELERATORS]
+    return {**spec, "prices": own + shared, "gpuWeights": dict_at(pods, "gpuWeights")}
 
 
 def _alternatives(request: Object) -> Mapping[str, Object]:

@@ -3,17 +3,17 @@
 A Meter whose expressions don't compile is refused. If it were stored, it would block every object that it
 meters, in every cluster.
 
-The plugin also uses the compiled expressions to detect two billing mistakes, and warns about them. One is
-that a Meter has a price for a metric but doesn't charge the metric. The other is that two Meters charge the
-same resource requests.
+The plugin also uses the compiled expressions to warn about billing mistakes, such as a price for a metric that the
+Meter doesn't charge, or two Meters that charge the same resource requests.
 """
 
 from collections.abc import Iterable, Iterator
 
 from admission.attributes import Attributes
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
+from admission.meter_pricing.gpu_slices import GpuWeights, whole_metric
 from admission.plugins.lookups import MeteredClusters
-from apis.garden.v1beta1.meter import METER, PODS, VOLUME_CLAIMS
+from apis.garden.v1beta1.meter import METER, PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta import errors
 from apis.meta.resource import Resource
@@ -42,8 +42,32 @@ class MeterExpressions:
         if found := Program(attributes.obj["spec"]).errors:
             raise errors.invalid(METER.kind, METER.group, attributes.name, found)
         attributes.warnings.extend(unused_prices(attributes.obj))
-        others = [state.metrics for state in (await self._clusters.metering()).meters.values()]
-        attributes.warnings.extend(counted_twice(attributes.obj, others))
+        meters = (await self._clusters.metering()).meters
+        attributes.warnings.extend(
+            counted_twice(attributes.obj, [state.metrics for state in meters.values()])
+        )
+        if attributes.name == RESOURCE_CLAIMS:
+            attributes.warnings.extend(
+                free_gpus(attributes.obj["spec"], meters[PODS].spec if PODS in meters else {})
+            )
+
+
+def free_gpus(devices: Object, pods: Object) -> Iterator[str]:
+    """Yields a warning if GPUs only have a price when they come from a ResourceClaim.
+
+    The arguments are the specs of the Meters for ResourceClaims and for pods.
+    """
+    weights = GpuWeights(pods)
+    priced = {price["metric"] for price in list_at(pods, "prices")}
+    for index, price in enumerate(list_at(devices, "prices")):
+        if (
+            weights.weight(price["metric"])
+            and (whole := whole_metric(price["metric"])) not in priced
+        ):
+            yield (
+                f"spec.prices[{index}]: the same devices are free if they come from a device plugin: "
+                f"give {whole} a price in the Meter pods, which also applies to ResourceClaims"
+            )
 
 
 def unused_prices(meter: Object) -> Iterator[str]:

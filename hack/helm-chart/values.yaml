@@ -153,7 +153,7 @@ meter:
   # Run [the meter](#the-meter), which counts this cluster's pods and other objects against quotas.
   enabled: true
   # The resources for which the chart [creates a Meter](#the-built-in-meters). Removing one from this list doesn't delete its Meter.
-  builtIn: [pods, persistentvolumeclaims, services]
+  builtIn: [pods, persistentvolumeclaims, services, resourceclaims.resource.k8s.io]
   # What these Meters do with an object that exceeds a quota: `Deny`, `Warn` or `Observe`.
   action: Deny
   # What `Deny` does [while quotaapi is down](meter.md#choose-a-failure-policy): `Fail` refuses new objects in metered namespaces, and `Ignore` admits them.

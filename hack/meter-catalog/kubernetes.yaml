@@ -1,4 +1,4 @@
-# Meters pods, PersistentVolumeClaims and Services, in the same way as a ResourceQuota. See docs/reference/built-in-meters.md.
+# Meters pods, PersistentVolumeClaims, Services and ResourceClaims. See docs/reference/built-in-meters.md.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:
@@ -29,6 +29,17 @@ spec:
     matchLabels:
       quota.garden.sapcloud.io/metered: "true"
 ---
+# A cluster that doesn't have ResourceClaims skips this Meter.
+apiVersion: garden.sapcloud.io/v1beta1
+kind: Meter
+metadata:
+  name: resourceclaims.resource.k8s.io
+spec:
+  version: v1
+  namespaceSelector:
+    matchLabels:
+      quota.garden.sapcloud.io/metered: "true"
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -38,6 +49,9 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [pods, persistentvolumeclaims, services]
+  verbs: [get, list, watch]
+- apiGroups: [resource.k8s.io]
+  resources: [resourceclaims, deviceclasses]
   verbs: [get, list, watch]
 # Needed to tell whether a deleted pod's node is lost, and for prices with nodeLabels.
 - apiGroups: [""]

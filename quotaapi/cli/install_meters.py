@@ -16,6 +16,7 @@ import time
 from collections.abc import Sequence
 from typing import Final
 
+from apis.garden.v1beta1.meter import group_and_resource
 from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta.encoding import codec
@@ -24,6 +25,7 @@ from apis.meta.values import Object
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
 from quotaapi.cli.parser import CommandParser
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.kube.discovery import discover_group, versions_of
 from quotaapi.kube.errors import Invalid, KubeError, KubeUnavailable, NotFound
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.objects import find
@@ -32,7 +34,12 @@ LAST_SETTINGS: Final = f"quota.{GROUP}/installed-settings"
 """The annotation in which this command records the settings from its previous run, as JSON."""
 
 _METERS: Final = f"/apis/{GARDEN_V1BETA1}/meters"
-_DEFAULTS: Final[Object] = {"action": "Deny", "failurePolicy": "Fail", "prices": None}
+_DEFAULTS: Final[Object] = {
+    "version": "v1",
+    "action": "Deny",
+    "failurePolicy": "Fail",
+    "prices": None,
+}
 _WAIT_SECONDS: Final = 600
 _RETRY_SECONDS: Final = 2
 _DESCRIPTION: Final = (
@@ -63,7 +70,7 @@ def run(arguments: Sequence[str]) -> int:
 def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = CommandParser("quotaapi install-meters", description=_DESCRIPTION)
     add = parser.add_argument
-    add("names", nargs="+", metavar="RESOURCE", help="pods, persistentvolumeclaims or services")
+    add("names", nargs="+", metavar="RESOURCE", help="the name of a built-in Meter, such as pods")
     add("--action", default=_DEFAULTS["action"], help="Observe, Warn or Deny (default Deny)")
     add("--failure-policy", default=_DEFAULTS["failurePolicy"], help="Fail (default) or Ignore")
     add(
@@ -116,6 +123,7 @@ async def _install_all(options: argparse.Namespace) -> None:
 async def _install(client: KubeClient, name: str, options: argparse.Namespace) -> str:
     """Creates or updates one Meter, and returns a kubectl-style result such as "created" or "unchanged"."""
     settings = {
+        "version": await _version(client, name),
         "action": options.action,
         "failurePolicy": options.failure_policy,
         "prices": options.prices.get(name) or None,
@@ -141,9 +149,15 @@ async def _install(client: KubeClient, name: str, options: argparse.Namespace) -
     return f"configured: {', '.join(changes)}"
 
 
+async def _version(client: KubeClient, name: str) -> str:
+    """Returns the cluster's preferred version of a resource, or `v1` if the cluster doesn't have it yet."""
+    group, plural = group_and_resource(name)
+    served = versions_of(plural, await discover_group(client, group)) if group else {}
+    return next(iter(served), "v1")
+
+
 def _new_meter(name: str, settings: Object, annotations: dict[str, str]) -> Object:
     spec = {
-        "version": "v1",
         "namespaceSelector": {"matchLabels": {f"quota.{GROUP}/metered": "true"}},
         **{field: value for field, value in settings.items() if value is not None},
     }

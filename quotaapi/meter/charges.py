@@ -1,9 +1,10 @@
 """Calculates what a claim should contain, given the price of its object.
 
 An object's price depends only on the object and on the objects that it refers to. The amounts to charge also
-depend on two things that are stored in the existing claim:
+depend on three things that are stored in the existing claim:
 
 * The labels of the pod's node. A Meter can set different prices for different nodes.
+* Whether the scheduler has created a ResourceClaim for a pod that is already charged for the devices.
 * The last known amounts, which apply if the object can no longer be priced. For example, a Meter's
   expression reads a ConfigMap, and a tenant deletes that ConfigMap.
 """
@@ -39,7 +40,7 @@ class Charges:
         such as a pod's resource requests. In that case, the result is never lower than the claim's current
         charge.
         """
-        found = self._node_prices.priced(found, claim)
+        found = self._priced(found, claim)
         amounts = found.amounts(limited)
         if not isinstance(amounts, str):
             return amounts
@@ -63,13 +64,23 @@ class Charges:
         also become impossible to price before it starts. It is then billed for the amounts that it was
         admitted with.
         """
-        running = self._node_prices.priced(found, claim).price.spends(limited)
+        running = self._priced(found, claim).price.spends(limited)
         if running and claim and found.problem:
             running = rule.maximum(running, claim.state.running or claim.state.charged)
         if len(running) > MAX_CLAIMED_METRICS:
             charged = self.cost(found, claim, limited)
             return {metric: nanos for metric, nanos in running.items() if metric in charged}
         return running
+
+    def _priced(self, found: PricedObject, claim: Claim | None) -> PricedObject:
+        """Returns an object with its price adjusted to what the claim says about its creator and its node."""
+        if claim and (pod := found.covering_pod):
+            creates = (
+                request for request in claim.state.requests if request.created((found.version.uid,))
+            )
+            if any(request.for_pod == pod for request in creates):
+                found = found.covered()
+        return self._node_prices.priced(found, claim)
 
     def settle(
         self,

@@ -140,7 +140,9 @@ def node_status(node: NodeRecord) -> RawNode:
 def _parse_reservation(entry: Object) -> AdmittedRequest:
     uid = text_at(entry, "uid")
     base = Version(uid, text_at(entry, "resourceVersion")) if uid else None
-    return AdmittedRequest(str(entry["id"]), base, decode(entry["metrics"]))
+    return AdmittedRequest(
+        str(entry["id"]), base, decode(entry["metrics"]), for_pod=text_at(entry, "forPod")
+    )
 
 
 def reservations_annotation(requests: tuple[AdmittedRequest, ...]) -> str | None:
@@ -148,7 +150,12 @@ def reservations_annotation(requests: tuple[AdmittedRequest, ...]) -> str | None
     entries = []
     for request in requests:
         base = request.base or Version("", "")
-        entry = {"id": request.id, "uid": base.uid, "resourceVersion": base.resource_version}
+        entry = {
+            "id": request.id,
+            "uid": base.uid,
+            "resourceVersion": base.resource_version,
+            "forPod": request.for_pod,
+        }
         non_empty = {field: value for field, value in entry.items() if value}
         entries.append(non_empty | {"metrics": encode(request.amounts)})
     return codec.encode(entries).decode() if entries else None

@@ -8,6 +8,7 @@ import time
 from contextlib import suppress
 from typing import Final
 
+from apis.garden.v1beta1.meter import PODS
 from apis.meta import metrics
 from apis.meta.backoff import Backoff
 from apis.meta.values import Object
@@ -216,6 +217,9 @@ class ClaimController:
         self, key: Key, claim: Claim | None, after: rule.ClaimState, attribution: Attribution
     ) -> str:
         store = self._inventory.store
+        devices = self._inventory.devices
+        if devices and PODS not in after.charged and claim and devices.is_taking_over(key):
+            raise Outdated
         if not after.charged:
             if claim is None or claim.is_released:
                 return "unchanged"
@@ -257,6 +261,8 @@ class ClaimController:
         context = self._context
         present = await context.read_meter(inventory.name), await context.read_shoot()
         if present != (inventory.meter, inventory.shoot):
+            raise Outdated
+        if inventory.pods and await context.read_meter(PODS) != inventory.pods.meter:
             raise Outdated
         if not inventory.is_selected(key):
             labels = None if context.settings.shoot else await context.read_labels(key.namespace)

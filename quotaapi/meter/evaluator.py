@@ -6,6 +6,7 @@ This corresponds to a quota evaluator in kube-apiserver.
 import contextlib
 import logging
 from collections.abc import Callable, Container, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from admission.meter_pricing.expression import Unpriceable
@@ -63,6 +64,16 @@ class PricedObject:
     node_is_lost: bool
     reserved_for: tuple[str, ...]
 
+    @property
+    def covering_pod(self) -> str:
+        """The uid of the pod that covers this ResourceClaim if the scheduler has created it, or an empty string."""
+        price = self.price.if_covered
+        return price.cover.pod_uid if price and price.cover else ""
+
+    def covered(self) -> "PricedObject":
+        """Returns the object at the price that applies if `covering_pod` is accepted."""
+        return replace(self, price=self.price.if_covered or self.price)
+
     def amounts(self, limited: Container[str]) -> Usage | str:
         """Returns the object's charge, or a message that explains why it can't be priced.
 
@@ -109,6 +120,9 @@ class Evaluator:
 
     `labels` lists the label keys to keep for reports. Whenever an object of a watched resource changes,
     `changed` is called with its key.
+
+    The price of a ResourceClaim can depend on a pod. That pod is read from the cluster, which saves a second watch
+    of all pods. `pod_version` returns its cached resourceVersion, or None if its namespace isn't metered.
     """
 
     def __init__(
@@ -118,7 +132,9 @@ class Evaluator:
         nodes: Nodes,
         labels: Sequence[str],
         changed: Callable[[ObjectKey], None],
+        pod_version: Callable[[Key], str | None],
     ) -> None:
+        self._pod_version = pod_version
         self._context = context
         self._cluster = context.cluster
         self._pricer = pricer
@@ -233,6 +249,8 @@ class Evaluator:
         )
 
     def _entry(self, key: ObjectKey) -> _Referenced:
+        if key.resource not in self.informers:
+            return _Referenced(self._pod_version(Key(key.namespace, key.name)) or "", None)
         values = self.informers[key.resource].values
         return values.get(Key(key.namespace, key.name), _Referenced("", None))
 
@@ -246,6 +264,8 @@ class Evaluator:
         The key must have a namespace if its resource is namespaced, and must have none if it is
         cluster-scoped.
         """
+        if key.resource not in self.informers:
+            return self._pod_version(Key(key.namespace, key.name)) is not None
         other = next(iter(self.informers[key.resource].values), None)
         return other is None or bool(other.namespace) == bool(key.namespace)
 

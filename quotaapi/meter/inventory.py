@@ -6,6 +6,7 @@ The inventory only keeps the caches up to date. `quotaapi.meter.comparison` comp
 
 import asyncio
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
@@ -24,6 +25,7 @@ from quotaapi.meter.evaluator import Evaluator, PricedObject
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.node_prices import NodePrices
 from quotaapi.meter.nodes import Nodes
+from quotaapi.meter.pricing.extended_resources import POD_RESOURCE, name_prefix
 from quotaapi.meter.pricing.pricer import Pricer
 from quotaapi.meter.scope import Scope
 from quotaapi.meter.slow_start import SlowStart
@@ -46,11 +48,19 @@ class Inventory:
 
     If a claim may need an update, its key is added to `changes`. `backlog` collects the existing objects that
     have no claim yet. Whenever one is added, `enqueue_backlog` is called with its namespace.
+
+    Pods and ResourceClaims can stand for the same devices, so their inventories know each other. That of the
+    ResourceClaims is given `pods`, and that of the pods has the attribute `devices`.
     """
 
-    def __init__(self, meter: RawMeter, context: MeterContext) -> None:
+    def __init__(
+        self, meter: RawMeter, context: MeterContext, pods: "Inventory | None" = None
+    ) -> None:
         self.meter = meter
         self.context = context
+        self.pods = pods
+        self.devices: Inventory | None = None
+        self._dependents: defaultdict[ObjectKey, set[Key]] = defaultdict(set)
         self.shoot = context.shoot
         self.is_emergency = context.is_emergency
         self.name = meter["metadata"]["name"]
@@ -70,13 +80,13 @@ class Inventory:
         self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot)
         self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot)
         self.labels = spec.get("labels", [])
-        pricer = Pricer(meter, self.shoot)
+        pricer = Pricer(meter, self.shoot, pods=pods.meter["spec"] if pods else None)
         self.pricer = pricer
         self.nodes = Nodes(context.cluster, pricer.prices.keys, self._nodes_changed)
-        self.node_prices = NodePrices(self.nodes, pricer)
+        self.node_prices = NodePrices(self.nodes, pricer, can_move=self.name != PODS)
         self.charges = Charges(self.name, self.node_prices)
         self.evaluator = Evaluator(
-            context, pricer, self.nodes, self.labels, self._reference_changed
+            context, pricer, self.nodes, self.labels, self.reference_changed, self._pod_version
         )
         self.objects = Informer(
             context.cluster,
@@ -98,7 +108,7 @@ class Inventory:
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
             references: list[Informer[Any]] = [*self.evaluator.informers.values()]
-            if self.name == PODS:
+            if self.name == PODS or self.pricer.prices.keys:
                 references.append(self.nodes.informer)
             tasks.create_task(self.claims.run())
             for informer in references:
@@ -130,6 +140,22 @@ class Inventory:
         """Replaces the cached price of an object, unless the cache contains a different version of the object."""
         if (cached := self.objects.values.get(key)) and cached.version == found.version:
             self.objects.values[key] = found
+            self._index_references(key, cached, found)
+
+    def is_taking_over(self, pod: Key) -> bool:
+        """Reports whether the ResourceClaim that the scheduler has created for a pod still needs the controller.
+
+        When a pod ends, that ResourceClaim has to be charged for the devices before the pod's quota is released.
+        Otherwise, a new pod could take the quota while the devices are still in use.
+        """
+        prefix = name_prefix(pod.name)
+        keys = (
+            key for key in self.changes.unsettled_in(pod.namespace) if key.name.startswith(prefix)
+        )
+        return (
+            any(key in self.objects.values and key in self.claims.values for key in keys)
+            and not self.fault
+        )
 
     def relabelled(self, namespace: str) -> None:
         keys = [key for key in self.objects.values if key.namespace == namespace]
@@ -174,10 +200,27 @@ class Inventory:
             if found.price.dynamic:
                 self._touch(key)
 
-    def _reference_changed(self, reference: ObjectKey) -> None:
-        for key, found in self.objects.values.items():
-            if any(used == reference for used, _ in found.references):
-                self._touch(key)
+    def reference_changed(self, reference: ObjectKey) -> None:
+        for key in self._dependents.get(reference, ()):
+            self._touch(key)
+
+    def _index_references(
+        self, key: Key, before: PricedObject | None, after: PricedObject | None
+    ) -> None:
+        for reference, _ in before.references if before else ():
+            self._dependents[reference].discard(key)
+            if not self._dependents[reference]:
+                del self._dependents[reference]
+        for reference, _ in after.references if after else ():
+            self._dependents[reference].add(key)
+
+    def _pod_version(self, key: Key) -> str | None:
+        if self.pods is None or not self.pods.is_selected(key):
+            return None
+        if found := self.pods.objects.values.get(key):
+            return found.version.resource_version
+        # No pod has this version, so it is read from the cluster until the cache can tell.
+        return "" if self.pods.objects.synced.is_set() else "unknown"
 
     def _nodes_changed(self, has_changed: Callable[[str], bool]) -> None:
         for key, found in self.objects.values.items():
@@ -186,6 +229,9 @@ class Inventory:
 
     def _object_changed(self, key: Key, before: PricedObject | None) -> None:
         found = self.objects.values.get(key)
+        self._index_references(key, before, found)
+        if self.devices:
+            self.devices.reference_changed(ObjectKey(POD_RESOURCE, *key))
         if self._is_listed and (last := found or before):
             self.changes.record_event(key, last.version.uid)
         if (before and before.version.uid) != (found and found.version.uid):

@@ -7,6 +7,8 @@ or another replica takes over.
 
 The claim records labels rather than rates, so that changes to the Meter's prices still apply. If the prices
 later refer to another label, that label is read from the node at that time.
+
+A ResourceClaim can be allocated again on another node, so its price follows the current labels of its current node.
 """
 
 from dataclasses import replace
@@ -19,9 +21,10 @@ from quotaapi.meter.rule import NodeRecord
 
 
 class NodePrices:
-    """Applies a Meter's node-dependent prices to pods."""
+    """Applies a Meter's node-dependent prices to pods, or to ResourceClaims if `can_move` is set."""
 
-    def __init__(self, nodes: Nodes, pricer: Pricer) -> None:
+    def __init__(self, nodes: Nodes, pricer: Pricer, *, can_move: bool) -> None:
+        self._can_move = can_move
         self._nodes = nodes
         self._pricer = pricer
         self._keys = pricer.prices.keys
@@ -30,7 +33,7 @@ class NodePrices:
         """Returns the node labels to record in the pod's claim, or None if the pod isn't running on a known node."""
         if not pod.price.node:
             return None
-        stored = claim.state.node if claim else None
+        stored = claim.state.node if claim and not self._can_move else None
         if stored is not None and stored.pod_uid != pod.version.uid:
             stored = None
         node = self._nodes.get(pod.price.node)

@@ -97,12 +97,15 @@ class AdmittedRequest:
 
     `increased` contains the metrics whose usage this request increases. It only matters during admission, and
     is empty in a request that was read from a claim.
+
+    If the scheduler creates a ResourceClaim for a pod, `for_pod` is that pod's uid (see `pricing.extended_resources`).
     """
 
     id: str
     base: Version | None
     amounts: Usage
     increased: frozenset[str] = field(default=frozenset(), compare=False)
+    for_pod: str = ""
 
     def created(self, uids: Container[str]) -> bool:
         """Reports whether this request creates an object with one of the `uids`."""

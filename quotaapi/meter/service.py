@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, cast
 
-from apis.garden.v1beta1.meter import NODES, PODS
+from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
 from apis.garden.v1beta1.wire.meter import RawClusterStatus, RawMeter
 from apis.meta import metrics
 from apis.meta.unstructured import at, text_at
@@ -209,16 +209,23 @@ class MeterService:
             if (running.meter, running.shoot) != (meters.get(name), self._context.shoot)
             or running.is_emergency != self._context.is_emergency
         ]
+        # The prices of ResourceClaims depend on the Meter `pods`.
+        pods_change = PODS in outdated or (PODS in meters and PODS not in self._inventories)
+        if pods_change and RESOURCE_CLAIMS in self._inventories.keys() - outdated:
+            outdated.append(RESOURCE_CLAIMS)
         for name in outdated:
             del self._inventories[name]
             self._running.pop(name)[1].cancel()
         new = meters.keys() - self._inventories.keys()
-        for name in new:
-            inventory = Inventory(meters[name], self._context)
+        for name in sorted(new, key=lambda name: name != PODS):
+            pods = self._inventories.get(PODS) if name == RESOURCE_CLAIMS else None
+            inventory = Inventory(meters[name], self._context, pods)
             self._inventories[name] = inventory
             runner = MeterRunner(inventory, partial(self._stored_entry, name))
             self._running[name] = runner, tasks.create_task(runner.run())
             _log.info("metering %s with the action %s", name, inventory.action)
+        if PODS in self._inventories:
+            self._inventories[PODS].devices = self._inventories.get(RESOURCE_CLAIMS)
         return bool(outdated or new)
 
     def _relabelled(self, namespace: str) -> None:

@@ -21,7 +21,7 @@ from apis.garden.v1beta1.meter import OBSERVE, WARN, fails_closed, meter_name
 from apis.meta import metrics
 from apis.meta.backoff import Backoff
 from apis.meta.errors import StatusError
-from apis.meta.unstructured import dict_at
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError, KubeUnavailable, TooManyRequests
 from quotaapi.kube.keys import Key, key_of
@@ -33,6 +33,7 @@ from quotaapi.meter.context import MeterContext
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import read
+from quotaapi.meter.pricing.extended_resources import SCHEDULER
 from quotaapi.meter.scale import replicas_of, scaled
 from quotaapi.meter.slow_start import Shape, Workload, shape_of, workload_of
 
@@ -146,7 +147,8 @@ class Webhook:
                 raise refusals.forbidden(inventory, key, "it has just been deleted")
             new, old = both
 
-        admitted = await self._admitted_request(inventory, new, old, shrinks=shrinks)
+        user = text_at(request, "userInfo", "username")
+        admitted = await self._admitted_request(inventory, new, old, user, shrinks=shrinks)
         if admitted is None:
             return ()
         if inventory.fails_closed:
@@ -227,7 +229,7 @@ class Webhook:
         slow_start.admitted(workload, key.name, time.monotonic())
 
     async def _admitted_request(
-        self, inventory: Inventory, new: Object, old: Object | None, *, shrinks: bool
+        self, inventory: Inventory, new: Object, old: Object | None, user: str, *, shrinks: bool
     ) -> rule.AdmittedRequest | None:
         """Prices a request, and returns the record to add to the object's claim.
 
@@ -238,6 +240,9 @@ class Webhook:
         limited = self._context.limited
         now_seconds = self._context.settings.unix_time()
         priced = await evaluator.confirmed(new, now_seconds, trust_cache=True)
+        for_pod = priced.covering_pod if user == SCHEDULER and old is None else ""
+        if for_pod:
+            priced = priced.covered()
         before = None
         if old is not None:
             claim = inventory.claims.values.get(key_of(old))
@@ -253,7 +258,9 @@ class Webhook:
         if isinstance(before, dict) and not increase:
             return None
         base = version_of(old) if old else rule.Version(version_of(new).uid, "")
-        return rule.AdmittedRequest(secrets.token_hex(6), base, amounts, frozenset(increase))
+        return rule.AdmittedRequest(
+            secrets.token_hex(6), base, amounts, frozenset(increase), for_pod
+        )
 
     async def _reserve(
         self,

@@ -24,6 +24,7 @@ from tests.harness.ports import reserved_port
 
 Object = dict[str, Any]
 START_SECONDS = 120.0
+_FEATURE_GATES = "--feature-gates=DRAExtendedResource=true"  # The default since Kubernetes 1.36.
 
 
 class RealCluster:
@@ -100,7 +101,13 @@ class RealCluster:
     @contextmanager
     def scheduling(self) -> Iterator[None]:
         """Runs kube-scheduler meanwhile."""
-        flags = (f"--kubeconfig={self.admin}", "--secure-port=0", "--leader-elect=false")
+        config = self.kubeconfig("scheduler", self.users.client("system:kube-scheduler"))
+        flags = (
+            f"--kubeconfig={config}",
+            "--secure-port=0",
+            "--leader-elect=false",
+            _FEATURE_GATES,
+        )
         self._run("kube-scheduler", flags)
         try:
             yield
@@ -185,6 +192,7 @@ class RealCluster:
             f"--service-account-key-file={self._accounts.cert}",
             f"--service-account-signing-key-file={self._accounts.key}",
             "--service-cluster-ip-range=10.0.0.0/16",
+            _FEATURE_GATES,
         )
 
     def _controllers(self) -> Sequence[str]:
@@ -195,6 +203,7 @@ class RealCluster:
             "--secure-port=0",
             "--leader-elect=false",
             "--use-service-account-credentials=true",
+            _FEATURE_GATES,
         )
 
 

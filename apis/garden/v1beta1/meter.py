@@ -114,7 +114,8 @@ _SPEC = Struct(
             doc="For pods, the number of whole GPUs that one unit of an extended resource counts as. The "
             "resource's domain selects the vendor's metric, such as `requests.amd.com/gpu`, and unknown "
             "domains count as `requests.nvidia.com/gpu`. The vendors' usual slices have default weights. "
-            "For example, `nvidia.com/mig-Ng.*` counts as N/7, and `amd.com/cpx_nps1` as 1/8.",
+            "For example, `nvidia.com/mig-Ng.*` counts as N/7, and `amd.com/cpx_nps1` as 1/8. For the "
+            "devices of a DeviceClass, use the name `deviceclass.resource.kubernetes.io/<class>`.",
             values=QuantityText(
                 doc="The weight, such as `0.25`.",
                 minimum="0",

@@ -257,12 +257,10 @@ def counts_as(metric: str, measure: str) -> bool:
     """Returns whether a metric counts towards a general measure such as `cpu` or `gpu`.
 
     Shoots and pods use different metrics for the same thing, and measures make them comparable. For example,
-    `requests.cpu` counts as `cpu`. The GPUs of any vendor count as `gpu`. That includes extended resources
-    such as `requests.nvidia.com/gpu`, and device classes such as `gpu.nvidia.com`.
+    `requests.cpu` counts as `cpu`. The GPUs of any vendor count as `gpu`. Slices and device classes
+    don't, because their vendor's metric already includes them.
     """
     name = metric.removeprefix("requests.")
-    if measure == "gpu" and metric.endswith(DEVICES_OF_CLASS):
-        return metric.startswith("gpu.")
     return measure in (metric, name) or (measure == "gpu" and name != metric and is_gpu(name))
 
 

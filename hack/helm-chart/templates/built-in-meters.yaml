@@ -11,9 +11,16 @@ metadata:
   labels:
     quota.garden.sapcloud.io/aggregate-to-meter: "true"
 rules:
+{{- with without .Values.meter.builtIn "resourceclaims.resource.k8s.io" }}
 - apiGroups: [""]
-  resources: {{ toJson .Values.meter.builtIn }}
+  resources: {{ toJson . }}
   verbs: ["get", "list", "watch"]
+{{- end }}
+{{- if has "resourceclaims.resource.k8s.io" .Values.meter.builtIn }}
+- apiGroups: ["resource.k8s.io"]
+  resources: ["resourceclaims", "deviceclasses"]
+  verbs: ["get", "list", "watch"]
+{{- end }}
 # Needed to tell whether a deleted pod's node is lost, and for prices with nodeLabels.
 - apiGroups: [""]
   resources: ["nodes"]

@@ -45,11 +45,12 @@ def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
     if not metered:
         names = " or ".join(meter["metadata"]["name"] for meter in meters)
         raise InvalidFile(f"none of the objects belongs to the resource {names}")
+    pods = next((meter["spec"] for meter in meters if meter["metadata"]["name"] == PODS), None)
     code = 0
     for meter, obj in metered:
         print(f"{obj['kind']} {text_at(obj, 'metadata', 'name')}".strip())
         try:
-            usage = _price(meter, obj, objects).usage
+            usage = _price(meter, pods, obj, objects).usage
         except Unpriceable as error:
             print(f"  cannot be priced: {error}")
             code = 1
@@ -61,7 +62,7 @@ def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
     return code
 
 
-def _price(meter: Object, obj: Object, objects: Sequence[Object]) -> Price:
+def _price(meter: Object, pods: Object | None, obj: Object, objects: Sequence[Object]) -> Price:
     def find(group: str, resource: str, namespace: str, name: str) -> Object | None:
         named = (
             candidate for candidate in objects if text_at(candidate, "metadata", "name") == name
@@ -72,7 +73,7 @@ def _price(meter: Object, obj: Object, objects: Sequence[Object]) -> Price:
     def lookup(key: ObjectKey) -> Object | None:
         return find(key.resource.group, key.resource.resource, key.namespace, key.name)
 
-    pricer = Pricer(meter)
+    pricer = Pricer(meter, pods=pods)
     obj = {"metadata": {}, **obj}
     version = text_at(obj, "apiVersion").rpartition("/")[2]
     if version != meter["spec"]["version"]:

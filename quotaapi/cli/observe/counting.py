@@ -76,14 +76,19 @@ async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
     Without a price, the meter wouldn't count the device.
     """
     is_changed = False
+    used: set[str] = set()
+    for inventory in service.inventories.values():
+        for found in inventory.objects.values.values():
+            used.update(found.price.dynamic)
+            used.update(metric for metric in found.price.usage if counts_as(metric, "gpu"))
     for name, inventory in list(service.inventories.items()):
         prices = list_at(inventory.meter, "spec", "prices")
-        seen: set[str] = set()
-        for found in inventory.objects.values.values():
-            seen.update(found.price.dynamic)
-            seen.update(metric for metric in found.price.usage if counts_as(metric, "gpu"))
         # A GPU slice is charged its share of the GPU's price, unless it is given a price of its own.
-        seen = {metric for metric in seen if not DEFAULT_WEIGHTS.weight(metric)}
+        seen = {
+            metric
+            for metric in used
+            if meter_for(metric) == name and not DEFAULT_WEIGHTS.weight(metric)
+        }
         seen.difference_update(price["metric"] for price in prices)
         # Skip the metrics for storage classes, which would only duplicate the total of all volumes.
         devices = sorted(metric for metric in seen if meter_for(metric) != VOLUME_CLAIMS)

@@ -67,6 +67,8 @@ async def _version(cluster: KubeClient, name: str) -> str:
             since = {"resourceVersion": listed.body["metadata"]["resourceVersion"]}
             async with aclosing(cluster.watch(path, query=since, seconds=1)) as events:
                 await anext(events, None)
+            if name == RESOURCE_CLAIMS:
+                await _version(cluster, f"deviceclasses.{group}")
             return version
     except Forbidden:
         raise _LeftOut(f"you may not list and watch {name} in all namespaces") from None

@@ -1,4 +1,4 @@
-"""Calculates the built-in prices of pods, services and nodes. A Meter needs no expressions for these prices.
+"""Calculates the built-in prices of pods, services, nodes and ResourceClaims. These need no expressions.
 
 Pods and services follow the evaluators of core ResourceQuota in Kubernetes 1.34
 (`pkg/quota/v1/evaluator/core/`).
@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.pod_resources import amounts, pod_resources, running_pod_resources
+from admission.meter_pricing.resource_claims import allocated_devices, requested_devices
 from admission.quota.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
 from apis.garden.v1beta1.metric_names import is_gpu
@@ -116,6 +117,22 @@ def _end_of_grace(metadata: Object) -> float | None:
     if int(grace) > _LONGEST_GRACE_SECONDS:
         return None
     return parse_rfc3339(deleted).timestamp() + int(grace)
+
+
+def device_usage(claim: Object, weights: GpuWeights, covered: Usage) -> Amounts:
+    """Returns the devices of a ResourceClaim, both by class and as their vendors' GPUs.
+
+    The `covered` devices don't count as GPUs, because a pod is already charged for them.
+    """
+
+    def with_gpus(devices: Usage) -> Usage:
+        own = {metric: max(nanos - covered.get(metric, 0), 0) for metric, nanos in devices.items()}
+        return devices | weights.gpus(own, own)
+
+    allocated = allocated_devices(claim)
+    return Amounts(
+        with_gpus(requested_devices(claim)), None if allocated is None else with_gpus(allocated)
+    )
 
 
 def service_usage(service: Object, shoot: Object | None) -> Usage:

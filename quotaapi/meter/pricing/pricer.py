@@ -17,9 +17,9 @@ from admission.meter_pricing.pod_resources import LARGEST
 from admission.meter_pricing.price_list import CostPart, MeterPrices, NodeLabels, Rates
 from admission.meter_pricing.program import COST_LIMIT, Program
 from admission.meter_pricing.references import Lookup
-from admission.meter_pricing.resource_claims import allocated_devices, requested_devices
+from admission.meter_pricing.resource_claims import allocated_node, with_gpu_prices
 from admission.meter_pricing.volume_claims import bound_volume_usage, volume_claim_usage
-from admission.quota.usage import Usage
+from admission.quota.usage import Usage, difference
 from apis.garden.v1beta1 import meter as meters
 from apis.garden.v1beta1.metric_names import (
     COST,
@@ -35,6 +35,7 @@ from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.meter.pricing import built_in
 from quotaapi.meter.pricing.built_in import Amounts
+from quotaapi.meter.pricing.extended_resources import Cover, ExtendedResources
 
 MAX_NAMES: Final = 2 * MAX_CLAIMED_METRICS
 """The maximum number of metrics in a price, including metrics that no quota limits.
@@ -59,9 +60,12 @@ class Price:
     `read` contains the keys of the other objects that the price depends on, including missing ones.
     `changes_at` is the Unix time at which the price expires, if there is one.
 
-    `node` is the name of a running pod's node. It is only set if the Meter's prices depend on node labels.
+    `node` names the node of a running pod or of allocated devices. It is only set if prices depend on node labels.
     `own_cost` is the portion of the metric `cost` that comes from the Meter's expressions. The rest was calculated
     at `rates`, which is None if no prices apply.
+
+    For a ResourceClaim, `cover` describes the devices that were left out because a pod is charged for them. If that
+    isn't proven yet, nothing is left out, and `if_covered` is the price that applies once the cover is accepted.
     """
 
     usage: Usage
@@ -72,6 +76,8 @@ class Price:
     node: str = ""
     own_cost: int = 0
     rates: Rates | None = None
+    cover: Cover | None = None
+    if_covered: "Price | None" = None
 
     def charged(self, limited: Container[str]) -> Usage:
         """Returns the amounts that count against limits. Raises Unpriceable if there are too many for one
@@ -112,19 +118,32 @@ class Pricer:
 
     `shoot` is the Shoot that the cluster belongs to, if the meter runs with --shoot. In a Shoot, pods and
     nodes have no `cost`, because the Shoot's own cost already includes its machines.
+
+    `pods` is the spec of the Meter `pods`, whose prices and weights for GPUs also apply to ResourceClaims.
     """
 
     def __init__(
-        self, meter: ReadOnlyObject, shoot: Object | None = None, *, cost_limit: int = COST_LIMIT
+        self,
+        meter: ReadOnlyObject,
+        shoot: Object | None = None,
+        *,
+        pods: ReadOnlyObject | None = None,
+        cost_limit: int = COST_LIMIT,
     ) -> None:
         typed = cast("RawMeter", meter)
-        spec = typed["spec"]
+        spec: ReadOnlyObject = typed["spec"]
         self._name = typed["metadata"]["name"]
         self._count = meters.count_metric(self._name)
         self._program = Program(spec)
         self._shoot = shoot
         self._cost_limit = cost_limit
         self.resources = frozenset(self._program.resources)
+        self._extended_resources = None
+        if self._name == meters.RESOURCE_CLAIMS:
+            pods = {**(pods or {}), "prices": []} if shoot else pods or {}
+            spec = with_gpu_prices(spec, pods)
+            self._extended_resources = ExtendedResources(text_at(spec, "version"), pods)
+            self.resources |= {self._extended_resources.device_classes}
         self.prices = MeterPrices(spec)
         self._weights = GpuWeights(spec)
         self._is_built_in_pods = self._name == meters.PODS and not spec.get("charges")
@@ -150,14 +169,22 @@ class Pricer:
 
         try:
             amounts = self._built_in(obj, now_seconds, node_is_lost)
-            amounts = _plus(amounts, self._program.evaluate(obj, noting, self._cost_limit))
+            computed = self._program.evaluate(obj, noting, self._cost_limit)
+            amounts = _plus(amounts, computed)
             _check_names({**amounts.charged, self._count: NANOS})
+            cover = (
+                self._extended_resources.cover(obj, noting) if self._extended_resources else None
+            )
             price = self._price_of(obj, amounts, frozenset(read))
             price.charged(_NO_NAMES)
         except Unpriceable as error:
             error.read = frozenset(read)
             raise
-        return price
+        if cover is None:
+            return price
+        amounts = _plus(built_in.device_usage(obj, self._weights, cover.devices), computed)
+        covered = self._price_of(obj, amounts, price.read, cover)
+        return covered if cover.is_proven else replace(price, if_covered=covered)
 
     def least_price(
         self,
@@ -223,7 +250,11 @@ class Pricer:
         return _running_cost(price, self.prices, price.rates or {})[1]
 
     def _price_of(
-        self, obj: Object, amounts: Amounts, read: frozenset[ObjectKey] = _NO_KEYS
+        self,
+        obj: Object,
+        amounts: Amounts,
+        read: frozenset[ObjectKey] = _NO_KEYS,
+        cover: Cover | None = None,
     ) -> Price:
         count = {self._count: NANOS}
         usage = _chargeable(amounts.charged) | count
@@ -238,11 +269,13 @@ class Pricer:
         }
         dynamic = frozenset(filter(self._is_dynamic, usage)) or _NO_NAMES
         shared = usage if running == usage else running
-        price = Price(usage, dynamic, read or _NO_KEYS, amounts.changes_at, shared)
+        price = Price(usage, dynamic, read or _NO_KEYS, amounts.changes_at, shared, cover=cover)
         is_inactive_pod = self._name == meters.PODS and meters.PODS not in usage
         if not self.prices.metrics or is_inactive_pod:
             return price
-        node = text_at(obj, "spec", "nodeName") if running and self.prices.keys else ""
+        node = ""
+        if running and self.prices.keys:
+            node = text_at(obj, "spec", "nodeName") or allocated_node(obj)
         price = replace(price, node=node, own_cost=usage.get(COST, 0))
         return _at_rates(
             price, self.prices, self.prices.highest(dict_at(obj, "spec", "nodeSelector"))
@@ -261,7 +294,7 @@ class Pricer:
                     usage = volume_claim_usage(obj, in_shoot=in_shoot)
                     return Amounts(usage, bound_volume_usage(obj, in_shoot=in_shoot))
                 case meters.RESOURCE_CLAIMS:
-                    return Amounts(requested_devices(obj), allocated_devices(obj))
+                    return built_in.device_usage(obj, self._weights, {})
                 case meters.SERVICES:
                     usage = built_in.service_usage(obj, self._shoot)
                 case meters.NODES:
@@ -279,9 +312,13 @@ def _at_rates(price: Price, prices: MeterPrices, rates: Rates) -> Price:
     spent, _ = _running_cost(price, prices, rates)
     running = _with_cost(price.running, spent)
     # An object can get more than it asked for, such as a larger volume. A limit on `cost` has to see that.
-    charged = max(spent, price.own_cost + prices.cost(price.usage, rates))
+    charged = max(spent, price.own_cost + prices.cost(_unpaid(price, price.usage), rates))
     usage = _with_cost(price.usage, min(charged, LARGEST))
     return replace(price, usage=usage, running=usage if running == usage else running, rates=rates)
+
+
+def _unpaid(price: Price, usage: Usage) -> Usage:
+    return difference(usage, price.cover.paid) if price.cover else usage
 
 
 def _with_cost(usage: Usage, cost: int) -> Usage:
@@ -298,7 +335,7 @@ def _running_cost(price: Price, prices: MeterPrices, rates: Rates) -> tuple[int,
     if not price.running:
         return 0, []
     own_cost = price.own_cost if price.own_cost < LARGEST else 0
-    parts = prices.parts(price.running, rates)
+    parts = prices.parts(_unpaid(price, price.running), rates)
     while (cost := own_cost + sum(part.cost for part in parts)) >= LARGEST:
         parts.remove(max(parts, key=lambda part: part.cost))
     return cost, parts

@@ -40,7 +40,7 @@ def test_an_upgrade_writes_only_the_values_that_have_changed(own_server: ServerP
         return spec["action"], spec.get("prices", [])
 
     assert upgrade() == 0
-    assert len(own_server.request("GET", f"{GROUP_PATH}/meters").json()["items"]) == 3
+    assert len(own_server.request("GET", f"{GROUP_PATH}/meters").json()["items"]) == 4
     assert settings() == ("Deny", values["prices"]["pods"])
 
     edited = own_server.request("GET", PODS).json()

@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from admission.enforcement import Metering, MeterState, judge
+from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.meter_status import derive_ready
 from tests.builders import a_core, a_meter, a_quota, a_reporting_meter
 
@@ -143,3 +144,30 @@ def test_a_refused_claim_spares_the_namespaces_that_are_known_to_be_fine(
     quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
 
     assert judge(quota, {"shop": a_core("Namespace", "shop")}, metering)[:2] == verdict
+
+
+@pytest.mark.parametrize(
+    ("metric", "cluster_reports", "reason"),
+    [
+        ("requests.amd.com/gpu", "Ready", "OnlyWarns"),
+        ("cost", "Ready", "OnlyWarns"),
+        ("requests.cpu", "Ready", "Metered"),
+        ("requests.amd.com/gpu", "Skipped", "Metered"),
+    ],
+)
+def test_a_limit_on_gpus_depends_on_resource_claims_if_the_cluster_has_them(
+    metric, cluster_reports, reason
+) -> None:
+    pods = a_reporting_meter()
+    pods["spec"]["prices"] = [{"metric": "requests.amd.com/gpu", "perHour": "1"}]
+    devices = a_reporting_meter()
+    devices["metadata"]["name"] = RESOURCE_CLAIMS
+    devices["spec"]["action"] = "Warn"
+    devices["status"]["clusters"][0]["conditions"][0]["reason"] = cluster_reports
+    meters = {"pods": MeterState(pods), RESOURCE_CLAIMS: MeterState(devices)}
+    quota = a_quota(scope="shared", metrics={metric: "1"}, selects={})
+
+    assert (
+        judge(quota, {}, Metering(meters, has_profiles=False, now=datetime.now(UTC))).reason
+        == reason
+    )

@@ -63,8 +63,8 @@ def test_bytes_are_counted_in_powers_of_two(metric: str, format_: str) -> None:
     assert format_of(metric) == format_
 
 
-def test_the_gpus_of_all_vendors_count_as_gpu_and_other_devices_do_not() -> None:
+def test_the_gpus_of_all_vendors_count_as_gpu_exactly_once() -> None:
     devices = ".deviceclass.resource.k8s.io/devices"
-    gpus = ["gpu", "requests.amd.com/gpu", "requests.gpu.intel.com/xe", f"gpu.nvidia.com{devices}"]
-    others = ["requests.nvidia.com/gpumem", "example.com/gpu", f"nic.example.com{devices}"]
+    gpus = ["gpu", "requests.amd.com/gpu", "requests.gpu.intel.com/xe"]
+    others = ["requests.nvidia.com/gpumem", "example.com/gpu", f"gpu.nvidia.com{devices}"]
     assert [metric for metric in (*gpus, *others) if counts_as(metric, "gpu")] == gpus
