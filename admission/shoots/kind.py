@@ -22,6 +22,7 @@ from admission.quota.usage import Usage, decode, difference
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
 from admission.quota.write_rules.charge_path import ChargePath
+from admission.shoots.hibernation import header_of, is_hibernated, may_change_spending
 from admission.shoots.lifetimes import LIFETIMES, regular_expiration_of
 from admission.shoots.prices.charges import charge, has_new_prices
 from admission.shoots.prices.demand import (
@@ -76,7 +77,9 @@ class ShootKind:
         # A new expiration was checked against the quotas' lifetimes, so the transaction must ensure that
         # those are unchanged.
         old = attributes.old
-        return old is None or LIFETIMES in attributes.relied_on or not same_demand(shoot, old)
+        if old is None or LIFETIMES in attributes.relied_on:
+            return True
+        return not same_demand(shoot, old) or may_change_spending(shoot, old)
 
     def cost(self, attributes: Attributes, shoot: Object, stored: Header, read: Read) -> ShootCost:
         old = attributes.old
@@ -103,10 +106,17 @@ class ShootKind:
                     priced = admitted
         except TypesNotOffered as unknown:
             raise attributes.invalid(*unknown.errors) from unknown
-        header = Header(charge=priced.charge, prices=priced.prices)
+        header = header_of(priced, shoot, old, stored)
         return ShootCost(header, must_fit, shrinks, priced.machines, unknown_cost)
 
     def prolonged(self, attributes: Attributes, shoot: Object, charge: Usage) -> Usage:
+        # Waking a shoot leads to more spending. A status only reports what has already happened.
+        if (
+            is_hibernated(attributes.old)
+            and not is_hibernated(shoot)
+            and not attributes.subresource
+        ):
+            return charge
         if attributes.old is None or not attributes.relied_on.get(LIFETIMES):
             return {}
         before = regular_expiration_of(attributes.old)
@@ -181,9 +191,10 @@ def repriced_header(record: Record, shoot: Object, profile: Record | None) -> He
         priced = charge(shoot, profile, stored.prices)
     except TypesNotOffered:
         return None
-    if (priced.charge, priced.prices) == (stored.charge or {}, stored.prices or {}):
+    header = header_of(priced, shoot, shoot, stored)
+    if (header.charge, header.prices) == (stored.charge or {}, stored.prices or {}):
         return None
-    return Header(charge=priced.charge, prices=priced.prices)
+    return header
 
 
 class Repricing:

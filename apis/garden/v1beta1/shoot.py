@@ -197,11 +197,15 @@ def _binding_keys(obj: Object) -> tuple[str, ...]:
 def _charge(obj: Object, header: Header) -> object:
     """Formats the Charge column, which shows the amounts that a shoot counts against quotas.
 
-    It omits the `shoots` metric, which is always 1.
+    It omits the `shoots` metric, which is always 1, and the entries that mark a hibernated shoot as not spending.
     """
     charge = header.charge or {}
     return amounts_text(
-        {name: amount for name, amount in charge.items() if name != "shoots"},
+        {
+            name: amount
+            for name, amount in charge.items()
+            if name != "shoots" and not name.startswith("-")
+        },
         text_at(obj, "spec", "currency"),
     )
 
@@ -250,7 +254,11 @@ SHOOT = Resource(
             "KiB of JSON. For project members, the limit is 128 KiB, including metadata.",
             fields={
                 "spec": _SPEC,
-                "status": Struct(doc="The observed state of the cluster.", preserve_unknown=True),
+                "status": Struct(
+                    doc="The observed state of the cluster. If `spec.hibernation.enabled` is true, setting "
+                    "`hibernated` to true stops the cluster's spending.",
+                    preserve_unknown=True,
+                ),
             },
             required=("spec",),
         )

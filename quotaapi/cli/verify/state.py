@@ -153,7 +153,7 @@ class VerifiedState:
         if old is not None:
             self._charge(resource, namespace, old, -1)
         if record is not None:
-            new = read_charged(CHARGED_KINDS[resource], record)
+            new = read_charged(CHARGED_KINDS[resource], record, old)
             self.charged[key] = new
             self._charge(resource, namespace, new, 1)
             if old is not None and old.body == new.body:

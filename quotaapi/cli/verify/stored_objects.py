@@ -14,8 +14,10 @@ from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.quotarequest_conditions import GRANTED
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.shoot import SHOOT
 from apis.meta.storage.record import Charge, Record
 from apis.meta.types.quantity import NANOS, nanos_of, text_of
+from apis.meta.unstructured import at
 from apis.meta.values import Object
 
 Sums = Counter[str]
@@ -72,6 +74,7 @@ class StoredCharge:
       they already exist.
     * `spends` contains the amounts that the object should be billed for. It is None if the object is billed
       for everything that it counts against quotas.
+    * `reports_hibernation` is a Shoot's `status.hibernated`.
 
     Don't modify the values in these fields, because instances with equal values share them.
     """
@@ -81,6 +84,7 @@ class StoredCharge:
     body: int
     observed: Sums
     spends: Sums | None
+    reports_hibernation: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,7 +150,8 @@ class StoredGrant:
     terms: GrantedTerms
 
 
-def read_charged(kind: ChargedKind, record: Record) -> StoredCharge:
+def read_charged(kind: ChargedKind, record: Record, before: StoredCharge | None) -> StoredCharge:
+    """Reads a charged object. `before` is its previous version, if the verifier has seen one."""
     obj = record.object()
     observed = _NOTHING
     spends = None
@@ -155,7 +160,32 @@ def read_charged(kind: ChargedKind, record: Record) -> StoredCharge:
         if (running := _running(obj)) is not None:
             spends = _shared(running).charge
     balance = _shared(sums_of(record.header.charge))
-    return StoredCharge(kind.bindings(obj), balance, hash(record.body), observed, spends)
+    if kind.resource is SHOOT:
+        whole = Counter(
+            {name: nanos for name, nanos in balance.charge.items() if name[0] not in "+-"}
+        )
+        spends = _NOTHING if _is_asleep(obj, balance.charge, before) else _shared(whole).charge
+    reports_hibernation = at(obj, "status", "hibernated") is True
+    return StoredCharge(
+        kind.bindings(obj), balance, hash(record.body), observed, spends, reports_hibernation
+    )
+
+
+def _is_asleep(shoot: Object, charge: Sums, before: StoredCharge | None) -> bool:
+    """Reports whether a Shoot should spend nothing, because the provisioner has reported its current hibernation."""
+    if (
+        at(shoot, "spec", "hibernation", "enabled") is not True
+        or at(shoot, "status", "hibernated") is not True
+    ):
+        return False
+    if before is None:
+        return not rate_of(
+            charge
+        )  # The report can be from an earlier hibernation, so either is possible.
+    is_observed = at(shoot, "status", "observedGeneration") == shoot["metadata"].get(
+        "generation", 0
+    )
+    return is_observed or not before.reports_hibernation or not before.spends
 
 
 def _shared(sums: Sums) -> LedgerBalance:

@@ -160,3 +160,36 @@ async def test_what_is_observed_is_charged_although_the_budget_is_spent(
 
     assert answer.status == 200
     assert await api.used("garden-trial", "quota") == {"cpu": "15"}
+
+
+async def test_a_hibernated_shoot_spends_nothing_and_needs_budget_to_wake(
+    api: Api, clock: SetClock
+) -> None:
+    async def hibernate(*, enabled: bool) -> Answer:
+        return await api.patch(
+            "Shoot", "garden-dev", "shoot", {"spec": {"hibernation": {"enabled": enabled}}}
+        )
+
+    async def report(**status: object) -> str:
+        """Writes the Shoot's status, and returns the CPUs that it spends afterwards."""
+        answer = await api.patch("Shoot", "garden-dev", "shoot/status", {"status": status})
+        assert answer.status == 200, answer
+        quota = (await api.get("Quota", "garden-trial", "quota")).body["status"]
+        assert quota["used"]["cpu"] == "2"
+        return str(quota["budget"]["metrics"]["cpu"]["running"])
+
+    await api.have(with_budget(a_quota()), a_binding(quotas=["quota"]), a_shoot(machines=1))
+    await hibernate(enabled=True)
+    assert await report(hibernated=True) == "0"
+    clock.set(clock.now + 100 * HOUR)
+    woken = await hibernate(enabled=False)
+    assert woken.status == 200
+    assert await report(observedGeneration=woken.body["metadata"]["generation"]) == "2"
+    await hibernate(enabled=True)
+    assert await report(lastOperation={"progress": 50}) == "2"
+
+    clock.set(clock.now + 6 * HOUR)
+    assert await report(hibernated=False) == "2"
+    assert await report(hibernated=True) == "0"
+    assert is_spent(await hibernate(enabled=False))
+    assert await report(hibernated=False) == "2"

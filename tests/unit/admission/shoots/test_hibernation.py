@@ -1,0 +1,89 @@
+"""A hibernated shoot keeps its charge and spends nothing, and the verifier agrees."""
+
+from dataclasses import replace
+
+import pytest
+
+from admission.quota.usage import decode, rate_of, without_adjustments
+from admission.shoots.kind import SHOOT_KIND, repriced_header
+from apis.meta.storage.record import Record
+from quotaapi.cli.verify import stored_objects
+from tests.builders import a_binding, a_priced_profile, a_quota, a_shoot
+from tests.fakes.quota_simulator import QuotaSimulator
+
+
+def history(steps: str) -> tuple[QuotaSimulator, list[Record]]:
+    """Creates a shoot and changes it step by step. Returns each of its stored versions."""
+    simulator = QuotaSimulator()
+    for obj in (a_priced_profile(small="1", gp2="0"), a_quota(), a_binding(quotas=["quota"])):
+        simulator.put(obj)
+    shoot = a_shoot(machines=1) | {"status": {}}
+    versions = []
+    for step in ("disable", *steps.split()):
+        if step in ("enable", "disable", "grow"):
+            shoot["metadata"]["generation"] = len(versions) + 1
+        match step:
+            case "enable" | "disable":
+                shoot["spec"]["hibernation"] = {"enabled": step == "enable"}
+            case "grow":
+                shoot["spec"] |= a_shoot(machines=2)["spec"]
+            case "hibernated" | "awake":
+                shoot["status"]["hibernated"] = step == "hibernated"
+            case "observed":
+                shoot["status"]["observedGeneration"] = shoot["metadata"]["generation"]
+            case "progress":
+                shoot["status"]["lastOperation"] = {"progress": 50}
+        simulator.put(shoot)
+        versions.append(simulator.records[simulator.key_of(shoot)])
+    return simulator, versions
+
+
+def verifier_accepts(versions: list[Record]) -> bool:
+    found = None
+    for record in versions:
+        found = stored_objects.read_charged(SHOOT_KIND, record, found)
+        if found.spends != stored_objects.rate_of(found.balance.charge):
+            return False
+    return True
+
+
+@pytest.mark.parametrize(
+    ("steps", "spends"),
+    [
+        ("enable", True),
+        ("hibernated", True),
+        ("enable hibernated", False),
+        ("enable hibernated grow progress", False),
+        ("enable hibernated awake", True),
+        ("enable hibernated disable", True),
+        ("enable hibernated disable observed enable progress grow", True),
+        ("enable hibernated disable enable awake hibernated", False),
+        ("enable hibernated disable enable observed", False),
+    ],
+)
+def test_a_shoot_spends_unless_its_current_hibernation_was_reported(
+    steps: str, spends: bool
+) -> None:
+    _, [*earlier, last] = history(steps)
+
+    charge = without_adjustments(last.header.charge or {})
+    assert charge["cost"] == charge["machines"]
+    assert rate_of(decode(last.header.charge)) == (decode(charge) if spends else {})
+    assert verifier_accepts([*earlier, last])
+    assert verifier_accepts([last])
+    opposite = charge | {f"-{metric}": amount for metric, amount in charge.items() if spends}
+    damaged = replace(last, header=replace(last.header, charge=opposite))
+    assert not verifier_accepts([*earlier, damaged])
+
+
+def test_a_new_price_does_not_wake_a_shoot() -> None:
+    simulator, [*_, record] = history("enable hibernated")
+    profile = a_priced_profile(small="3", gp2="0")
+    key = simulator.key_of(profile)
+    assert repriced_header(record, record.object(), simulator.records[key]) is None
+    simulator.put(profile)
+
+    header = repriced_header(record, record.object(), simulator.records[key])
+
+    assert header is not None
+    assert (decode(header.charge)["cost"], rate_of(decode(header.charge))) == (3 * 10**9, {})
