@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.meta import errors
 from apis.meta.values import Object
@@ -23,7 +24,7 @@ from quotaapi.meter.controller import ClaimController
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook import Webhook
-from tests.builders import a_meter, a_metered_claim, a_pod, restored
+from tests.builders import a_core, a_meter, a_metered_claim, a_pod, restored
 from tests.fakes import kube_apiserver
 from tests.harness.api import path_of
 from tests.harness.metered_cluster import MeteredCluster
@@ -253,3 +254,60 @@ async def test_a_restored_claim_is_refused_unless_the_meter_will_release_it(
 
     await metered.api.have(restored(claim, shop))
     await metered.until_no_claims(shop)
+
+
+async def test_a_pod_keeps_its_gpus_until_the_schedulers_claim_has_taken_them_over(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    gpu = "requests.nvidia.com/gpu"
+    version = "resource.k8s.io/v1"
+    monkeypatch.setitem(
+        kube_apiserver.RESOURCES, "resourceclaims", kube_apiserver.Served(version, "ResourceClaim")
+    )
+    monkeypatch.setitem(
+        kube_apiserver.RESOURCES,
+        "deviceclasses",
+        kube_apiserver.Served(version, "DeviceClass", namespaced=False),
+    )
+    kube = scene.metered.kube
+    device_class = a_core(
+        "DeviceClass", "gpu.nvidia.com", spec={"extendedResourceName": "nvidia.com/gpu"}
+    )
+    await kube.request("POST", f"/apis/{version}/deviceclasses", device_class)
+    meter = (await scene.metered.api.create(a_meter(RESOURCE_CLAIMS))).body
+    devices = Inventory(reduced_meter(meter), scene.context, scene.inventory)
+    scene.inventory.devices = devices
+    await scene.watch_pods()
+    scene.start(scene.controller.run())
+    scene.start(devices.run())
+    await until(lambda: devices.objects.is_watching)
+    pod = a_pod("web-0", scene.team, {"nvidia.com/gpu": "4"})
+    pod = (await kube.request("POST", f"/api/v1/namespaces/{scene.team}/pods", pod)).body
+    await until(lambda: scene.key in scene.inventory.claims.values)
+
+    key = Key(scene.team, "web-0-extended-resources-x7k2p")
+    wanted = {"name": "gpus", "exactly": {"deviceClassName": "gpu.nvidia.com", "count": 4}}
+    claim = a_core("ResourceClaim", key.name, scene.team, spec={"devices": {"requests": [wanted]}})
+    claim["metadata"]["ownerReferences"] = [{"name": "web-0", "uid": pod["metadata"]["uid"]}]
+    request = {
+        "resource": {"group": "resource.k8s.io", "version": "v1", "resource": "resourceclaims"},
+        "operation": "CREATE",
+        "userInfo": {"username": "system:kube-scheduler"},
+        "object": (await kube.request("POST", devices.resource.path(scene.team), claim)).body,
+    }
+    assert (await Webhook(scene.context, {RESOURCE_CLAIMS: devices}).respond(request))["allowed"]
+    await until(lambda: key in devices.claims.values and key in devices.objects.values)
+    running = scene.start(ClaimController(devices).run())
+    devices.changes.add(key)
+    await until(lambda: key not in devices.changes.unsettled())
+    await stop(running)
+    assert gpu not in devices.claims.values[key].state.charged
+
+    controller = ClaimController(devices)
+    counted = Counted()
+    await scene.delete_the_pod()
+    await until(lambda: counted(SYNCS))
+    assert not counted(SYNCS, result="released")
+    scene.start(controller.run())
+    await until(lambda: scene.key not in scene.inventory.claims.values)
+    assert devices.claims.values[key].state.charged[gpu] == 4 * 10**9

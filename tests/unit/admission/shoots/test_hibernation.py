@@ -7,6 +7,7 @@ import pytest
 from admission.quota.usage import decode, rate_of, without_adjustments
 from admission.shoots.kind import SHOOT_KIND, repriced_header
 from apis.meta.storage.record import Record
+from apis.meta.values import Object
 from quotaapi.cli.verify import stored_objects
 from tests.builders import a_binding, a_priced_profile, a_quota, a_shoot
 from tests.fakes.quota_simulator import QuotaSimulator
@@ -17,8 +18,8 @@ def history(steps: str) -> tuple[QuotaSimulator, list[Record]]:
     simulator = QuotaSimulator()
     for obj in (a_priced_profile(small="1", gp2="0"), a_quota(), a_binding(quotas=["quota"])):
         simulator.put(obj)
-    shoot = a_shoot(machines=1) | {"status": {}}
-    versions = []
+    shoot: Object = a_shoot(machines=1) | {"status": {}}
+    versions: list[Record] = []
     for step in ("disable", *steps.split()):
         if step in ("enable", "disable", "grow"):
             shoot["metadata"]["generation"] = len(versions) + 1
