@@ -7,6 +7,7 @@ import yaml
 from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.references import Lookup
 from apis.meta.types.quantity import nanos_of
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
 from tests.harness.server import ROOT
@@ -37,11 +38,11 @@ def lookup_in(*objects: Object) -> Lookup:
     return lookup
 
 
-def nanos(amounts: Mapping[str, object]) -> dict[str, int]:
+def nanos(amounts: Mapping[str, object]) -> dict[str, Nanos]:
     return {metric: nanos_of(str(amount)) for metric, amount in amounts.items()}
 
 
-def cost_of(meter: Object, obj: Object, *others: Object) -> dict[str, int]:
+def cost_of(meter: Object, obj: Object, *others: Object) -> dict[str, Nanos]:
     """Returns the usage that a Meter computes for an object, without the `count/` metric that every object gets."""
     usage = dict(Pricer(meter).price(obj, 0, lookup_in(*others)).usage)
     assert usage.pop(f"count/{meter['metadata']['name']}") == nanos_of("1")

@@ -64,7 +64,7 @@ class Charge:
                 raise self.metrics.error(problem)
             if (amount := plain(amount)) is not None:
                 metric = canonical_metric(name) or name
-                nanos = product(_nanos(self.metrics, metric, amount), times)
+                nanos = Nanos(product(_nanos(self.metrics, metric, amount), times))
                 usage[metric] = usage.get(metric, ZERO) + nanos
 
 
@@ -105,7 +105,7 @@ def _nanos(source: FieldExpression, what: str, amount: Any) -> Nanos:
         raise source.error(f"{what}: {error}") from None
     if nanos < 0:
         raise source.error(f"{what} must not be negative, but is {text_of(nanos, 'DecimalSI')}")
-    return nanos
+    return Nanos(nanos)
 
 
 def _pay(source: FieldExpression, frame: Frame, entries: int) -> None:

@@ -57,7 +57,7 @@ class CostPart(NamedTuple):
     @property
     def cost(self) -> Nanos:
         """The hourly cost in nanos, rounded up."""
-        return -(-self.quantity * self.price.per_hour // self.price.per)
+        return Nanos(-(-self.quantity * self.price.per_hour // self.price.per))
 
 
 class MeterPrices:
@@ -113,7 +113,7 @@ class MeterPrices:
 
     def cost(self, usage: Usage, rates: Rates) -> Nanos:
         """Returns the hourly cost of `usage` in nanos (10^-9), which is the sum of its `parts`."""
-        return sum(part.cost for part in self.parts(usage, rates))
+        return sum((part.cost for part in self.parts(usage, rates)), ZERO)
 
     def _billable(self, usage: Usage) -> Usage:
         """Subtracts from each metric the amounts that have a more specific price. The result can be negative."""
@@ -132,7 +132,7 @@ class MeterPrices:
 
 def _unit_price(price: Object) -> UnitPrice:
     per = nanos_in(price, "per") or NANOS
-    return UnitPrice(dict_at(price, "nodeLabels"), nanos_in(price, "perHour") or 0, per)
+    return UnitPrice(dict_at(price, "nodeLabels"), nanos_in(price, "perHour") or ZERO, per)
 
 
 def _first(entries: list[UnitPrice], labels: NodeLabels) -> UnitPrice:

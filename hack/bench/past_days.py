@@ -16,6 +16,7 @@ from admission.quota.history import encode_day
 from apis.garden.storage_keys import account_index_prefix, day_key
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.types.quantity import nanos_of
+from apis.meta.types.units import NanoHours
 from hack.bench import clients
 from hack.bench.company import POD, Company, TeamNamespace
 from hack.bench.servers import Etcd
@@ -54,7 +55,10 @@ def _records(
     for day in dates:
         for number, (namespace, owner) in enumerate(owners.items()):
             # Every record is different, so that a reader can't benefit from identical records.
-            spent = {metric: amount + number * day.toordinal() for metric, amount in daily.items()}
+            spent = {
+                metric: NanoHours(amount + number * day.toordinal())
+                for metric, amount in daily.items()
+            }
             yield day_key(day, namespace), encode_day(Day(day, spent, owner))
             if day.day == 1 or day == dates[0]:
                 for quota in owner.quotas:

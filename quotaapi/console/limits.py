@@ -23,9 +23,9 @@ from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of_lim
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
-from apis.meta.types.quantity import Quantity, nanos_of
+from apis.meta.types.quantity import Quantity, nano_hours_of, nanos_of
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.types.units import spent_during, to_nano_hours
+from apis.meta.types.units import ZERO, spent_during, to_nano_hours
 from apis.meta.unstructured import dict_at, text_at
 from quotaapi.console.display import day_text
 from quotaapi.console.names import full_name, quota_name_of
@@ -311,7 +311,13 @@ def declared_budgets(quota: RawAnyQuota, now: datetime) -> list[AppliedBudget]:
     currency = currency_of(quota)
     uses = (
         BudgetUse(
-            name, format_of_limit(name, hard) == "BinarySI", nanos_of(hard), 0, 0, None, currency
+            name,
+            format_of_limit(name, hard) == "BinarySI",
+            nano_hours_of(hard),
+            ZERO,
+            ZERO,
+            None,
+            currency,
         )
         for name, hard in budget_metrics(quota, "spec").items()
     )

@@ -14,6 +14,7 @@ from apis.meta.clock import utc_now
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
 from quotaapi.kube.keys import Key
@@ -163,7 +164,7 @@ def _is_pending(
                 namespaces[namespace] = own.context.shares_quota(quota, namespace)
             if namespaces[namespace]:
                 is_create = key not in inventory.objects.values
-                lacking -= (comparison.surplus(key) | {CLAIM_COUNT: is_create * NANOS}).get(
-                    metric, 0
-                )
+                lacking -= (
+                    comparison.surplus(key) | {CLAIM_COUNT: NANOS if is_create else ZERO}
+                ).get(metric, ZERO)
     return lacking <= 0

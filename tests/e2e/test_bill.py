@@ -9,6 +9,7 @@ import pytest
 
 from apis.meta.encoding.codec import decode_json, encode
 from apis.meta.types.quantity import nanos_of
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from tests.builders import a_pod, a_quota
@@ -113,7 +114,9 @@ def test_the_bill_is_complete_and_can_be_corrected(
     in_use = finance.run("top -A --by label:team")["items"]
     by_team = {row["name"]: nanos_of(row["used"].get(GPU, "0")) for row in in_use}
     assert by_team[team.name] == nanos_of("7")
-    assert sum(nanos_of(amount or "0") for amount in shown.values()) == sum(by_team.values())
+    assert sum((nanos_of(amount or "0") for amount in shown.values()), ZERO) == sum(
+        by_team.values(), ZERO
+    )
 
     stop_pods(team)
     before = finance.costs()

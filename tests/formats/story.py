@@ -8,6 +8,7 @@ import asyncio
 from datetime import UTC, datetime, timedelta
 
 from apis.garden.v1beta1.refusal import MAX_WORKLOAD_ROWS
+from apis.meta.types.quantity import nanos_of
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import RESERVATIONS, claim_name, reservations_annotation
 from quotaapi.meter.keys import ApiResource
@@ -55,6 +56,8 @@ async def _have_quotas(api: Api) -> None:
     department = _quota("research", "shared", "Quarter", namespaceSelector=research)
     department["metadata"]["namespace"] = "platform"
     parent = {"namespace": "platform", "name": "research"}
+    child = _quota("vision", "shared", "Year", namespaceSelector=vision, parentRef=parent)
+    child["metadata"]["annotations"] = {"note": "This is large enough to have a base. " * 30}
     once = _quota("once", "shared", "Once", namespaceSelector=vision)
     once["spec"]["budget"] |= {"metrics": {GPU: "5000"}, "whenSpent": "Evict", "gracePeriod": "2h"}
     per_namespace = _quota("per-namespace", "project", "Week", namespaceSelector=research)
@@ -62,7 +65,7 @@ async def _have_quotas(api: Api) -> None:
     await api.have(
         builders.a_meter("pods", action="Deny", prices=[{"metric": GPU, "perHour": "2"}]),
         department,
-        _quota("vision", "shared", "Year", namespaceSelector=vision, parentRef=parent),
+        child,
         _quota("daily", "shared", "Day", namespaceSelector=vision),
         _quota("deleted", "shared", "Month", namespaceSelector=vision),
         once,
@@ -103,7 +106,9 @@ async def _have_metered_claims(api: Api) -> None:
         claim["spec"]["objectRef"] |= {"namespace": "shop", "name": pod, "uid": pod}
         claim["spec"]["objectRef"] |= {"workload": "Deployment/web", "labels": {"app": "web"}}
         if pod == "reserved":
-            request = AdmittedRequest("5f0c", Version(pod, "4711"), {"requests.cpu": 500_000_000})
+            request = AdmittedRequest(
+                "5f0c", Version(pod, "4711"), {"requests.cpu": nanos_of("500m")}
+            )
             claim["metadata"]["annotations"] = {RESERVATIONS: reservations_annotation((request,))}
         await api.have(claim)
     status = {

@@ -6,6 +6,7 @@ import pytest
 import yaml
 
 from admission.meter_pricing.expression import Unpriceable
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from tests.manifests.files import MANIFESTS
 from tests.prices import cost_of, nanos, shipped_meters
@@ -93,7 +94,7 @@ def test_a_shoot_with_the_machine_type_of_a_namespaced_profile() -> None:
 def test_the_clusters_of_cluster_api(name, control_planes, workers) -> None:
     objects = load(f"cluster-api/{name}")
 
-    def costs(kind: str, group: str) -> list[dict[str, int]]:
+    def costs(kind: str, group: str) -> list[dict[str, Nanos]]:
         meter = METERS[f"{kind.lower()}s.{group}"]
         return [cost_of(meter, obj, *objects) for obj in objects if obj["kind"] == kind]
 

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from admission.quota.books import Day, Owners, OwningQuota
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import NanoHours
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.bill.query import BillQuery
 from quotaapi.quotaserver.reports.bill.sums import (
@@ -34,7 +35,9 @@ BOUND = OwningQuota("p/other", "5")
 Dates = dict[date, tuple[dict[str, Day], dict[str, list[CorrectionLine]]]]
 
 metrics = st.sampled_from(["cost", "cpu"])
-amounts = st.dictionaries(metrics, st.integers(1, 10**20) | st.integers(1, 3 * CENT), min_size=1)
+amounts = st.dictionaries(
+    metrics, (st.integers(1, 10**20) | st.integers(1, 3 * CENT)).map(NanoHours), min_size=1
+)
 signed = st.integers(-3 * CENT, 3 * CENT).filter(bool)
 lines = st.builds(CorrectionLine, st.dictionaries(metrics, signed, min_size=1), st.just({}))
 owners = st.builds(

@@ -8,6 +8,7 @@ from admission.shoots.limit_ranges.limits import violations
 from admission.shoots.prices.charges import ResourceUsage, ShootUsage
 from admission.shoots.prices.demand import is_reduction, same_demand
 from apis.meta.types.quantity import nanos_of
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from tests.admission_examples import charge_by
 from tests.builders import a_shoot
@@ -116,7 +117,7 @@ def test_a_ratio_is_compared_exactly(request: int, limit: int, ratio: int) -> No
     allowed = parse_limit_range(
         {"metadata": {"namespace": "n", "name": "r"}, "spec": {"limits": limits}}
     )
-    usage = ShootUsage(ResourceUsage({"cpu": request}, {"cpu": limit}), (), ())
+    usage = ShootUsage(ResourceUsage({"cpu": Nanos(request)}, {"cpu": Nanos(limit)}), (), ())
     assert bool(violations([allowed], usage)) == (limit * 10**9 > request * ratio)
 
 
@@ -128,5 +129,5 @@ def test_one_and_a_half_is_not_rounded(request: int) -> None:
     ]
     most = request * 3 // 2
     for limit, refused in ((most, False), (most + 1, True)):
-        usage = ShootUsage(ResourceUsage({"cpu": request}, {"cpu": limit}), (), ())
+        usage = ShootUsage(ResourceUsage({"cpu": Nanos(request)}, {"cpu": Nanos(limit)}), (), ())
         assert bool(violations(allowed, usage)) is refused

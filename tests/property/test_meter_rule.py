@@ -10,12 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.quota.usage import Usage
+from apis.meta.types.units import Nanos
 from quotaapi.meter import rule
 from quotaapi.meter.rule import NOTHING, AdmittedRequest, ClaimState, Reservations, Version
 
 RESERVATION_SECONDS = 45.0
 DEADLINE = 34.0
-FINISHED = {"a": 1}
+FINISHED = {"a": Nanos(1)}
 """The price of a pod that has finished. Every other price includes it."""
 
 amounts = st.dictionaries(st.sampled_from("ab"), st.integers(1, 4))
@@ -75,7 +76,9 @@ class World:
         return self.claim_version
 
     def admit(self) -> None:
-        price = {metric: self.random.randint(1, 4) for metric in self.random.choice(["a", "ab"])}
+        price = {
+            metric: Nanos(self.random.randint(1, 4)) for metric in self.random.choice(["a", "ab"])
+        }
         base = Version(next(self.numbers), "")
         before = Usage()
         if self.past and self.random.random() < 0.6:
@@ -231,9 +234,9 @@ def test_the_increases_cover_the_object_and_lower_no_charge(state, found, price,
 
 
 def test_pending_requests_take_no_space_among_the_observed_metrics() -> None:
-    claim = rule.admit(NOTHING, AdmittedRequest("1", Version("v", ""), {"invented": 1}))
+    claim = rule.admit(NOTHING, AdmittedRequest("1", Version("v", ""), {"invented": Nanos(1)}))
 
-    after = rule.settle(claim, Version("u", "7"), {"a": 2}, {}, ())
+    after = rule.settle(claim, Version("u", "7"), {"a": Nanos(2)}, {}, ())
 
     assert (after.observed, after.charged) == ({"a": 2}, {"a": 2, "invented": 1})
 
@@ -256,17 +259,17 @@ def test_a_start_changes_only_the_status(price) -> None:
 
 @pytest.mark.parametrize("price", [FINISHED, {}])
 def test_an_end_needs_no_read_unless_the_name_was_used_again(price: Usage) -> None:
-    first = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), {"a": 2}))
-    both = rule.admit(first, AdmittedRequest("2", Version("v", ""), {"a": 1}))
-    second = rule.settle(both, Version("v", "9"), {"a": 1}, {}, {"1"})
-    stale_update = rule.admit(second, AdmittedRequest("3", Version("u", "7"), {"a": 3}))
+    first = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), {"a": Nanos(2)}))
+    both = rule.admit(first, AdmittedRequest("2", Version("v", ""), {"a": Nanos(1)}))
+    second = rule.settle(both, Version("v", "9"), {"a": Nanos(1)}, {}, {"1"})
+    stale_update = rule.admit(second, AdmittedRequest("3", Version("u", "7"), {"a": Nanos(3)}))
 
     assert rule.end(first, "u", price) == ClaimState(price, {}, (), uid="u")
     assert [rule.end(claim, "u", price) for claim in (both, second, stale_update)] == [None] * 3
 
 
 def test_a_lagging_watch_does_not_restart_what_was_seen_to_stop() -> None:
-    price = {"a": 2}
+    price = {"a": Nanos(2)}
     created = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), price))
 
     started = rule.start(created, "u", price, price)
@@ -282,7 +285,7 @@ def test_endless_retries_of_a_small_request_do_not_keep_an_earlier_large_one() -
     for second in range(200):
         size = 100 if second == rule.MAX_REQUESTS else 1
         claim = rule.admit(
-            claim, AdmittedRequest(str(second), Version(str(second), ""), {"a": size})
+            claim, AdmittedRequest(str(second), Version(str(second), ""), {"a": Nanos(size)})
         )
         reservations.follow((write.id for write in claim.requests), second)
         reservations.answered(second, second)

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apis.meta.types.units import Nanos
 from quotaapi.meter.slow_start import (
     PendingCreate,
     Shape,
@@ -117,7 +118,7 @@ def test_the_owner_is_the_controller_or_its_cron_job(kind, name, controller, own
     ],
 )
 def test_only_retries_have_the_same_shape(metadata, image, cpu, is_alike) -> None:
-    first = shape_of(a_pod("web-29876543-0-x7k2p", "shop"), {"requests.cpu": 1})
+    first = shape_of(a_pod("web-29876543-0-x7k2p", "shop"), {"requests.cpu": Nanos(1)})
     spec = {"containers": [{"image": image}], "volumes": [{"name": "kube-api-access-b5n8d"}]}
 
     second = shape_of({"metadata": metadata, "spec": spec}, {"requests.cpu": cpu})

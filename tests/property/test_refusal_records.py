@@ -19,6 +19,7 @@ from admission.quota.refusal_records import (
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.storage.record import Record
+from apis.meta.types.units import Nanos
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
@@ -47,7 +48,7 @@ def test_a_record_counts_every_request_in_a_bounded_number_of_rows(
     for subjects in rounds:
         pending = DayRefusals()
         for subject in subjects:
-            pending.add(subject, Tally(1, NOON, {"cpu": len(subjects)}))
+            pending.add(subject, Tally(1, NOON, {"cpu": Nanos(len(subjects))}))
         merged = DayRefusals.of_record(record)
         merged.merge(pending)
         record = Record("~refusals/2026-01-01/vision", 1, 0, merged.encode())

@@ -116,7 +116,7 @@ def nanos(value: object) -> Nanos:
     The field is expected to have been validated. Raises ValueError if it is not a quantity.
     """
     if value is None:
-        return 0
+        return ZERO
     text = value if isinstance(value, str) else coerce(value)
     if text is None:
         raise ValueError(f"not a quantity: {value!r}")

@@ -15,11 +15,12 @@ from admission.shoots.prices.price_lists import (
 from apis.garden.v1beta1.workers import OWN_VOLUMES, WITHOUT_MACHINES
 from apis.meta.field_errors import MAX_ERRORS, FieldError, invalid, not_supported, required
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO, Nanos
 
 Price = TypeVar("Price", MachinePrice, VolumePrice)
 
-_NO_MACHINE = MachinePrice(cpu=0, gpu=0, memory=0, listed={}, per_hour=0)
-_NO_VOLUME = VolumePrice("", per_gibi_hour=0)
+_NO_MACHINE = MachinePrice(cpu=ZERO, gpu=ZERO, memory=ZERO, listed={}, per_hour=ZERO)
+_NO_VOLUME = VolumePrice("", per_gibi_hour=ZERO)
 _GIBI = 2**30 * NANOS
 
 
@@ -91,15 +92,17 @@ class Pricing:
 
     def _price(self, pool: WorkerPool) -> Machine:
         machine = self._machine(pool)
-        cost = machine.per_hour or 0
+        cost = machine.per_hour or ZERO
         if self._provider in OWN_VOLUMES:
             volume_class = machine.volume_class
             size = machine.volume_size
         else:
             volume = self._volume(pool)
             volume_class = volume.storage_class
-            size = pool.volume_size or 0
-            cost += size * (volume.per_gibi_hour or 0) // _GIBI  # exact: sizes are whole Gi
+            size = pool.volume_size or ZERO
+            cost += Nanos(
+                size * (volume.per_gibi_hour or ZERO) // _GIBI
+            )  # exact: sizes are whole Gi
         return Machine(machine.cpu, machine.gpu, machine.memory, volume_class, size, cost)
 
     def _machine(self, pool: WorkerPool) -> MachinePrice:

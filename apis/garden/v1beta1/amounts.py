@@ -30,6 +30,7 @@ from apis.garden.v1beta1.metric_names import (
     format_of,
 )
 from apis.meta.types.quantity import NANOS, Format, Quantity, nanos_of, text_of
+from apis.meta.types.units import Nanos
 from apis.meta.values import valueclass
 
 PLAIN_BELOW: Final = 10**6
@@ -313,7 +314,7 @@ def is_size(metric: str) -> bool:
     return format_of(metric) == "BinarySI"
 
 
-def parsed_nanos(value: object) -> int | None:
+def parsed_nanos(value: object) -> Nanos | None:
     """Parses a quantity string into nanos (10^-9). Returns None for any other value."""
     if type(value) is not str:
         return None

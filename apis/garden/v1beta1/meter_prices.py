@@ -14,6 +14,7 @@ from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import ListOf, MapOf, QuantityText, String, Struct
 from apis.meta.types.quantity import NANOS, coerce
+from apis.meta.types.units import Nanos
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 
@@ -58,7 +59,7 @@ PRICES: Final = ListOf(
 )
 
 
-def nanos_in(price: Object, field: str) -> int | None:
+def nanos_in(price: Object, field: str) -> Nanos | None:
     """Returns the `perHour` or `per` field of a price in nanos (10^-9), or None if it is missing or invalid.
 
     The field may be a string or a number.

@@ -12,9 +12,11 @@ At run time, all three types are `int` itself, so arithmetic costs nothing extra
 allows `spent >= limit` for any two units, and the sum of two amounts would lose its unit.
 """
 
+from collections import Counter
 from typing import TYPE_CHECKING, Final, Self, TypeVar, cast, overload
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
 
     class _Amount(int):
         # Accepting fewer operands than `int` does is the purpose of this class.
@@ -52,8 +54,23 @@ else:
 
 AnyAmount = TypeVar("AnyAmount", Nanos, NanoHours, NanoMillis)
 
+if TYPE_CHECKING:
+
+    class Sums(dict[str, AnyAmount]):
+        """A `Counter` of amounts by metric. Unlike `Counter`, this type keeps their unit."""
+
+        def update(self, other: Mapping[str, AnyAmount], /) -> None: ...  # type: ignore[override]
+        def subtract(self, other: Mapping[str, AnyAmount], /) -> None: ...
+        def total(self) -> AnyAmount: ...
+        def __add__(self, other: Self, /) -> Self: ...
+        def __sub__(self, other: Self, /) -> Self: ...
+        def __pos__(self) -> Self: ...
+
+else:
+    Sums = Counter
+
 ZERO: Final = cast("_Zero", 0)
-"""Zero in every unit. `usage.get(metric, ZERO)` has a unit, whereas `usage.get(metric, 0)` is a plain `int`."""
+"""Zero in every unit. Write `usage.get(metric, ZERO)` and `sum(amounts, ZERO)`, because `0` loses the unit."""
 
 _MILLIS_PER_HOUR: Final = 3_600_000
 

@@ -5,6 +5,7 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun
 from apis.garden.v1beta1.metric_names import COST
+from apis.meta.types.units import ZERO
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.console.periods import HOURS_PER_MONTH
 from quotaapi.console.plugin.ranking import Consumer, amount_column, pending_summary
@@ -40,4 +41,6 @@ def print_summary(usage: UsageReport) -> None:
 
 
 def _per_month(row: Consumer) -> Consumer:
-    return replace(row, amounts={**row.amounts, COST: row.amounts.get(COST, 0) * HOURS_PER_MONTH})
+    return replace(
+        row, amounts={**row.amounts, COST: row.amounts.get(COST, ZERO) * HOURS_PER_MONTH}
+    )

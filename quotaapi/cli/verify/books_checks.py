@@ -26,11 +26,11 @@ from datetime import date
 from admission.quota.history import KEPT_DAYS
 from apis.garden.storage_keys import ACCOUNT_INDEX, DAYS, account_index_prefix, day_key, object_key
 from apis.meta.storage.record import Record
-from apis.meta.types.units import AnyAmount, NanoHours
+from apis.meta.types.units import AnyAmount, NanoHours, NanoMillis, Sums
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.step import Step, account_of, keys_of, split_dated_key
 from quotaapi.cli.verify.stored_books import Day, StoredBooks, read_books, read_day
-from quotaapi.cli.verify.stored_objects import StoredQuota, Sums
+from quotaapi.cli.verify.stored_objects import StoredQuota
 from quotaapi.cli.verify.stored_spending import date_of, end_of
 
 TO_STAY = f"to be kept for {KEPT_DAYS} days"
@@ -131,7 +131,9 @@ def _check_account(
         findings.add(key, "ledger timestamp", f"at least {before.at}", after.at)
         return
     expected = before.carried_to(after.at)
-    findings.compare_spent(key, "spent today", Sums() if is_closed else expected.today, after.today)
+    findings.compare_spent(
+        key, "spent today", Sums[NanoMillis]() if is_closed else expected.today, after.today
+    )
     _check_ended_days(step, account, expected, after, recorded, findings)
 
 
@@ -186,7 +188,7 @@ def _check_recorded(step: Step, key: str, added: Day[NanoHours], findings: Findi
     day, _ = split_dated_key(key)
     record = step.changes.get(key)
     if record is None:
-        findings.compare_spent(key, f"spent on {day}", added.spent, Sums())
+        findings.compare_spent(key, f"spent on {day}", added.spent, Sums[NanoHours]())
         return
     expected = added
     if (old := step.before(key)) is not None:

@@ -14,14 +14,13 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.metric_names import canonical_name, format_of
 from apis.meta.types.quantity import nanos_of, text_of
-from apis.meta.types.units import AnyAmount, Nanos
+from apis.meta.types.units import AnyAmount, Nanos, Sums
 from quotaapi.cli.verify.state import Affected, QuotaInNamespace, VerifiedState
 from quotaapi.cli.verify.stored_objects import (
     GrantedTerms,
     LedgerBalance,
     LedgerViolation,
     StoredQuota,
-    Sums,
     rate_of,
     sums_of,
     text_of_sums,

@@ -15,7 +15,7 @@ from datetime import date
 from admission.quota.charge_targets import usage_key
 from apis.garden.storage_keys import CORRECTED, corrected_key, day_key, object_key
 from apis.meta.storage.record import Record
-from apis.meta.types.units import NanoHours
+from apis.meta.types.units import NanoHours, Sums
 from quotaapi.cli.verify.books_checks import TO_STAY, books_in
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.spending_checks import BudgetCorrections
@@ -27,7 +27,7 @@ from quotaapi.cli.verify.stored_books import (
     read_correction,
     read_day,
 )
-from quotaapi.cli.verify.stored_objects import StoredQuota, Sums
+from quotaapi.cli.verify.stored_objects import StoredQuota
 from quotaapi.cli.verify.stored_spending import date_of
 
 

@@ -13,13 +13,12 @@ from datetime import date
 
 from apis.garden.storage_keys import ACCOUNT_INDEX, CORRECTED, DAYS, corrected_key
 from apis.meta.storage.record import Record
-from apis.meta.types.units import NanoHours
+from apis.meta.types.units import NanoHours, Sums
 from quotaapi.cli.verify.books_checks import index_keys
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.correction_checks import check_floor, corrected_sum
 from quotaapi.cli.verify.step import split_dated_key
 from quotaapi.cli.verify.stored_books import StoredCorrection, read_day
-from quotaapi.cli.verify.stored_objects import Sums
 
 
 class HistoryCheck:

@@ -21,11 +21,11 @@ from dataclasses import replace
 from apis.garden.storage_keys import RETIRED_SPENDING, object_key
 from apis.garden.v1beta1.common import quota_of
 from apis.meta.storage.record import Record
-from apis.meta.types.units import ZERO, NanoMillis
+from apis.meta.types.units import ZERO, NanoMillis, Sums
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.step import QUOTAS, USAGES, Step, account_of, keys_of
 from quotaapi.cli.verify.stored_books import StoredCorrection
-from quotaapi.cli.verify.stored_objects import Sums, sums_of
+from quotaapi.cli.verify.stored_objects import sums_of
 from quotaapi.cli.verify.stored_spending import (
     HOUR,
     PERIODS,

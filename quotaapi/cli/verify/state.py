@@ -30,7 +30,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.secretbindings import allows_missing
 from apis.meta.storage.record import Record
-from apis.meta.types.units import Nanos
+from apis.meta.types.units import Nanos, Sums
 from quotaapi.cli.verify.stored_objects import (
     BINDINGS,
     GrantedTerms,
@@ -40,7 +40,6 @@ from quotaapi.cli.verify.stored_objects import (
     StoredGrant,
     StoredQuota,
     StoredUsage,
-    Sums,
     read_binding,
     read_charged,
     read_grant,
@@ -154,7 +153,7 @@ class VerifiedState:
         if old is not None:
             self._charge(resource, namespace, old, -1)
         if record is not None:
-            new = read_charged(CHARGED_KINDS[resource], record)
+            new = read_charged(CHARGED_KINDS[resource], record, old)
             self.charged[key] = new
             self._charge(resource, namespace, new, 1)
             if old is not None and old.body == new.body:

@@ -14,8 +14,8 @@ from typing import Any, Generic, NamedTuple
 
 from apis.garden.storage_keys import NAMESPACE_LEDGERS, split_object_key
 from apis.meta.storage.record import Record
-from apis.meta.types.units import AnyAmount, NanoHours, NanoMillis, Nanos
-from quotaapi.cli.verify.stored_objects import Sums, hour_sums_of, rate_of, sums_of
+from apis.meta.types.units import AnyAmount, NanoHours, NanoMillis, Nanos, Sums
+from quotaapi.cli.verify.stored_objects import hour_sums_of, rate_of, sums_of
 from quotaapi.cli.verify.stored_spending import DAY, HOUR, daily_steps, date_of
 
 

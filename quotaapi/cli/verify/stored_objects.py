@@ -1,10 +1,9 @@
 """Defines the verifier's view of each kind of stored object, and the violations that the verifier reports."""
 
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any
 
 from admission.quota.charged_kind import ChargedKind
 from apis.garden.storage_keys import object_key
@@ -14,24 +13,12 @@ from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.quotarequest_conditions import GRANTED
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.shoot import SHOOT
 from apis.meta.storage.record import Charge, Record
 from apis.meta.types.quantity import NANOS, nanos_of, text_of
-from apis.meta.types.units import AnyAmount, NanoHours, Nanos
+from apis.meta.types.units import NanoHours, Nanos, Sums
+from apis.meta.unstructured import at
 from apis.meta.values import Object
-
-if TYPE_CHECKING:
-
-    class Sums(dict[str, AnyAmount]):
-        """A `Counter` of amounts by canonical metric name. Unlike `Counter`, this type keeps their unit."""
-
-        def update(self, other: Mapping[str, AnyAmount], /) -> None: ...  # type: ignore[override]
-        def subtract(self, other: Mapping[str, AnyAmount], /) -> None: ...
-        def __add__(self, other: Self, /) -> Self: ...
-        def __sub__(self, other: Self, /) -> Self: ...
-        def __pos__(self) -> Self: ...
-
-else:
-    Sums = Counter
 
 _NOTHING: Sums[Nanos] = Sums()
 
@@ -84,6 +71,7 @@ class StoredCharge:
       they already exist.
     * `spends` contains the amounts that the object should be billed for. It is None if the object is billed
       for everything that it counts against quotas.
+    * `reports_hibernation` is a Shoot's `status.hibernated`.
 
     Don't modify the values in these fields, because instances with equal values share them.
     """
@@ -93,6 +81,7 @@ class StoredCharge:
     body: int
     observed: Sums[Nanos]
     spends: Sums[Nanos] | None
+    reports_hibernation: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,7 +147,8 @@ class StoredGrant:
     terms: GrantedTerms
 
 
-def read_charged(kind: ChargedKind, record: Record) -> StoredCharge:
+def read_charged(kind: ChargedKind, record: Record, before: StoredCharge | None) -> StoredCharge:
+    """Reads a charged object. `before` is its previous version, if the verifier has seen one."""
     obj = record.object()
     observed = _NOTHING
     spends = None
@@ -167,7 +157,30 @@ def read_charged(kind: ChargedKind, record: Record) -> StoredCharge:
         if (running := _running(obj)) is not None:
             spends = _shared(running).charge
     balance = _shared(sums_of(record.header.charge))
-    return StoredCharge(kind.bindings(obj), balance, hash(record.body), observed, spends)
+    if kind.resource is SHOOT:
+        whole = Sums({name: nanos for name, nanos in balance.charge.items() if name[0] not in "+-"})
+        spends = _NOTHING if _is_asleep(obj, balance.charge, before) else _shared(whole).charge
+    reports_hibernation = at(obj, "status", "hibernated") is True
+    return StoredCharge(
+        kind.bindings(obj), balance, hash(record.body), observed, spends, reports_hibernation
+    )
+
+
+def _is_asleep(shoot: Object, charge: Sums[Nanos], before: StoredCharge | None) -> bool:
+    """Reports whether a Shoot should spend nothing, because the provisioner has reported its current hibernation."""
+    if (
+        at(shoot, "spec", "hibernation", "enabled") is not True
+        or at(shoot, "status", "hibernated") is not True
+    ):
+        return False
+    if before is None:
+        return not rate_of(
+            charge
+        )  # The report can be from an earlier hibernation, so either is possible.
+    is_observed = at(shoot, "status", "observedGeneration") == shoot["metadata"].get(
+        "generation", 0
+    )
+    return is_observed or not before.reports_hibernation or not before.spends
 
 
 def _shared(sums: Sums[Nanos]) -> LedgerBalance:
@@ -259,7 +272,7 @@ def read_usage(record: Record) -> StoredUsage:
 def _granted(ledger: Record) -> dict[str, GrantedTerms]:
     return {
         name: GrantedTerms(
-            hour_sums_of(grant["metrics"]), grant["days"], sums_of(grant.get("budget"))
+            sums_of(grant["metrics"]), grant["days"], hour_sums_of(grant.get("budget"))
         )
         for name, grant in (ledger.header.grants or {}).items()
     }

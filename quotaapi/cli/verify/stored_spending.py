@@ -12,8 +12,8 @@ from typing import Final
 from admission.quota.spending import MAX_IDLE_NAMES
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
 from apis.meta.storage.record import Record
-from apis.meta.types.units import AnyAmount, NanoMillis, Nanos
-from quotaapi.cli.verify.stored_objects import Sums, rate_of, sums_of
+from apis.meta.types.units import AnyAmount, NanoMillis, Nanos, Sums
+from quotaapi.cli.verify.stored_objects import rate_of, sums_of
 
 HOUR: Final = 3_600_000
 """One hour in milliseconds, which is the unit of all times in spending records."""

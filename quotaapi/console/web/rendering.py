@@ -20,6 +20,7 @@ from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.types.units import ZERO, Nanos
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, WriteUnconfirmed
 from quotaapi.console.display import (
@@ -131,9 +132,9 @@ def highest_usage(rows: Iterable[UsageRow], metric: str) -> UsageRow | None:
     return max(rows, key=lambda row: row.used.get(canonical_name(metric), 0), default=None)
 
 
-def only_metrics(usage: Mapping[str, int], names: Iterable[str]) -> dict[str, str]:
+def only_metrics(usage: Mapping[str, Nanos], names: Iterable[str]) -> dict[str, str]:
     """Returns the usage of the named metrics as Kubernetes quantities, leaving out amounts that are zero."""
-    return encode({metric: usage.get(metric, 0) for metric in map(canonical_name, names)})
+    return encode({metric: usage.get(metric, ZERO) for metric in map(canonical_name, names)})
 
 
 def _finalize(value: object) -> object:

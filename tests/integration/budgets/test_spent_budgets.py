@@ -9,7 +9,7 @@ import pytest_asyncio
 
 from apis.garden.v1beta1.refusal_causes import BUDGET_SPENT, ExhaustedBudget
 from apis.garden.v1beta1.shoot import EXPIRATION
-from apis.meta.types.quantity import NANOS
+from apis.meta.types.quantity import nano_hours_of
 from apis.meta.types.times import format_rfc3339
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
 from tests.facts import mentions
@@ -84,7 +84,11 @@ async def test_deleting_and_recreating_gives_no_new_budget(
     refused = await api.create(a_shoot("other"))
     [budget] = refused.shortages
     assert isinstance(budget, ExhaustedBudget)
-    assert (budget.spent, budget.budget, budget.renews_at) == (12 * NANOS, 10 * NANOS, None)
+    assert (budget.spent, budget.budget, budget.renews_at) == (
+        nano_hours_of("12"),
+        nano_hours_of("10"),
+        None,
+    )
     assert is_spent(await api.create(a_claim(metrics={"cpu": "1m"})))
     await api.have(a_claim(metrics={"memory": "1Gi"}))
 
@@ -160,3 +164,36 @@ async def test_what_is_observed_is_charged_although_the_budget_is_spent(
 
     assert answer.status == 200
     assert await api.used("garden-trial", "quota") == {"cpu": "15"}
+
+
+async def test_a_hibernated_shoot_spends_nothing_and_needs_budget_to_wake(
+    api: Api, clock: SetClock
+) -> None:
+    async def hibernate(*, enabled: bool) -> Answer:
+        return await api.patch(
+            "Shoot", "garden-dev", "shoot", {"spec": {"hibernation": {"enabled": enabled}}}
+        )
+
+    async def report(**status: object) -> str:
+        """Writes the Shoot's status, and returns the CPUs that it spends afterwards."""
+        answer = await api.patch("Shoot", "garden-dev", "shoot/status", {"status": status})
+        assert answer.status == 200, answer
+        quota = (await api.get("Quota", "garden-trial", "quota")).body["status"]
+        assert quota["used"]["cpu"] == "2"
+        return str(quota["budget"]["metrics"]["cpu"]["running"])
+
+    await api.have(with_budget(a_quota()), a_binding(quotas=["quota"]), a_shoot(machines=1))
+    await hibernate(enabled=True)
+    assert await report(hibernated=True) == "0"
+    clock.set(clock.now + 100 * HOUR)
+    woken = await hibernate(enabled=False)
+    assert woken.status == 200
+    assert await report(observedGeneration=woken.body["metadata"]["generation"]) == "2"
+    await hibernate(enabled=True)
+    assert await report(lastOperation={"progress": 50}) == "2"
+
+    clock.set(clock.now + 6 * HOUR)
+    assert await report(hibernated=False) == "2"
+    assert await report(hibernated=True) == "0"
+    assert is_spent(await hibernate(enabled=False))
+    assert await report(hibernated=False) == "2"

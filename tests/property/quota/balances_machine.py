@@ -12,6 +12,7 @@ from admission.quota.views import quota_references
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric
 from apis.meta.errors import StatusError
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from tests import builders
 from tests.admission_examples import charge_by
@@ -268,7 +269,7 @@ class BalancesMachine(RuleBasedStateMachine):
             grants = [grant for asker in askers for grant in self.grants()[key, asker]]
             limits = by_canonical_name(quota["spec"]["metrics"])
             for metric, limit in limits.items():
-                limit += sum(grant.get(metric, 0) for grant in grants)
+                limit += Nanos(sum(grant.get(metric, 0) for grant in grants))
                 grown = new.get(metric, 0) - before.get(metric, 0)
                 if grown > 0 and used.get(metric, 0) + grown > limit:
                     return False

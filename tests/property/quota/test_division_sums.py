@@ -4,6 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.quota.division_sums import Share, division_sums
+from admission.quota.usage import QuotaLimit
 from admission.quota.views import quota_view
 from apis.meta.types.quantity import NANOS
 from tests.builders import a_quota
@@ -29,7 +30,7 @@ def shares(draw: st.DrawFn, scopes: tuple[str, ...] = ("shared", "project")) -> 
 def admitted(share: Share, metric: str, period: str | None) -> int:
     """Adds up the limit of each of the quota's ledgers: one in total, or one for each namespace."""
     quota = share.quota
-    limits = quota.limits
+    limits: tuple[QuotaLimit[int], ...] = quota.limits
     if period:
         limits = quota.budget.limits if quota.budget and quota.budget.period == period else ()
     prefixes = [""] if quota.scope == "shared" else share.namespaces

@@ -17,7 +17,6 @@ metrics that come from a Meter's prices and expressions, such as `cost`. If a qu
 for one of those, the verdict says that it couldn't be checked.
 """
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 from urllib.parse import quote
@@ -28,6 +27,7 @@ from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.refusal_causes import ExceededLimit, shortages_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import Nanos, Sums
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, if_allowed, if_readable, new_object, path_of
@@ -167,7 +167,7 @@ class _Review:
     async def _check_replicas(
         self, templates: dict[str, Template], existing: Existing, applied: Sequence[RawAppliedQuota]
     ) -> None:
-        new_usage = Counter[str]()
+        new_usage = Sums[Nanos]()
         all_complete = True
         for key, template in templates.items():
             try:
@@ -183,7 +183,7 @@ class _Review:
 
     async def _new_usage(
         self, new: Template, existing: Sequence[Template]
-    ) -> tuple[Counter[str], bool]:
+    ) -> tuple[Sums[Nanos], bool]:
         """Computes how much a workload's usage would grow if the objects of `new` replaced the `existing` ones.
 
         Returns the increase and a flag. The flag is false if the increase only has the built-in metrics, and
@@ -193,7 +193,7 @@ class _Review:
         is_changed = any(old.obj != new.obj for old in existing)
         if not new.count or not (added or is_changed):
             await self._check_admission(new)
-            return Counter(), True
+            return Sums(), True
         after = await self._new_price(new, added)
         self._show_charge(new.obj, new.count, after.quoted)
         terms = [(after, new.count)]
@@ -201,7 +201,7 @@ class _Review:
             (await self._old_price(old) if is_changed else after, -old.count) for old in existing
         ]
         is_quoted = all(price.quoted is not None for price, _ in terms)
-        new_usage = Counter({CLAIM_COUNT: added * NANOS})
+        new_usage = Sums({CLAIM_COUNT: added * NANOS})
         for price, count in terms:
             amounts = price.quoted if is_quoted and price.quoted else price.built_in
             new_usage.update({metric: nanos * count for metric, nanos in amounts.items()})

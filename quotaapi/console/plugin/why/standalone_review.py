@@ -4,7 +4,6 @@ There is no cluster that could run a dry run, and no meter that could report the
 resource requests in the manifest, prices them like a meter would, and asks the server about the sum in a QuotaReview.
 """
 
-from collections import Counter
 from collections.abc import Iterable
 
 from admission.meter_pricing.price_list import MeterPrices
@@ -12,6 +11,7 @@ from admission.quota.usage import Usage, encode
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import Nanos, Sums
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, new_object, path_of
@@ -27,7 +27,7 @@ async def review_manifest(session: Session, obj: Object, verdict: ObjectVerdict)
     Raises ConsoleError for any other kind or a malformed manifest, and KubeError if the API request fails.
     """
     applied = await verdict.read_quotas(session)
-    total = Counter[str]()
+    total = Sums[Nanos]()
     for template in _templates(session, obj):
         meter = await session.read_if_possible(path_of("meters", name=template.plural))
         charge = _charge(template, meter["spec"] if meter else {})

@@ -20,6 +20,7 @@ from apis.garden.v1beta1.quota import parent_of
 from apis.meta.types.names import MAX_SUBDOMAIN, dns1123_subdomain
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.selectors import LabelSelector, label_selector_object
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.calls import NAME_RULE, ConsoleError
 from quotaapi.console.web.models.budget_fields import budget_form, with_budget
@@ -211,7 +212,7 @@ def name_suffix() -> str:
     return secrets.token_hex(3)
 
 
-def amounts(form: Form) -> dict[str, int]:
+def amounts(form: Form) -> dict[str, Nanos]:
     """Returns the amounts in the form's `metrics[NAME]` fields, in nanos. Raises ConsoleError if there are
     none or one is invalid.
     """

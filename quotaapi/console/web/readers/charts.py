@@ -23,6 +23,7 @@ from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, canonical_metric
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.wire.quota import RawAnyQuotaSpec, RawAppliedQuota, RawQuota
 from apis.meta.types.quantity import nanos_of
+from apis.meta.types.units import NanoHours
 from apis.meta.unstructured import dict_at
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, later_pages, read_bill, scope_of
@@ -260,7 +261,7 @@ def _days(pages: Sequence[Bill], metric: str) -> Iterator[Sequence[str]]:
             yield row.day.isoformat(), row.name, f"{unit.number(row.net.get(metric, 0)):f}"
 
 
-async def _costs(visit: Visit, this_month: Bill) -> dict[date, int]:
+async def _costs(visit: Visit, this_month: Bill) -> dict[date, NanoHours]:
     """Returns the cost of the previous month and of the current month.
 
     Each is keyed by the first day of its month. The result is empty if both costs are zero.

@@ -16,6 +16,7 @@ from apis.garden.v1beta1.amounts import metric_title
 from apis.garden.v1beta1.bill import BILL, DAY
 from apis.garden.v1beta1.correction import CORRECTION
 from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA, is_namespace_grouping
+from apis.meta.types.units import ZERO
 from quotaapi.console.bill_values import Bill, BillRow
 from quotaapi.console.bills import BillQuery, read_bill, read_bills, scope_of
 from quotaapi.console.calls import ConsoleError
@@ -191,7 +192,7 @@ async def _chart(visit: Visit, bill: Bill, query: BillQuery, metric: str) -> Cha
         by_day = replace(query, period=days, by_day=True, metrics=(metric,))
         daily = await read_bill(visit, by_day, past=True)
     else:
-        totals = [BillRow("Total", spent, 0, spent, {}, day) for day, spent in bill.days.items()]
+        totals = [BillRow("Total", spent, ZERO, spent, {}, day) for day, spent in bill.days.items()]
         daily = replace(bill, rows=totals)
     named = [replace(row, name=row.name or f"(no {bill.group_noun})") for row in daily.rows]
     found = chart(History(days, [replace(daily, rows=named)]), metric, (), shared=True)

@@ -17,6 +17,7 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.workers import workers_of
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
 from quotaapi.console.calls import ConsoleError, if_allowed, path_of
@@ -121,11 +122,12 @@ def compared(
     real["count/nodes"] = types[NODE] * NANOS
     found = []
     for title, own, source, metric in _COMPARED:
-        worst = sum(
+        parts = (
             nanos
             for name, nanos in cluster.amounts.items()
             if name == own or (own.endswith(".") and name.startswith(own))
         )
+        worst = sum(parts, ZERO)
         if worst or real[metric]:
             unit = "requests.storage" if own.endswith(".") else metric or own
             runs = _text(unit, real[metric], currency) if types[source] else ""

@@ -17,6 +17,7 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.workers import OWN_VOLUMES, provider_of, workers_of
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import Nanos
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console import reader
@@ -132,7 +133,8 @@ def _question(wanted: Usage, binding: str, bindings: Sequence[Object]) -> Object
     """Returns the spec of the QuotaReview for the amounts in the form."""
     implied = {CLAIM_COUNT: NANOS}  # Every charged object is a claim, or has one.
     if any(nanos and meter_for(metric) == PODS for metric, nanos in wanted.items()):
-        implied[COST] = 1  # Users can't read the prices, so pods are assumed to cost something.
+        # Users can't read the prices, so pods are assumed to cost something.
+        implied[COST] = Nanos(1)
     spec: Object = {"metrics": encode(implied | wanted)}
     if binding:
         kinds = (found["kind"] for found in bindings if found["metadata"]["name"] == binding)

@@ -4,7 +4,6 @@ A quota's owner can read these rows without any permission in the namespaces. So
 fields that it reveals. A namespace's own report has no Quotas and no bindings, which require their own permissions.
 """
 
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -19,6 +18,7 @@ from apis.garden.v1beta1.register import QUOTA_USAGE
 from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.usagereport import revealed
 from apis.meta.storage.record import Record
+from apis.meta.types.units import Sums
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.accounts import IncludedAccount
 from quotaapi.quotaserver.reports.scope import Access
@@ -39,7 +39,7 @@ async def add_namespace_rows(
     }
     inside_shoots = await requests_inside_shoots(sources.reader, sources.views, charges)
     for account, inside in inside_shoots.items():
-        charges[account] = dict(Counter(charges[account]) - Counter(inside))
+        charges[account] = dict(Sums(charges[account]) - Sums(inside))
     groups: dict[str, list[IncludedAccount]] = {}
     if query.group_by == BY_QUOTA:
         groups = {name: [] for name in coverage.quotas}

@@ -13,6 +13,7 @@ from admission.quota.spending import DAY, MAX_IDLE_NAMES, millis_of
 from apis.garden.storage_keys import ACCOUNT_INDEX, DAYS, IDLE_SPENDING, namespace_ledger_key
 from apis.meta.storage.keys import UNCACHED
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from tests.builders import a_binding, a_claim, a_quota
 from tests.fakes.quota_simulator import QuotaSimulator
@@ -37,7 +38,7 @@ def test_days_without_a_write_share_one_span() -> None:
 def test_writes_in_between_change_no_day_whatever_their_clocks(
     offsets: list[int], rate: int
 ) -> None:
-    start = Books(NOON, {"cpu": rate}, Owners())
+    start = Books(NOON, {"cpu": Nanos(rate)}, Owners())
     stepped = start
     for offset in offsets:
         stepped = Books.decode(stepped.advanced(NOON + offset).encode(), start.used, start.owners)

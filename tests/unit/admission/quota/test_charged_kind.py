@@ -10,6 +10,7 @@ from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import Header
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
@@ -37,7 +38,7 @@ class TrialKind:
         charge = {"cpu": obj["spec"]["cpu"], "machines": "1"}
         return Cost(Header(charge=charge), {}, obj["spec"]["exempt"])
 
-    def prolonged(self, *_: object) -> dict[str, int]:
+    def prolonged(self, *_: object) -> dict[str, Nanos]:
         return {}
 
     def objections(self, *_: object) -> list[str]:

@@ -10,6 +10,8 @@ from hypothesis import strategies as st
 from admission.quota.near_limit import describe, near, set_near_limit
 from admission.quota.usage import limits_of
 from apis.garden.storage_keys import object_key
+from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
@@ -96,7 +98,7 @@ def test_the_times_are_those_of_the_last_change_of_status_and_of_status_or_reaso
     status: Object = {}
     seen = []
     for hours, used in enumerate((7, 8, 9, 10, 3, 2, 8)):
-        metrics = near(limits, {"cpu": used * 10**9}, 80)
+        metrics = near(limits, {"cpu": used * NANOS}, 80)
         set_near_limit(
             status, dict(status), metrics, 80, partial(NOON.__add__, timedelta(hours=hours))
         )
@@ -119,7 +121,7 @@ def test_the_times_are_those_of_the_last_change_of_status_and_of_status_or_reaso
 def test_near_is_exact_at_the_threshold(used: int, limit: int, percent: int) -> None:
     limits = limits_of({"cpu": f"{limit}n"})
 
-    found = near(limits, {"cpu": used}, percent)
+    found = near(limits, {"cpu": Nanos(used)}, percent)
 
     assert bool(found) == (used > 0 and used * 100 >= percent * limit)
     assert (f"{used * 100 // limit}%" in describe(found)) if found and limit else True
@@ -129,7 +131,7 @@ def test_a_limit_of_zero_of_which_nothing_is_used_is_not_near() -> None:
     limits = limits_of({"gpu": "0"})
 
     assert near(limits, {}, 1) == []
-    assert describe(near(limits, {"gpu": 10**9}, 100)) == "gpu 1 of 0"
+    assert describe(near(limits, {"gpu": NANOS}, 100)) == "gpu 1 of 0"
 
 
 def test_long_descriptions_are_cut() -> None:

@@ -4,11 +4,12 @@ from admission.attributes import CreateAttributes
 from admission.quota.refusal import exceeded, refusal
 from admission.quota.usage import limits_of
 from apis.garden.v1beta1.register import SHOOT
+from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import Nanos
 from apis.meta.user import ANONYMOUS
 
 QUOTA = ("trial", "share")
-NANO = 10**9
-GIB = 2**30 * NANO
+GIB = 2**30 * NANOS
 
 
 def creating() -> CreateAttributes:
@@ -16,28 +17,30 @@ def creating() -> CreateAttributes:
 
 
 def test_a_limit_may_be_reached_exactly() -> None:
-    assert exceeded(QUOTA, limits_of({"cpu": "20"}), {"cpu": 18 * NANO}, {"cpu": 2 * NANO}) == []
+    assert exceeded(QUOTA, limits_of({"cpu": "20"}), {"cpu": 18 * NANOS}, {"cpu": 2 * NANOS}) == []
 
 
 def test_one_nano_above_a_limit_is_too_much() -> None:
-    [metric] = exceeded(QUOTA, limits_of({"cpu": "20"}), {"cpu": 18 * NANO}, {"cpu": 2 * NANO + 1})
+    [metric] = exceeded(
+        QUOTA, limits_of({"cpu": "20"}), {"cpu": 18 * NANOS}, {"cpu": Nanos(2 * NANOS + 1)}
+    )
 
-    assert (metric.requested, metric.used) == (2 * NANO + 1, 18 * NANO)
+    assert (metric.requested, metric.used) == (2 * NANOS + 1, 18 * NANOS)
 
 
 def test_a_metric_that_is_over_its_limit_may_shrink_or_stay() -> None:
     limits = limits_of({"cpu": "1", "memory": "1Gi"})
 
-    assert exceeded(QUOTA, limits, {"cpu": 9 * NANO, "memory": 9 * GIB}, {"cpu": -NANO}) == []
+    assert exceeded(QUOTA, limits, {"cpu": 9 * NANOS, "memory": 9 * GIB}, {"cpu": -NANOS}) == []
 
 
 def test_a_metric_that_the_quota_does_not_name_is_unlimited() -> None:
-    assert exceeded(QUOTA, limits_of({"cpu": "1"}), {}, {"memory": 10**30}) == []
+    assert exceeded(QUOTA, limits_of({"cpu": "1"}), {}, {"memory": Nanos(10**30)}) == []
 
 
 def test_a_refusal_names_every_quota_and_metric_with_a_cause_for_each() -> None:
-    used = {"cpu": 8 * NANO, "memory": 15 * GIB}
-    asked = {"cpu": 16 * NANO, "memory": 10 * GIB, "loadbalancer": NANO}
+    used = {"cpu": 8 * NANOS, "memory": 15 * GIB}
+    asked = {"cpu": 16 * NANOS, "memory": 10 * GIB, "loadbalancer": NANOS}
     total = exceeded(
         ("trial", "total"),
         limits_of({"cpus": "20", "memory": "20Gi", "loadbalancers": "1"}),

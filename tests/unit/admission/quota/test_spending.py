@@ -16,7 +16,8 @@ from apis.garden.storage_keys import idle_spending_key
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.refusal_causes import ExhaustedBudget
 from apis.meta.storage.record import Header
-from apis.meta.types.quantity import NANOS
+from apis.meta.types.quantity import NANOS, nano_hours_of
+from apis.meta.types.units import NanoHours, Nanos, spent_during, to_nano_millis
 from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
 from tests.builders import a_binding, a_claim, a_quota
@@ -24,12 +25,12 @@ from tests.fakes.leader_replica import QUOTA, USAGE
 from tests.fakes.quota_simulator import QuotaSimulator
 from tests.status_errors import raises_status, shortages
 
-CPU_HOUR = NANOS * HOUR
+CPU_HOUR = spent_during(NANOS, HOUR)
 NOON = millis_of(datetime(2028, 2, 27, 12, tzinfo=UTC))
 
 
 def running(rate: int = NANOS) -> Spending:
-    return Spending("uid", NOON, NOON, {"cpu": rate})
+    return Spending("uid", NOON, NOON, {"cpu": Nanos(rate)})
 
 
 def spent_hours(spending: Spending) -> dict[str, int]:
@@ -59,7 +60,7 @@ def test_a_period_renews_in_the_millisecond_that_is_predicted(period: Period, of
         assert period is Period.ONCE
         return
 
-    just_before = spending.spent(period, "cpu") + NANOS * (renewal - 1 - spending.at)
+    just_before = spending.spent(period, "cpu") + spent_during(NANOS, renewal - 1 - spending.at)
     assert spending.advanced(renewal - 1).spent(period, "cpu") == just_before
     assert spending.advanced(renewal).spent(period, "cpu") == 0
 
@@ -93,10 +94,13 @@ def test_writes_in_between_change_nothing_whatever_their_clocks(
     assert stepped.advanced(end) == running(rate).advanced(end)
 
 
-@given(st.integers(1, 10**12), st.integers(1, 10**17))
-def test_an_amount_is_reached_in_the_millisecond_that_is_predicted(rate: int, amount: int) -> None:
+@given(st.integers(1, 10**12), st.integers(1, 10**11))
+def test_an_amount_is_reached_in_the_millisecond_that_is_predicted(
+    rate: int, budget: NanoHours
+) -> None:
     spending = running(rate)
-    if (at := spending.reaches_at(Period.MONTH, "cpu", amount)) is None:
+    amount = to_nano_millis(budget)
+    if (at := spending.reaches_at(Period.MONTH, "cpu", budget)) is None:
         assert spending.advanced(NOON + 60 * HOUR - 1).spent(Period.MONTH, "cpu") < amount
     else:
         assert spending.advanced(at - 1).spent(Period.MONTH, "cpu") < amount
@@ -157,7 +161,11 @@ def test_a_new_budget_counts_what_was_spent_before_in_its_period(simulator: Quot
         simulator.put(cpus(4))
     (budget,) = shortages(refused.value)
     assert isinstance(budget, ExhaustedBudget)
-    assert (budget.spent, budget.budget, budget.renews_at) == (1496 * NANOS, 9 * NANOS, None)
+    assert (budget.spent, budget.budget, budget.renews_at) == (
+        nano_hours_of("1496"),
+        nano_hours_of("9"),
+        None,
+    )
     assert not budget.next_steps.requestable
     simulator.put(cpus(1))
 

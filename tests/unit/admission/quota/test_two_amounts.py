@@ -12,7 +12,8 @@ from admission.quota.spending import HOUR
 from admission.quota.usage import add, adjustments, rate_of, without_adjustments
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, state_of
 from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message
-from apis.meta.types.quantity import NANOS
+from apis.meta.types.quantity import NANOS, nano_hours_of
+from apis.meta.types.units import Nanos, spent_during
 from apis.meta.values import Object
 from tests.builders import a_binding, a_claim, a_quota
 from tests.facts import mentions
@@ -39,7 +40,7 @@ def with_quota(quota: Object) -> QuotaSimulator:
 
 @given(st.lists(st.tuples(usages, usages)))
 def test_the_sum_of_stored_charges_has_both_sums(objects) -> None:
-    ledger: dict[str, int] = {}
+    ledger: dict[str, Nanos] = {}
     for charge, spends in objects:
         add(ledger, charge | adjustments(charge, spends))
 
@@ -65,7 +66,7 @@ def test_a_claim_keeps_its_charge_and_spends_what_runs() -> None:
         simulator.now += timedelta(hours=1)
 
     for key in (QUOTA, USAGE):
-        assert spending_in(simulator, key).total["cpu"] == 11 * NANOS * HOUR
+        assert spending_in(simulator, key).total["cpu"] == spent_during(NANOS, 11 * HOUR)
     simulator.delete("QuotaClaim", "garden-dev", "pod")
     assert simulator.charge(QUOTA) == {}
 
@@ -120,7 +121,7 @@ def test_a_request_that_would_spend_a_budget_in_a_minute_is_no_exceeded_quota() 
     assert "exceeded quota" not in refused.value.message
     _limit, budget = shortages(refused.value)
     assert isinstance(budget, TooFastForBudget)
-    assert (budget.requested, budget.budget) == (600 * NANOS, 10 * NANOS)
+    assert (budget.requested, budget.budget) == (600 * NANOS, nano_hours_of("10"))
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ from apis.garden.v1beta1.register import QUOTA
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.table import cells
 from apis.meta.types.quantity import nanos_of
+from apis.meta.types.units import NanoHours
 from tests.builders import a_quota
 
 
@@ -29,7 +30,9 @@ def test_amounts_are_decimal_and_only_what_is_spent_is_rounded(
 ) -> None:
     hard, spent, rate = map(nanos_of, given.split())
 
-    status = BudgetUse(metric, metric == "memory", hard, spent, rate, None).status(80)
+    status = BudgetUse(
+        metric, metric == "memory", NanoHours(hard), NanoHours(spent), rate, None
+    ).status(80)
 
     assert [status["hard"], status["spent"], status["running"]] == shown.split()
 

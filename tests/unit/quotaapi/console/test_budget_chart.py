@@ -10,6 +10,7 @@ from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import NanoHours, Nanos
 from quotaapi.console.limits import AppliedBudget
 from quotaapi.console.web.models.budget_chart import budget_chart
 
@@ -32,7 +33,12 @@ def test_the_lines_climb_from_zero_and_stay_inside_the_chart(
 ) -> None:
     hard, spent, rate = amounts
     quota = cast("RawQuota", {"spec": {"budget": {"period": period.value}}})
-    budget = AppliedBudget(quota, "cost", BudgetUse("cost", False, hard, spent, rate, None), now)
+    budget = AppliedBudget(
+        quota,
+        "cost",
+        BudgetUse("cost", False, NanoHours(hard), NanoHours(spent), Nanos(rate), None),
+        now,
+    )
     by_day = {now.date() - timedelta(ago): nanos for ago, nanos in enumerate(days or ())}
 
     chart = budget_chart(budget, None if days is None else by_day, namespace)

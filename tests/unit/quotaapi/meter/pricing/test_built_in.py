@@ -4,6 +4,7 @@ import pytest
 
 from admission.meter_pricing.expression import Unpriceable
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from tests.builders import a_meter
@@ -40,7 +41,7 @@ def pod(*containers: Object, init=(), status: Object | None = None, **spec: obje
     return {"metadata": {"resourceVersion": "1"}, "spec": spec, "status": status or {}}
 
 
-def running(**amounts: object) -> dict[str, int]:
+def running(**amounts: object) -> dict[str, Nanos]:
     sides = resources(**amounts)
     return nanos({"pods": 1} | {f"{s}.{name}": n for s in sides for name, n in sides[s].items()})
 
@@ -49,7 +50,7 @@ def price(name: str, obj: Object, now: float = 0, shoot: Object | None = None) -
     return Pricer(a_meter(name), shoot).price(obj, now, lookup_in())
 
 
-def pod_cost(obj: Object) -> dict[str, int]:
+def pod_cost(obj: Object) -> dict[str, Nanos]:
     return cost_of(a_meter("pods"), obj)
 
 

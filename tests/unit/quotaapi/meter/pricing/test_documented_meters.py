@@ -7,6 +7,7 @@ import yaml
 
 from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.pod_resources import with_default_requests
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from tests.builders import a_meter
 from tests.documented import example
@@ -98,7 +99,7 @@ def test_the_guide_to_budgets_prices_pods(selector: Object, cost: float) -> None
     assert cost_of(meter, pod)["cost"] == nanos({"cost": cost})["cost"]
 
 
-def by_recipe(name: str, obj: Object) -> dict[str, int]:
+def by_recipe(name: str, obj: Object) -> dict[str, Nanos]:
     """Returns what a recipe charges, without anything built in."""
     parts = (example(RECIPES, recipe) for recipe in ("gpus", name))
     meter = a_meter("widgets.example.com", **yaml.safe_load("".join(parts)))

@@ -3,6 +3,7 @@
 import pytest
 
 from admission.plugins.meter_expressions import unused_prices
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from tests.builders import a_meter, a_pod, a_shoot
@@ -151,7 +152,7 @@ def test_the_parts_of_a_cost_name_the_prices_that_applied() -> None:
         ("requests.cpu", {"spot": ""}, 10**9, 10**9, 3 * 10**9),
         ("requests.memory", {}, 10**9 // 2, 2**30 * 10**9, 2**32 * 10**9),
     ]
-    assert sum(part.cost for part in parts) == found.running["cost"] == 5 * 10**9
+    assert sum((part.cost for part in parts), ZERO) == found.running["cost"] == 5 * 10**9
 
 
 def volume_price(

@@ -8,6 +8,7 @@ from admission.meter_pricing.charged_metrics import charged_metrics
 from admission.meter_pricing.expression import Unpriceable
 from admission.plugins.meter_expressions import counted_twice
 from apis.garden.v1beta1.meter import group_and_resource
+from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
 from tests.prices import SHIPPED, cost_of, nanos, shipped_meters
@@ -56,7 +57,7 @@ def test_control_planes_and_workers_of_cluster_api_have_the_same_prices() -> Non
     assert control_planes["charges"] == pools["charges"] == workers["charges"]
 
 
-def two_machines(provider: str, machine: Object, capacity: Object) -> dict[str, int]:
+def two_machines(provider: str, machine: Object, capacity: Object) -> dict[str, Nanos]:
     kind = f"{provider}MachineTemplate"
     template = {"kind": kind, "metadata": {"name": "t"}, "spec": {"template": {"spec": machine}}}
     spec = {"replicas": 2, "template": {"spec": {"infrastructureRef": {"kind": kind, "name": "t"}}}}
