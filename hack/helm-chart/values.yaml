@@ -182,6 +182,8 @@ meter:
   deletionPolicy: false
   # Allow the meter to evict and delete pods, which [budgets with `whenSpent: Evict`](eviction.md) need.
   evict: false
+  # Make [Kueue's Workloads wait](kueue.md) while their budget is spent. After you turn this off, [reactivate them](kueue.md#reactivate-all-workloads).
+  kueue: false
   # The port on which the meter listens.
   securePort: 10250
   # Run the meter in the nodes' network. Requires another `meter.securePort`.

@@ -9,20 +9,22 @@ class ServingContext:
 
     The listener always uses `context`, which passes each handshake on to `current`. To serve a different
     certificate, assign a new context to `current`. Open connections keep the context that they started with.
+    A client that asks for a host name in `by_name` gets that context instead.
     """
 
     def __init__(self, first: ssl.SSLContext) -> None:
         self.context = first
         self.current = first
+        self.by_name: dict[str, ssl.SSLContext] = {}
         self.context.sni_callback = self._switch
 
-    def _switch(self, connection: ssl.SSLObject, _name: str | None, _old: ssl.SSLContext) -> None:
+    def _switch(self, connection: ssl.SSLObject, name: str | None, _old: ssl.SSLContext) -> None:
         """Switches a new connection to the current context.
 
         OpenSSL calls this during every handshake, with or without a server name, before it chooses a
         certificate.
         """
-        connection.context = self.current
+        connection.context = self.by_name.get(name or "", self.current)
 
 
 def server_context(cert: Path, key: Path, client_cas: bytes | None) -> ssl.SSLContext:

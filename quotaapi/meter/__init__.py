@@ -18,5 +18,6 @@ Start with `rule`, which explains the design. The other modules are:
     batches            sends the API requests for claims in batches
     live_reads         reads objects consistently, bypassing all caches
     eviction           evicts pods that keep spending an exhausted budget
+    kueue              makes Kueue's Workloads wait while their budget is spent
     installation       manages the HTTPS port, its credentials and the webhook configuration
 """

@@ -12,7 +12,7 @@ from quotaapi.https.pki import LEAF
 from quotaapi.https.service_certificate import issue_service_certificate
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.meter.installation.configuration import NAME, Installation, token_in
-from quotaapi.meter.installation.endpoints import Endpoints, ServingCertificate, listening
+from quotaapi.meter.installation.endpoints import Endpoints, Reviewer, ServingCertificate, listening
 from quotaapi.meter.installation.reconciler import WebhookReconciler
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
@@ -37,7 +37,7 @@ async def test_certificate_and_token_are_renewed_without_a_failed_request(
     reconciler: WebhookReconciler = WebhookReconciler(
         client, installation, service, certificate, lambda: datetime.now(UTC) - age
     )
-    endpoints = Endpoints(service.review, reconciler.accepts, lambda: "")
+    endpoints = Endpoints({"review": Reviewer(service.review, reconciler.accepts)}, lambda: "")
     endpoints.draining = True  # so that each review needs a handshake
 
     async def webhooks() -> list[Object]:

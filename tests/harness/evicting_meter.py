@@ -115,7 +115,7 @@ class EvictingMeter:
         self.server = Connection(server)
         self.clock = clock
         self.skew_seconds = 0
-        self._monotonic = Clock()
+        self.monotonic = Clock()
         settings = MeterSettings(
             "test", unix_time=lambda: clock.now.timestamp() + self.skew_seconds
         )
@@ -123,10 +123,12 @@ class EvictingMeter:
         self.service = MeterService(*clients, settings)
         self.restart()
 
-    def restart(self) -> None:
-        """Simulates a restart, in which the meter forgets all eviction notices."""
+    def restart(self, suspend: Callable[[Object, str], Awaitable[bool]] | None = None) -> None:
+        """Simulates a restart, in which the meter forgets all eviction notices. `suspend` is for its Evictor."""
         service = self.service
-        self._evictor = Evictor(service.context, service.inventories, SWITCH_PATH, self._monotonic)
+        self._evictor = Evictor(
+            service.context, service.inventories, SWITCH_PATH, self.monotonic, suspend
+        )
 
     async def until_cached(self, namespace: str, *names: str, meter: str = "pods") -> None:
         """Waits until the meter has cached the named objects and at least one quota that evicts pods."""
@@ -144,7 +146,7 @@ class EvictingMeter:
 
     def pass_time(self, seconds: float) -> None:
         """Advances all clocks without running an eviction round."""
-        self._monotonic.now += seconds
+        self.monotonic.now += seconds
         self.clock.set(self.clock.now + timedelta(seconds=seconds))
 
     async def run_for(self, seconds: float) -> None:

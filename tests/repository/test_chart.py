@@ -96,6 +96,20 @@ def test_network_policies_lead_to_the_given_port_of_kube_apiserver() -> None:
         assert {"ports": [{"port": 16443, "protocol": "TCP"}]} in egress
 
 
+@pytest.mark.parametrize("is_on", [False, True])
+def test_one_value_turns_on_everything_for_kueue(is_on: bool) -> None:
+    objects = rendered({"meter": {"kueue": True}} if is_on else {})
+
+    pod = objects["Deployment", "quotaapi-meter"]["spec"]["template"]
+    assert ("--kueue" in pod["spec"]["containers"][0]["args"]) == is_on
+    assert any("kueue" in name for _, name in objects) == is_on
+    if is_on:
+        assert (
+            objects["Service", "quotaapi-kueue"]["spec"]
+            == objects["Service", "quotaapi-meter"]["spec"]
+        )
+
+
 def test_the_documented_values_for_production_install_every_part() -> None:
     values = yaml.safe_load(example("docs/tasks/chart.md", "production"))
 

@@ -11,6 +11,10 @@ rules:
 - apiGroups: [""]
   resources: ["pods"]
   verbs: ["delete"]
+# To give such a pod the condition DisruptionTarget, as an eviction would.
+- apiGroups: [""]
+  resources: ["pods/status"]
+  verbs: ["patch"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

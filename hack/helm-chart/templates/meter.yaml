@@ -41,6 +41,9 @@ spec:
         - --owner=quotaapi:meter-installation
         # kube-apiserver goes on calling this pod until it has heard that it is ending.
         - --shutdown-delay=5s
+        {{- if .Values.meter.kueue }}
+        - --kueue
+        {{- end }}
         {{- with .Values.meter.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

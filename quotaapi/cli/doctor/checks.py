@@ -239,6 +239,29 @@ def check_quotas(state: ClusterState) -> Iterator[Finding]:
         yield Finding(Severity.WARNING, "NotEnforced", problem, remedy)
 
 
+def check_kueue(state: ClusterState) -> Iterator[Finding]:
+    has_budgets = any("budget" in quota["spec"] for quota in state.quotas)
+    if state.kueue_error:
+        problem = f"Kueue's Workloads can't be checked: {state.kueue_error}"
+        remedy = "Check that Kueue is running, and that you may list Workloads."
+        yield Finding(Severity.WARNING, "WorkloadsUnreadable", problem, remedy)
+    elif state.deactivated is not None and has_budgets and not state.has_kueue_webhook:
+        problem = (
+            "Kueue doesn't know about the budgets. When one is spent, "
+            "that team's jobs will hold capacity that they can't use, and may preempt other teams."
+        )
+        remedy = "Set the Helm value meter.kueue=true. See docs/tasks/kueue.md."
+        yield Finding(Severity.WARNING, "KueueIgnoresBudgets", problem, remedy)
+    is_managed = state.has_kueue_webhook and state.webhooks and not any(check_webhook(state))
+    if state.deactivated and not is_managed:
+        names = some_names(sorted(map(str, state.deactivated)))
+        problem = (
+            f"The meter has deactivated these Workloads, and may never reactivate them: {names}."
+        )
+        remedy = 'Run the command in docs/tasks/kueue.md, "Reactivate all Workloads".'
+        yield Finding(Severity.ERROR, "WorkloadsLeftInactive", problem, remedy)
+
+
 CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
     "API": check_api,
     "Registration": check_registration,
@@ -249,11 +272,18 @@ CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
     "Dependencies": check_dependencies,
     "Deletion policy": check_deletion_policy,
     "Quotas": check_quotas,
+    "Kueue": check_kueue,
 }
 """All checks, keyed by the title under which they are printed."""
 
-NEED_THE_API: Final = (check_meters, check_exclusions, check_deletion_policy, check_quotas)
-"""These checks can't find anything while the API is unavailable."""
+NEED_THE_API: Final = (
+    check_meters,
+    check_exclusions,
+    check_deletion_policy,
+    check_quotas,
+    check_kueue,
+)
+"""These checks can't pass while the API is unavailable."""
 
 
 def _is_taking_effect(meter: Object) -> bool:

@@ -8,8 +8,10 @@ from apis.group import GARDEN_V1BETA1, GROUP, VERSION
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.cli.register.objects import NAME
+from quotaapi.kube import kueue
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import KubeUnavailable, NotFound
+from quotaapi.kube.errors import KubeError, KubeUnavailable, NotFound
+from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find
 from quotaapi.meter.installation import configuration
@@ -31,6 +33,8 @@ class ClusterState:
     * `api_error` is set if the Meters and quotas couldn't be read, and gives the reason.
     * `webhooks` are the meter's webhooks, and `other_webhooks` are all the others.
     * `ready_meters` is the number of ready pods behind the meter's Service.
+    * `deactivated` names the Workloads that have the meter's label. It is None if the cluster has no Kueue, or if
+      Kueue's API has failed with `kueue_error`. `has_kueue_webhook` says whether the value `meter.kueue` is on.
     """
 
     namespaces: Mapping[str, Mapping[str, str]]
@@ -46,6 +50,9 @@ class ClusterState:
     policy_binding: Object | None = None
     register_binding: Object | None = None
     daemon_sets: Sequence[Object] = ()
+    deactivated: Sequence[Key] | None = None
+    kueue_error: str = ""
+    has_kueue_webhook: bool = False
 
     @property
     def webhooks(self) -> Sequence[Object]:
@@ -89,8 +96,21 @@ async def read_state(client: KubeClient) -> ClusterState:
             client, f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{REGISTER_BINDING}"
         ),
         daemon_sets=await _items(client, "/apis/apps/v1/daemonsets"),
+        has_kueue_webhook=any(obj["metadata"]["name"] == kueue.WEBHOOK_NAME for obj in others),
     )
+    state = await _with_workloads(client, state)
     return await _with_meter(client, await _with_server(client, state))
+
+
+async def _with_workloads(client: KubeClient, state: ClusterState) -> ClusterState:
+    selection = {"labelSelector": kueue.DEACTIVATED_LABEL}
+    try:
+        keys, _ = await list_all(client, kueue.workloads_path(), selection, key_of)
+    except NotFound:
+        return state
+    except KubeError as error:
+        return replace(state, kueue_error=error.message.strip())
+    return replace(state, deactivated=keys)
 
 
 async def _with_server(client: KubeClient, state: ClusterState) -> ClusterState:

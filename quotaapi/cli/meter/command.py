@@ -26,9 +26,11 @@ from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.meter.eviction.evictor import Evictor
 from quotaapi.meter.installation.configuration import Installation, InstallationError
-from quotaapi.meter.installation.endpoints import Endpoints, ServingCertificate, listening
+from quotaapi.meter.installation.endpoints import Endpoints, Reviewer, ServingCertificate, listening
 from quotaapi.meter.installation.reconciler import WebhookReconciler, owner_references
 from quotaapi.meter.installation.uninstall import release_claims, withdraw_reports
+from quotaapi.meter.kueue.controller import WorkloadController
+from quotaapi.meter.kueue.webhook import WorkloadWebhook
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
 
@@ -102,13 +104,24 @@ async def _serve(
 
     async with asyncio.TaskGroup() as tasks, AsyncExitStack() as stack:
         stack.callback(tasks.create_task(service.run()).cancel)
+        reviewers = {"review": Reviewer(service.review, reconciler.accepts)}
+        suspend = None
+        if options.kueue:
+            workloads = WorkloadController(service, time.monotonic)
+            webhook = WorkloadWebhook(service, installation, certificate)
+            stack.callback(tasks.create_task(workloads.run()).cancel)
+            stack.callback(tasks.create_task(webhook.run()).cancel)
+            reviewers["kueue"] = Reviewer(webhook.review, webhook.accepts)
+            suspend = workloads.suspend
         if not options.observe:
             stack.callback(tasks.create_task(reconciler.run()).cancel)
             switch_path = installation.configuration_path
-            evictor = Evictor(service.context, service.inventories, switch_path, time.monotonic)
+            evictor = Evictor(
+                service.context, service.inventories, switch_path, time.monotonic, suspend
+            )
             stack.callback(tasks.create_task(evictor.run()).cancel)
         if options.listen:
-            endpoints = Endpoints(service.review, reconciler.accepts, unready)
+            endpoints = Endpoints(reviewers, unready)
             await stack.enter_async_context(
                 listening(endpoints, options.listen, certificate, options.shutdown_delay)
             )

@@ -48,6 +48,8 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         parser.error(
             "--shoot needs --quota-kubeconfig, because a Shoot is stored outside its own cluster"
         )
+    if options.kueue and (options.shoot or options.observe):
+        parser.error("--kueue cannot be combined with --shoot or --observe")
     if (count := len(set(options.exclude_namespace))) > _MAX_EXCLUSIONS:
         parser.error(
             f"--exclude-namespace names {count} namespaces, but at most {_MAX_EXCLUSIONS} are "
@@ -112,6 +114,11 @@ def _add_what(parser: CommandParser) -> None:
         "--exclude-namespace", type=_label, action="append", default=[], metavar="NAME",
         help="never meter this namespace, for example the one that runs the server's etcd; can be "
         "repeated. kube-system and the namespaces of the meter and the server are always excluded",
+    )  # fmt: skip
+    add(
+        "--kueue", action="store_true",
+        help="deactivate Kueue's Workloads while their budget is spent. The Helm value meter.kueue "
+        "sets this flag, and installs the role and the webhook that it needs",
     )  # fmt: skip
     mode = parser.add_mutually_exclusive_group().add_argument
     mode(

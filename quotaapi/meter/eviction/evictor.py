@@ -17,6 +17,7 @@ from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.meter_status import is_emergency
 from apis.meta import metrics
 from apis.meta.types.times import format_rfc3339
+from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError, KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.kube.objects import find
@@ -71,7 +72,8 @@ Job = Callable[[], Awaitable[None]]
 class Evictor:
     """Implements `whenSpent: Evict` in one replica of the meter.
 
-    `switch_path` is the API path of the object on which the emergency switch is set.
+    `switch_path` is the API path of the object on which the emergency switch is set. `suspend` takes a pod and the
+    spent metric, and asks Kueue to stop the pod. It returns False if Kueue doesn't manage that pod.
     """
 
     def __init__(
@@ -80,11 +82,13 @@ class Evictor:
         inventories: Mapping[str, Inventory],
         switch_path: str,
         monotonic: Callable[[], float],
+        suspend: Callable[[Object, str], Awaitable[bool]] | None = None,
     ) -> None:
         self._context = context
         self._inventories = inventories
         self._switch_path = switch_path
         self._monotonic = monotonic
+        self._suspend = suspend
         self._notices: dict[Target, Notice] = {}
         self._rights_checked = -math.inf
         self._failures: set[str] = set()
@@ -188,7 +192,12 @@ class Evictor:
         spent = await read_spent_in(context, target.cause.quota, target.pod.namespace)
         if target.cause not in spent or spent[target.cause] > notice.grace_seconds:
             return
-        if await pod_api.evict(context.cluster, pod):
+        if self._suspend and self._monotonic() < notice.kueue_deadline:
+            # Set the deadline first, so that it also passes if every attempt fails.
+            self._notices[target] = notice.left_to_kueue(self._monotonic())
+            if await self._suspend(pod, target.cause.metric):
+                return
+        if await pod_api.evict(context.cluster, pod, self._wall_time()):
             _EVICTIONS.inc()
             message = _spent_text(target.cause)
             _log.info("evicted the pod %s: %s", target.pod, message)

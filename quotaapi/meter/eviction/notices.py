@@ -27,8 +27,12 @@ notice starts again.
 **The last check.** Rounds work from caches. Just before an eviction, `evictor` reads everything again from
 its source, and sends the pod's uid as a precondition. A grant can still arrive in the milliseconds after
 those reads, and is then too late.
+
+**Kueue.** An evicted pod counts as a failure of its Job, but a pod that Kueue stops doesn't. So if a pod has a
+Workload, the evictor deactivates that instead. It only evicts the pod if Kueue hasn't acted within `KUEUE_SECONDS`.
 """
 
+import math
 from collections.abc import Collection, Container, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -48,6 +52,9 @@ That is enough time for etcd to elect a new leader, or for an edited Meter to be
 
 MAX_STOP_SECONDS: Final = 300
 """The maximum time that an evicted pod gets to shut down."""
+
+KUEUE_SECONDS: Final = 45
+"""How long Kueue gets to begin stopping a pod that is due for eviction."""
 
 _LATE_SECONDS: Final = 60
 """How far behind its schedule an eviction may be before that counts as a sign of trouble."""
@@ -81,7 +88,8 @@ class Notice:
     `last_seen` is the time of the evictor's latest round that found the pod. Both are seconds on the
     replica's monotonic clock.
 
-    `given_at` is the wall-clock time of the Event, for display, or None if there is no Event yet.
+    `given_at` is the wall-clock time of the Event, for display, or None if there is no Event yet. `kueue_deadline` is
+    the monotonic time until which the pod is left to Kueue. It is infinite until Kueue is first asked to stop the pod.
     """
 
     grace_seconds: float
@@ -89,6 +97,7 @@ class Notice:
     last_seen: float
     given_at: datetime | None = None
     is_carried_out: bool = False
+    kueue_deadline: float = math.inf
 
     def given(self, now: float, wall_time: datetime) -> "Notice":
         """Returns a copy of the notice. In the copy, the grace period starts now.
@@ -96,6 +105,9 @@ class Notice:
         Call this once the pod's Event is stored.
         """
         return replace(self, since=now, given_at=wall_time)
+
+    def left_to_kueue(self, now: float) -> "Notice":
+        return replace(self, kueue_deadline=min(self.kueue_deadline, now + KUEUE_SECONDS))
 
     def carried_out(self) -> "Notice":
         return replace(self, is_carried_out=True)

@@ -1,10 +1,12 @@
 """Sends the evictor's API requests to the cluster. If a request fails, the function raises KubeError."""
 
+import logging
 from datetime import datetime, timedelta
 from http import HTTPStatus
 from typing import Final
 from uuid import uuid4
 
+from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
@@ -13,6 +15,8 @@ from quotaapi.kube.events import ClusterEvent
 from quotaapi.kube.keys import Key
 from quotaapi.meter.eviction.notices import stop_seconds
 from quotaapi.meter.keys import ApiResource
+
+_log = logging.getLogger(__name__)
 
 NOTICE: Final = "BudgetEvictionScheduled"
 CANCELLED: Final = "BudgetEvictionCancelled"
@@ -27,6 +31,7 @@ _RIGHTS: Final = (
     {"verb": "delete", "resource": "pods"},
     {"verb": "create", "resource": "events"},
 )
+_STRATEGIC_MERGE_PATCH: Final = "application/strategic-merge-patch+json"
 _DEFAULT_STOP_SECONDS: Final = 30
 _EVENT_LIFETIME: Final = timedelta(minutes=10)
 _EVICTION_TIMEOUT_SECONDS: Final = 20.0
@@ -70,15 +75,17 @@ async def create_event(cluster: KubeClient, event: ClusterEvent) -> None:
     await cluster.request("POST", path, event.body(event.happened))
 
 
-async def evict(cluster: KubeClient, pod: Object) -> bool:
+async def evict(cluster: KubeClient, pod: Object, now: datetime) -> bool:
     """Evicts a pod, or deletes it if a PodDisruptionBudget prevents the eviction.
 
-    Returns False, and does nothing, if the pod is already terminating with a short enough grace period.
+    Returns False if the pod was already terminating. A long grace period is then shortened in the Pod object, but that
+    doesn't stop the containers any earlier, because a kubelet keeps the first grace period that it sees.
     """
     metadata = pod["metadata"]
     asked = at(pod, "spec", "terminationGracePeriodSeconds")
     seconds = stop_seconds(_DEFAULT_STOP_SECONDS if asked is None else asked)
-    if "deletionTimestamp" in metadata and metadata.get("deletionGracePeriodSeconds", 0) <= seconds:
+    is_terminating = "deletionTimestamp" in metadata
+    if is_terminating and metadata.get("deletionGracePeriodSeconds", 0) <= seconds:
         return False
     path = f"{_PODS.path(metadata['namespace'])}/{metadata['name']}"
     options = {"gracePeriodSeconds": seconds, "preconditions": {"uid": metadata["uid"]}}
@@ -95,8 +102,25 @@ async def evict(cluster: KubeClient, pod: Object) -> bool:
     except KubeError as error:
         if not _is_tenants_obstacle(error):
             raise
+        await _mark_disrupted(cluster, path, metadata["uid"], now)
         await cluster.request("DELETE", path, options)
-    return True
+    return not is_terminating
+
+
+async def _mark_disrupted(cluster: KubeClient, path: str, uid: str, now: datetime) -> None:
+    """Gives a pod the condition that an eviction would have added, which a Job's `podFailurePolicy` can match."""
+    condition = {
+        "type": "DisruptionTarget",
+        "status": "True",
+        "reason": EVICTED,
+        "lastTransitionTime": format_rfc3339(now),
+    }
+    patch = {"metadata": {"uid": uid}, "status": {"conditions": [condition]}}
+    try:
+        await cluster.request("PATCH", f"{path}/status", patch, content_type=_STRATEGIC_MERGE_PATCH)
+    # A tenant can make this fail, for example by padding the pod, so it must not prevent the deletion.
+    except KubeError as error:
+        _log.warning("cannot add the condition DisruptionTarget to %s: %s", path, error)
 
 
 def _is_tenants_obstacle(error: KubeError) -> bool:

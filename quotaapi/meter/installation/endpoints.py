@@ -3,10 +3,10 @@
 import asyncio
 import ssl
 import tempfile
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager, nullcontext
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from aiohttp import web
 from prometheus_client import REGISTRY
@@ -51,6 +51,10 @@ class ServingCertificate(ServingContext):
             self.current = _context(certificate)
             self.served = certificate
 
+    def serve_for(self, host: str, certificate: ServiceCertificate) -> None:
+        """Presents another certificate to the clients that ask for this host name."""
+        self.by_name[host] = _context(certificate)
+
 
 def _context(certificate: ServiceCertificate) -> ssl.SSLContext:
     with tempfile.NamedTemporaryFile() as file:  # `ssl` reads keys only from files
@@ -59,21 +63,22 @@ def _context(certificate: ServiceCertificate) -> ssl.SSLContext:
         return server_context(Path(file.name), Path(file.name), client_cas=None)
 
 
+class Reviewer(NamedTuple):
+    """One webhook. `review` answers an AdmissionReview, or raises ValueError. `accepts` checks the caller's token."""
+
+    review: Callable[[Object], Awaitable[Object]]
+    accepts: Callable[[str], bool]
+
+
 class Endpoints:
     """The request handlers for the meter's HTTPS port.
 
-    `review` answers an AdmissionReview, or raises ValueError. `unready` returns the reason why this replica
+    Each of the `reviewers` is served at `/KEY/TOKEN`. `unready` returns the reason why this replica
     can't answer reviews, or an empty string if it can.
     """
 
-    def __init__(
-        self,
-        review: Callable[[Object], Awaitable[Object]],
-        accepts: Callable[[str], bool],
-        unready: Callable[[], str],
-    ) -> None:
-        self._review = review
-        self._accepts = accepts
+    def __init__(self, reviewers: Mapping[str, Reviewer], unready: Callable[[], str]) -> None:
+        self._reviewers = reviewers
         self._unready = unready
         self._large_review = asyncio.Lock()
         self.draining = False
@@ -81,8 +86,8 @@ class Endpoints:
 
     async def handle(self, request: web.BaseRequest) -> web.Response:
         match request.method, *request.path.split("/")[1:]:
-            case "POST", "review", token:
-                return await self._serve_review(request, token)
+            case "POST", name, token if name in self._reviewers:
+                return await self._serve_review(request, self._reviewers[name], token)
             case "POST", "probe", fingerprint:
                 return await self._serve_probe(request, fingerprint)
             case "GET", "livez" | "healthz":
@@ -95,8 +100,10 @@ class Endpoints:
                 return web.Response(body=page, headers={"Content-Type": metrics.CONTENT_TYPE})
         raise web.HTTPNotFound
 
-    async def _serve_review(self, request: web.BaseRequest, token: str) -> web.Response:
-        if not self._accepts(token):
+    async def _serve_review(
+        self, request: web.BaseRequest, reviewer: Reviewer, token: str
+    ) -> web.Response:
+        if not reviewer.accepts(token):
             _UNAUTHORIZED.inc()
             raise web.HTTPForbidden(text="only the cluster's kube-apiserver may call this webhook")
         mark_authenticated(request)
@@ -104,7 +111,7 @@ class Endpoints:
         async with self._large_review if is_large else nullcontext():
             review = await _admission_review(request, MAX_REVIEW_BYTES)
             try:
-                return self._json(await self._review(review))
+                return self._json(await reviewer.review(review))
             except ValueError as error:
                 raise web.HTTPBadRequest(text=str(error)) from None
 

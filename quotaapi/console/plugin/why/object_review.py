@@ -34,6 +34,7 @@ from quotaapi.console.calls import ConsoleError, if_allowed, if_readable, new_ob
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.why.existing import Existing, read_existing
 from quotaapi.console.plugin.why.explanation import EXCEEDED_QUOTA
+from quotaapi.console.plugin.why.kueue import why_deactivated
 from quotaapi.console.plugin.why.lookup import collection_of
 from quotaapi.console.plugin.why.standalone_review import review_manifest
 from quotaapi.console.plugin.why.verdict import ObjectVerdict, priced_by_meters
@@ -71,6 +72,9 @@ async def review_object(session: Session, obj: Object, *, is_stored: bool = Fals
             raise
         verdict.reason = error.message
         verdict.causes = list(error.causes)
+    if is_stored and (why := await why_deactivated(session, obj)):
+        verdict.reason = verdict.reason or why
+        verdict.notes.append(why)
     return verdict.status()
 
 

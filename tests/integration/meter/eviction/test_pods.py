@@ -80,6 +80,33 @@ async def test_a_pod_is_deleted_only_if_a_disruption_budget_refuses_its_eviction
     assert [options["gracePeriodSeconds"] for options in deleted.values()] == [30] * is_deleted
 
 
+async def test_a_pod_is_deleted_even_if_its_status_cannot_be_written(scene: Scene) -> None:
+    too_large = KubeResponse(500, {"kind": "Status"})
+    scene.meter.cluster.refusals = dict.fromkeys(("eviction", "status"), too_large)
+
+    await scene.meter.run_for(GRACE)
+
+    assert list(scene.meter.cluster.deleted) == ["web"]
+
+
+async def test_a_pod_that_outlasts_its_eviction_is_not_reported_as_evicted(
+    scene: Scene, counted
+) -> None:
+    deleted = {"deletionTimestamp": "2100-01-01T00:00:00Z", "deletionGracePeriodSeconds": 2592000}
+    path = f"/api/v1/namespaces/{scene.team}/pods/web"
+    await scene.metered.kube.request("PATCH", path, {"metadata": deleted})
+    await scene.assert_evicted_after_full_notice()
+
+    # Events are created in order, so the Event of a later eviction shows that none is still on its way.
+    await scene.add_pod("later", {"cpu": "1m"})
+    await scene.meter.until_cached(scene.team, "later")
+    await scene.meter.run_for(GRACE)
+    await until(lambda: scene.events(pod_api.EVICTED))
+
+    assert await scene.events(pod_api.EVICTED) == ["later"]
+    assert counted("quotaapi_meter_evictions_total") == 1
+
+
 async def test_a_pod_is_deleted_if_constant_writes_make_its_eviction_fail_slowly(
     scene: Scene,
 ) -> None:

@@ -15,6 +15,7 @@ from quotaapi.cli.doctor.checks import CHECKS, Severity, check_dependencies, che
 from quotaapi.cli.doctor.state import ClusterState
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable
+from quotaapi.kube.keys import Key
 from tests.builders import a_meter, a_quota
 
 LABEL = {"quota.garden.sapcloud.io/metered": "true"}
@@ -75,6 +76,8 @@ SOUND = ClusterState(
     network_policy={"spec": {"ingress": [{"from": [{"ipBlock": {"cidr": "10.0.0.0/28"}}]}]}},
     policy_binding={"spec": {"matchResources": METERED}},
 )
+BUDGETED = a_quota() | {"spec": {"budget": {"metrics": {"cost": "1"}}}}
+WAITING: Object = {"deactivated": [Key("vision", "job-train")], "has_kueue_webhook": True}
 CIRCULAR = ["CircularDependency"]
 CRITICAL = workload("vision", priorityClassName="system-node-critical")
 
@@ -83,6 +86,13 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
     ("change", "reasons"),
     [
         ({}, []),
+        ({"deactivated": []}, []),
+        ({"quotas": [BUDGETED]}, []),
+        ({"deactivated": [], "quotas": [BUDGETED]}, ["KueueIgnoresBudgets"]),
+        ({"kueue_error": "conversion webhook failed"}, ["WorkloadsUnreadable"]),
+        (WAITING | {"quotas": [BUDGETED]}, []),
+        (WAITING | {"has_kueue_webhook": False}, ["WorkloadsLeftInactive"]),
+        (WAITING | {"ready_meters": 0}, ["MeterDown", "WorkloadsLeftInactive"]),
         ({"api_service": None, "meters": []}, ["NotRegistered"]),
         ({"api_service": SERVICE | status("Available", "False")}, ["Unavailable"]),
         ({"api_error": "etcd is down", "meters": []}, ["Unavailable"]),

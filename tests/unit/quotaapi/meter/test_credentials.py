@@ -17,6 +17,7 @@ from quotaapi.meter.installation.credentials import TOKEN_SECONDS, WebhookSecret
 from quotaapi.meter.installation.endpoints import (
     MAX_REVIEW_BYTES,
     Endpoints,
+    Reviewer,
     ServingCertificate,
     listening,
 )
@@ -89,7 +90,7 @@ class Port:
         self.reviews: list[Object] = []
         self.go = asyncio.Event()
         """Reviews with the field `pad` wait for this."""
-        self.endpoints = Endpoints(self._review, "good".__eq__, lambda: "")
+        self.endpoints = Endpoints({"review": Reviewer(self._review, "good".__eq__)}, lambda: "")
 
     async def _review(self, review: Object) -> Object:
         self.reviews.append(review)

@@ -1,0 +1,88 @@
+"""Asks the server which budgets refuse the pods of a namespace, and explains them to the people who wait."""
+
+from collections.abc import Container, Iterator
+from typing import Final, NamedTuple, cast
+
+from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, Action, action_of
+from apis.garden.v1beta1.meter import DENY, PODS
+from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.meta.field_errors import go_quote
+from quotaapi.kube.errors import KubeUnavailable
+from quotaapi.kube.keys import Key
+from quotaapi.kube.listing import list_all
+from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.keys import APPLIED_QUOTAS
+from quotaapi.meter.service import MeterService
+
+_MAX_EXPLAINED: Final = 2
+"""The number of budgets that a message names, so that it stays short enough for an Event."""
+
+
+class SpentBudget(NamedTuple):
+    """A spent budget. `metric` is its canonical name, and `explanation` consists of sentences for people."""
+
+    metric: str
+    explanation: str
+
+
+class Budgets(NamedTuple):
+    """The state of a namespace's budgets. `is_low` is true if any of them is spent, or nearly so."""
+
+    spent: tuple[SpentBudget, ...] = ()
+    is_low: bool = False
+
+    def explain(self, metrics: Container[str]) -> str:
+        """Returns the reason why these metrics can't be used, or an empty string if they can."""
+        texts = [budget.explanation for budget in self.spent if budget.metric in metrics]
+        return " ".join(texts[:_MAX_EXPLAINED])
+
+
+def denying_inventory(service: MeterService, meter: str, namespace: str) -> Inventory | None:
+    """Returns a Meter's inventory if that Meter refuses objects in the namespace."""
+    inventory = service.inventories.get(meter)
+    if inventory is None or inventory.action != DENY:
+        return None
+    return inventory if inventory.is_selected(Key(namespace, "")) else None
+
+
+async def read_budgets(service: MeterService, namespace: str) -> Budgets:
+    """Returns the state of the budgets that are enforced on a namespace's pods. Raises KubeError.
+
+    The result reflects every write that has completed. While the emergency switch is on, the server isn't needed.
+    """
+    if service.context.is_emergency:
+        return Budgets()
+    if not service.is_current:
+        raise KubeUnavailable("the Meters have not been read yet")
+    if denying_inventory(service, PODS, namespace) is None:
+        return Budgets()
+    path = APPLIED_QUOTAS.path(namespace)
+    listed, _ = await list_all(service.context.server, path, {}, lambda obj: obj)
+    quotas = list(filter(_limits_pods, cast("list[RawAppliedQuota]", listed)))
+    uses = [use for quota in quotas for use in quota["status"]["budget"]["metrics"].values()]
+    return Budgets(
+        spent=tuple(budget for quota in quotas for budget in _spent(quota)),
+        is_low=any(use["state"] != BELOW_THRESHOLD for use in uses),
+    )
+
+
+def _limits_pods(quota: RawAppliedQuota) -> bool:
+    status = quota["status"]
+    return "budget" in status and not status.get("bindings") and action_of(quota) is Action.DENY
+
+
+def _spent(quota: RawAppliedQuota) -> Iterator[SpentBudget]:
+    spec = quota["spec"]
+    budget = quota["status"]["budget"]
+    name = Key(spec["quotaRef"]["namespace"], spec["quotaRef"]["name"])
+    renewal = f"renews at {budget['renewalTime']}" if "renewalTime" in budget else "never renews"
+    contact = f" or contact {go_quote(spec['contact'])}" if spec.get("contact") else ""
+    for metric, use in sorted(budget["metrics"].items()):
+        if use["state"] == EXHAUSTED:
+            # The text has no amounts, because each change to it is a write to every waiting Workload.
+            explanation = (
+                f"The budget for {metric} of quota {name} is spent, and {renewal}. To get more, "
+                f"use `kubectl quota request --budget {metric}=AMOUNT`{contact}."
+            )
+            yield SpentBudget(canonical_metric(metric) or metric, explanation)
