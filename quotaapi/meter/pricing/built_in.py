@@ -128,7 +128,8 @@ def device_usage(claim: Object, weights: GpuWeights, covered: Usage) -> Amounts:
 
     def with_gpus(devices: Usage) -> Usage:
         own = {
-            metric: max(nanos - covered.get(metric, 0), ZERO) for metric, nanos in devices.items()
+            metric: max(nanos - covered.get(metric, ZERO), ZERO)
+            for metric, nanos in devices.items()
         }
         return devices | weights.gpus(own, own)
 
