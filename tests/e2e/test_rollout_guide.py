@@ -114,7 +114,10 @@ def own_cluster(kube_bin: Path, tmp_path: Path) -> Iterator[RealCluster]:
 
 def refusals(cluster: RealCluster) -> set[tuple[str, str, str]]:
     rows = cluster.get("refusals", "--all-namespaces")["items"]
-    return {("/".join(row["quotaRef"].values()), row["workload"], row["action"]) for row in rows}
+    return {
+        ("{namespace}/{name}".format(**row["quotaRef"]), row["workload"], row["action"])
+        for row in rows
+    }
 
 
 def is_enforced(quota: Object) -> bool:

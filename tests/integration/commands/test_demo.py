@@ -93,7 +93,7 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
     today = str(now.date())
     yesterday = str(now.date() - timedelta(days=1))
     assert {
-        (row["date"], "/".join(row["quotaRef"].values()), row["action"])
+        (row["date"], "{namespace}/{name}".format(**row["quotaRef"]), row["action"])
         for row in found["refusals"]["items"]
     } == {
         (today, "research/speech", "Deny"),
