@@ -34,6 +34,8 @@ class PriceChangeWarnings:
         change = PriceChange(old, prices)
         async for claim in self._claims.claims():
             change.add(claim)
+        if not change.objects:
+            return
         before = money_text(change.before, self._currency)
         after = money_text(change.after, self._currency)
         objects = (

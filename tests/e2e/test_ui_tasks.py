@@ -313,9 +313,12 @@ def test_a_user_extends_a_cluster_by_the_days_that_were_granted(user, cluster, i
 
 
 def test_an_admin_sets_prices_and_a_budget_for_a_team(admin, cluster) -> None:
+    admin.max_clicks = 5  # Three for the prices, and two for the quota.
     admin.click("Set prices")
     admin.fill({"Price per hour 1": "0.04", "Price per hour 3": "2.50"})
     admin.click("Save, and give a team a budget")
+    admin.shows(EFFECT, "would cost", "per hour")
+    admin.click("Save these prices")
     admin.fill({"Namespace": "platform"})
     admin.fill({"Name": "money", "Labels of the namespaces": "team=ml", "Budget in money": "5000"})
     admin.fill({"GPUs": "100"})

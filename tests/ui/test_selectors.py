@@ -371,4 +371,4 @@ def test_top_shows_claims_to_someone_who_may_not_list_shoots(
 
     printed = capsys.readouterr()
     assert "build-4711" in printed.out
-    assert mentions(printed.err, "Warning", "clusters", "missing")
+    assert printed.err == ""  # The usage report covers clusters too, so nothing is missing.
