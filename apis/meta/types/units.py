@@ -77,7 +77,8 @@ _MILLIS_PER_HOUR: Final = 3_600_000
 
 def spent_during(rate: Nanos, millis: int) -> NanoMillis:
     """Returns how much a running amount spends in that many milliseconds."""
-    return NanoMillis(rate * millis)
+    # This runs for every metric of every ledger that is written, so it saves the call of `NanoMillis`.
+    return rate * millis  # type: ignore[return-value]
 
 
 def to_nano_hours(spent: NanoMillis) -> NanoHours:
