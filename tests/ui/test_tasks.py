@@ -59,13 +59,13 @@ def test_an_open_page_shows_a_quota_that_is_created_bound_and_raised(site, brows
     page.fill({"Namespace": home, "Name": "trial", "cpu": "3000", "memory": "200G"})
     page.fill({"Bind to namespace": "newcomer", "Account": "account"})
     page.press("Create")
-    browser.sees("0 of 3,000")
+    browser.sees("up to 3,000 each")
     page.press("Edit")
     page.fill({"cpu": "4000"})
     page.press("Save")
 
-    browser.sees("0 of 4,000")
-    browser.sees("0 of 186.26")  # GiB
+    browser.sees("up to 4,000 each")
+    browser.sees("up to 186.26 each")  # GiB
     (applied,) = site.api("GET", "namespaces/newcomer/appliedquotas").json()["items"]
     assert applied["status"]["hard"] == {"cpu": "4000", "memory": "200G"}
 

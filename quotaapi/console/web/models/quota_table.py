@@ -218,7 +218,10 @@ def _measure_cell(measure: str, row: QuotaRow) -> Cell:
     hard = unit.text(limit.limit.nanos)
     if limit.shared:
         return replace(cell, gauge=_gauge(limit, row, hard))
-    return replace(cell, note=", ".join(filter(None, (cell.note, f"up to {hard} each"))))
+    each = f"up to {hard} each"
+    if not used:  # The user may also lack permission to read the usage, so this doesn't say 0.
+        return replace(cell, text=each)
+    return replace(cell, note=f"{cell.note}, {each}" if cell.note else each)
 
 
 def _gauge(limit: AppliedLimit, row: QuotaRow, hard: str) -> Gauge:
