@@ -55,6 +55,9 @@ def facts(answers: dict[str, Object]) -> Object:
         if "bill" in path:
             bill = answer["items"][0] if "items" in answer else answer.get("bill", answer)
             rows = [picked(row, "name date labels spent correction") for row in bill["rows"]]
+            if "groupBy=quota" in path:
+                # Format 5's answers have no row for the namespaces without a quota.
+                rows = [row for row in rows if row["name"]]
             found[path] = {"rows": rows}
             if "total" in bill:
                 found[path]["total"] = picked(bill["total"], "spent roundedCost")

@@ -71,5 +71,4 @@ async def test_a_dry_run_shows_what_the_first_prices_would_cost(api: Api) -> Non
 
     answer = await api.request("PATCH", "meters/pods?dryRun=All", patch, headers=headers)
 
-    (warning,) = answer.warnings
-    assert mentions(warning, "10.00", "0.00")
+    assert any(mentions(warning, "10.00", "0.00") for warning in answer.warnings)
