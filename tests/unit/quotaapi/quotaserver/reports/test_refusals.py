@@ -8,7 +8,7 @@ from unittest.mock import patch
 import pytest
 import pytest_asyncio
 
-from apis.garden.storage_keys import REFUSALS
+from apis.garden.storage_keys import REFUSALS, refusals_key
 from apis.garden.v1beta1.refusal import KEPT_DAYS, MAX_WORKLOAD_ROWS, REFUSAL
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
@@ -357,8 +357,8 @@ async def test_a_round_stops_at_its_size_limit_and_the_next_one_serves_the_other
             await attempt(world, a_pod("a", "vision", cpu="99"), a_pod("b", "speech", cpu="99"))
         with patch.object(CachedTransactor, "commit") as commit:
             await recorder.flush(max_bytes=1)
-        written.append(
-            [call.args[0].writes[0].key.rpartition("/")[2] for call in commit.call_args_list]
-        )
+        keys = [call.args[0].writes[0].key for call in commit.call_args_list]
+        prefix = refusals_key(world.now.date())
+        written.append([key.removeprefix(prefix) for key in keys if key.startswith(prefix)])
 
     assert written == [["vision"], ["speech"], ["vision"]]
