@@ -23,7 +23,7 @@ from zlib import crc32
 
 from apis.garden.v1beta1.amounts import is_size
 from apis.garden.v1beta1.common import Action, some_names
-from apis.garden.v1beta1.metric_names import counts_as, is_fixed_name
+from apis.garden.v1beta1.metric_names import ACCELERATORS, counts_as
 from apis.garden.v1beta1.quota import QUOTA, selector_of
 from apis.garden.v1beta1.reports import BY_NAMESPACE, LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawQuota
@@ -156,14 +156,12 @@ def _divide_up(dividend: int, divisor: int) -> int:
 def _default_metrics(usage: Iterable[UsageRow]) -> list[str]:
     """Returns the metrics to limit by default.
 
-    CPU and memory requests are always included. A GPU metric, such as `requests.nvidia.com/gpu`, is included
+    CPU and memory requests are always included. The metric of a GPU or another accelerator is included
     if any pod uses it and quotaapi knows its name. Unknown names are ignored, because one tenant could
     otherwise invent names that would appear in every team's quota.
     """
-    # Plain `gpu` counts machines, and has no slash.
-    used = {metric for row in usage for metric in row.used if "/" in metric}
-    gpus = (metric for metric in used if counts_as(metric, "gpu") and is_fixed_name(metric))
-    return ["requests.cpu", "requests.memory", *sorted(gpus)]
+    used = {metric for row in usage for metric in row.used}
+    return ["requests.cpu", "requests.memory", *sorted(used.intersection(ACCELERATORS))]
 
 
 def _groups(
@@ -210,12 +208,12 @@ def _limits(
 ) -> Iterator[tuple[str, str]]:
     """Yields a metric name and a limit for each metric that is in use, or for all of them if none is.
 
-    GPU metrics get a limit even if the team uses none. That limit is 0, because omitting it would allow
+    Accelerators get a limit even if the team uses none. That limit is 0, because omitting it would allow
     unlimited GPUs.
     """
     is_idle = not any(used[metric] for metric in metrics)
     for metric in metrics:
-        if is_idle or used[metric] or counts_as(metric, "gpu"):
+        if is_idle or used[metric] or metric in ACCELERATORS or counts_as(metric, "gpu"):
             yield metric, limit_for(metric, used[metric], headroom_percent)
 
 

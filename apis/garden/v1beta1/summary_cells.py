@@ -11,12 +11,12 @@ from typing import Any, Final
 from apis.garden.v1beta1.amounts import amount_phrase, parsed_nanos
 from apis.garden.v1beta1.budget_use import uses_at
 from apis.garden.v1beta1.common import amount_text
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, counts_as
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, OTHER_ACCELERATORS, counts_as
 from apis.meta.resource import Column
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
-_MAIN_METRICS: Final = ("gpu", "cpu", "memory", COST)
+_MAIN_METRICS: Final = ("gpu", *OTHER_ACCELERATORS, "cpu", "memory", COST)
 _SHOWN_AMOUNTS: Final = 2
 
 

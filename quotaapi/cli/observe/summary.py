@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.metric_names import COST, OTHER_ACCELERATORS
 from apis.meta.types.units import ZERO
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.console.periods import HOURS_PER_MONTH
@@ -28,7 +28,8 @@ def print_summary(usage: UsageReport) -> None:
     ranking = of_groups(usage)
     parts = [_per_month(row) for row in (*ranking.consumers, ranking.remainder) if row]
     total = _per_month(ranking.total or Consumer("", {}))
-    titles = {metric: metric_noun(metric) for metric in _METRICS} | {COST: f"{CURRENCY}/month"}
+    metrics = [*_METRICS, *(metric for metric in OTHER_ACCELERATORS if metric in total.amounts)]
+    titles = {metric: metric_noun(metric) for metric in metrics} | {COST: f"{CURRENCY}/month"}
     columns = {"namespace": [row.name for row in (*parts, total)]}
     for metric, title in titles.items():
         columns[title] = amount_column(parts, total, metric, PlainUnit.of(metric))

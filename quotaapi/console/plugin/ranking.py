@@ -16,6 +16,7 @@ from apis.garden.v1beta1.amounts import PlainUnit, amount_phrase, metric_noun, r
 from apis.garden.v1beta1.metric_names import (
     CLAIM_COUNT,
     COST,
+    OTHER_ACCELERATORS,
     SUPPORTED,
     canonical_metric,
     counts_as,
@@ -37,7 +38,7 @@ TOTAL: Final = "(total)"
 _HARDWARE: Final = ("gpu", "cpu", "memory")
 """The columns that combine several metrics. For example, `cpu` includes `requests.cpu`."""
 
-_LEADING: Final = (COST, *_HARDWARE, "pods")
+_LEADING: Final = (COST, "gpu", *OTHER_ACCELERATORS, "cpu", "memory", "pods")
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, rounded_parts
-from apis.garden.v1beta1.metric_names import COST, counts_as
+from apis.garden.v1beta1.metric_names import COST, OTHER_ACCELERATORS, counts_as
 from apis.garden.v1beta1.reports import BY_QUOTA
 from quotaapi.console import focus
 from quotaapi.console.bill_values import Bill, BillRow
@@ -21,7 +21,7 @@ from quotaapi.console.plugin.scope import Choice, chosen_bills
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View, note
 
-_MAIN_METRICS: Final = (COST, "gpu", "cpu", "memory")
+_MAIN_METRICS: Final = (COST, "gpu", *OTHER_ACCELERATORS, "cpu", "memory")
 
 
 async def read_report(

@@ -9,7 +9,13 @@ from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
-from apis.garden.v1beta1.metric_names import COST, canonical_metric, counts_as, measured
+from apis.garden.v1beta1.metric_names import (
+    COST,
+    OTHER_ACCELERATORS,
+    canonical_metric,
+    counts_as,
+    measured,
+)
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.charged import CLUSTER, ChargedObject
 from quotaapi.console.object_reader import ChargedObjects
@@ -48,6 +54,7 @@ _GPUS: Final = _Measure("gpu", "GPUs")
 _MEASURES: Final = (
     _Measure(COST, "Cost"),
     _GPUS,
+    *(_Measure(metric, metric_title(metric)) for metric in OTHER_ACCELERATORS),
     _Measure("cpu", "CPUs"),
     _Measure("memory", "Memory"),
     _Measure("requests.storage", "Storage"),

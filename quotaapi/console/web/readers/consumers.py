@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
-from apis.garden.v1beta1.metric_names import COST, measured
+from apis.garden.v1beta1.metric_names import COST, OTHER_ACCELERATORS, measured
 from apis.garden.v1beta1.usagereport import BY_WORKLOAD
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bill, read_bills, scope_of
@@ -27,7 +27,7 @@ from quotaapi.console.web.visit import Visit
 ReportT = TypeVar("ReportT", Bill, UsageReport)
 
 _RANKED: Final = 5
-_HEADLINE: Final = ("gpu", "cpu", "memory", "requests.storage", "pods")
+_HEADLINE: Final = ("gpu", *OTHER_ACCELERATORS, "cpu", "memory", "requests.storage", "pods")
 
 
 @dataclass(frozen=True, slots=True)

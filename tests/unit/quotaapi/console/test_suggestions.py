@@ -16,6 +16,7 @@ from apis.meta.types.names import dns1123_label
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota_flags import parse
+from quotaapi.console.plugin.ranking import column_order
 from quotaapi.console.suggestions import SuggestionQuery, Suggestions, limit_for, suggest
 from quotaapi.console.usage_values import UsageRow
 
@@ -148,3 +149,17 @@ def test_any_label_values_give_valid_names_and_the_same_file_in_any_order(
     assert selected == set(values)
     assert len(names) == len(values)
     assert not any(map(dns1123_label, names))
+
+
+@pytest.mark.parametrize("resource", ["google.com/tpu", "aws.amazon.com/neuron", "habana.ai/gaudi"])
+def test_other_accelerators_are_limited_and_ranked_like_gpus(resource: str) -> None:
+    metric = f"requests.{resource}"
+
+    suggestions = for_teams(
+        {"web": "shop", "train": "vision"},
+        in_use("web", {CPU: "8"}),
+        in_use("train", {metric: "8"}),
+    )
+
+    assert limits(suggestions) == {"shop": {CPU: "10", metric: "0"}, "vision": {metric: "10"}}
+    assert column_order(["pods", CPU, metric, GPU]) == ["gpu", metric, "cpu", "pods"]
