@@ -10,14 +10,16 @@ without asking any cluster. Two things can be missing, and the estimate warns ab
   the first time, its usage might be missing from the estimate.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.price_list import MeterPrices
+from admission.meter_pricing.resource_claims import with_gpu_prices
 from admission.quota.usage import Usage, decode
 from apis.garden.v1beta1.claim_owners import resource_of
-from apis.garden.v1beta1.meter import NODES, PODS
-from apis.garden.v1beta1.metric_names import COST, canonical_metric, is_fixed_name
+from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.metric_names import ACCELERATORS, COST, canonical_metric, is_fixed_name
 from apis.garden.v1beta1.quotaclaim import running_of
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import at, list_at
@@ -30,16 +32,21 @@ class PriceChange:
 
     Call `add` for each claim, and then read the totals from `before` and `after`, in nanos (10^-9). The
     proposed prices must be valid.
+
+    `others` contains the specs of the other Meters by name, because ResourceClaims pay the GPU prices of pods.
     """
 
-    def __init__(self, meter: Object, prices: Sequence[Object]) -> None:
+    def __init__(
+        self, meter: Object, prices: Sequence[Object], others: Mapping[str, Object]
+    ) -> None:
         spec = meter["spec"]
         self._meter: str = meter["metadata"]["name"]
-        self._has_expressions = bool(spec.get("charges"))
-        self._old = MeterPrices(spec)
-        self._new = MeterPrices(spec | {"prices": list(prices)})
-        self._unseen = {name for name in self._new.metrics if not is_fixed_name(name)}
-        self._unseen -= self._old.metrics
+        self._specs = {**others, self._meter: spec}
+        self._weights = GpuWeights(self._specs.get(PODS, {}))
+        self._old = _price_lists(self._specs)
+        self._new = _price_lists(self._specs | {self._meter: spec | {"prices": list(prices)}})
+        self._unseen = {name for name in self._new[self._meter].metrics if not is_fixed_name(name)}
+        self._unseen -= self._old[self._meter].metrics
         self._by_node = {
             canonical_metric(price["metric"]) for price in prices if price.get("nodeLabels")
         }
@@ -49,8 +56,11 @@ class PriceChange:
         self.after = 0
 
     def add(self, claim: Object) -> None:
-        """Adds a claim to the totals if it represents one of the Meter's running objects."""
-        if resource_of(claim) != self._meter or not (running := decode(running_of(claim))):
+        """Adds a claim to the totals if it represents a running object that pays the Meter's prices."""
+        resource = resource_of(claim)
+        if resource not in self._specs or not (running := decode(running_of(claim))):
+            return
+        if not self._is_affected(resource, running):
             return
         if self._meter in (PODS, NODES) and at(claim, "spec", "shootRef"):
             return  # The Shoot's own cost includes its machines, so these have no price.
@@ -59,14 +69,22 @@ class PriceChange:
         cost = running.get(COST, ZERO)
         self.objects += 1
         self.before += cost
-        self.after += _cost_at(self._new, running, labels)
-        if self._has_expressions:
+        self.after += _cost_at(self._new[resource], running, labels)
+        if self._specs[resource].get("charges"):
             # Expressions can charge a cost of their own, which no price changes.
-            self.after += max(0, cost - _cost_at(self._old, running, labels))
+            self.after += max(0, cost - _cost_at(self._old[resource], running, labels))
         self._unseen -= running.keys()
-        if not labels.keys() >= set(self._new.keys):
+        if not labels.keys() >= set(self._new[resource].keys):
             # The labels only matter to pods that use a metric whose price depends on them.
             self._on_unknown_nodes += not self._by_node.isdisjoint(running)
+
+    def _is_affected(self, resource: str, running: Usage) -> bool:
+        if resource != RESOURCE_CLAIMS:
+            return resource == self._meter
+        if not running.keys().isdisjoint(ACCELERATORS):
+            return self._meter in (PODS, RESOURCE_CLAIMS)
+        is_paid_by_pod = COST not in running and bool(self._weights.gpus(running, running))
+        return resource == self._meter and not is_paid_by_pod
 
     def warnings(self) -> Iterator[str]:
         """Yields the reasons why the real cost may differ from `after`."""
@@ -80,6 +98,14 @@ class PriceChange:
                 f"the new cost may be higher, because it leaves out {', '.join(sorted(self._unseen))}. "
                 "A custom metric is only recorded while a quota or a price names it"
             )
+
+
+def _price_lists(specs: Mapping[str, Object]) -> dict[str, MeterPrices]:
+    pods = specs.get(PODS, {})
+    return {
+        name: MeterPrices(with_gpu_prices(spec, pods) if name == RESOURCE_CLAIMS else spec)
+        for name, spec in specs.items()
+    }
 
 
 def _cost_at(prices: MeterPrices, running: Usage, labels: dict[str, Any]) -> Nanos:

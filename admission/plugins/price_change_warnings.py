@@ -3,7 +3,7 @@
 from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
 from admission.meter_pricing.price_change import PriceChange
-from admission.plugins.lookups import AllClaims
+from admission.plugins.lookups import AllClaims, MeteredClusters
 from apis.garden.v1beta1.amounts import money_text
 from apis.garden.v1beta1.bill import BILL
 from apis.garden.v1beta1.meter import METER
@@ -14,8 +14,11 @@ from apis.meta.unstructured import list_at
 class PriceChangeWarnings:
     """Adds the estimate as a warning. It reveals the whole cluster's cost, so the user must be able to list bills."""
 
-    def __init__(self, claims: AllClaims, rights: Rights, currency: str = "") -> None:
+    def __init__(
+        self, claims: AllClaims, clusters: MeteredClusters, rights: Rights, currency: str = ""
+    ) -> None:
         self._claims = claims
+        self._clusters = clusters
         self._rights = rights
         self._currency = currency
 
@@ -31,7 +34,8 @@ class PriceChangeWarnings:
             return
         if not await self._rights.may(attributes.user, "list", BILL.group, BILL.plural, "", ""):
             return
-        change = PriceChange(old, prices)
+        meters = (await self._clusters.metering()).meters
+        change = PriceChange(old, prices, {name: state.spec for name, state in meters.items()})
         async for claim in self._claims.claims():
             change.add(claim)
         if not change.objects:

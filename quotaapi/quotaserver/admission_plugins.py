@@ -189,7 +189,7 @@ def _clients_only(
         EvictionRights(newest, access.references),
         ChildQuotas(newest, metered, access.references),
         QuotaRemovalWarnings(newest),
-        PriceChangeWarnings(newest, access.references, config.currency),
+        PriceChangeWarnings(newest, metered, access.references, config.currency),
         ExceededLimitWarnings(usage, metered, access.references, config.currency),
     )
 

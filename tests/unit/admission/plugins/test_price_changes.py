@@ -1,19 +1,21 @@
 """The estimate of what running objects would cost at other prices."""
 
 from collections.abc import AsyncIterator
+from unittest.mock import AsyncMock
 
 import pytest
 
 from admission.attributes import UpdateAttributes
 from admission.meter_pricing.price_change import PriceChange
 from admission.plugins.price_change_warnings import PriceChangeWarnings
-from apis.garden.v1beta1.meter import METER
+from apis.garden.v1beta1.meter import METER, RESOURCE_CLAIMS
 from apis.meta.types.quantity import NANOS
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from tests.builders import a_claim, a_meter
 
 GPU = "requests.nvidia.com/gpu"
+DEVICES = "gpu.nvidia.com.deviceclass.resource.k8s.io/devices"
 
 
 def a_price(per_hour: str, metric: str = GPU, **node_labels: str) -> Object:
@@ -30,7 +32,7 @@ def a_pod(running: dict[str, str], resource: str = "pods", **node_labels: str | 
 
 
 def change_of(meter: Object, prices: list[Object], *claims: Object) -> PriceChange:
-    change = PriceChange(meter, prices)
+    change = PriceChange(meter, prices, {})
     for claim in claims:
         change.add(claim)
     return change
@@ -74,6 +76,24 @@ def test_an_estimate_from_incomplete_claims_has_a_warning(prices: list[Object], 
     assert len(list(change.warnings())) == 1
 
 
+@pytest.mark.parametrize(
+    ("name", "metric", "after"),
+    [("pods", GPU, 12), (RESOURCE_CLAIMS, DEVICES, 12), (RESOURCE_CLAIMS, "a.io/b", 8)],
+)
+def test_the_gpus_of_resource_claims_count_once_at_the_most_specific_price(
+    name, metric, after
+) -> None:
+    specs: Object = {"pods": {"prices": [a_price("2")]}, RESOURCE_CLAIMS: {}}
+    change = PriceChange(a_meter(name, **specs[name]), [a_price("3", metric)], specs)
+
+    for running in ({DEVICES: "4", GPU: "4", "cost": "8"}, {DEVICES: "4"}):
+        claim = a_pod(running, "resourceclaims")
+        claim["spec"]["objectRef"]["group"] = "resource.k8s.io"
+        change.add(claim)
+
+    assert (change.objects, change.before, change.after) == (1, 8 * NANOS, after * NANOS)
+
+
 class OnePod:
     """Has the claim of one running pod. Only the operator may list the bills of all namespaces."""
 
@@ -97,7 +117,9 @@ async def warnings_for(user: str, price: str, *, dry_run: bool = True) -> list[s
     attributes = UpdateAttributes(
         METER, "", "pods", UserInfo(user), new, a_meter(prices=[a_price("1")]), dry_run=dry_run
     )
-    await PriceChangeWarnings(OnePod(), OnePod(), "EUR").validate(attributes)
+    clusters = AsyncMock()
+    clusters.metering.return_value.meters = {}
+    await PriceChangeWarnings(OnePod(), clusters, OnePod(), "EUR").validate(attributes)
     return attributes.warnings
 
 
