@@ -5,7 +5,6 @@ import pytest
 from admission.plugins.meter_expressions import free_gpus
 from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS
-from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from tests.builders import a_meter, a_pod, a_shoot
@@ -60,11 +59,7 @@ def pod(
 
 def price(meter: Pricer, obj: Object, user: Object, served: str = "nvidia.com/gpu") -> Price:
     device_class = {"spec": {"extendedResourceName": served}}
-    found = meter.price(obj, 0, lambda key: lookup_in(user)(key) if key.namespace else device_class)
-    assert sum((part.cost for part in meter.running_parts(found)), ZERO) == found.running.get(
-        "cost", 0
-    )
-    return found
+    return meter.price(obj, 0, lambda key: lookup_in(user)(key) if key.namespace else device_class)
 
 
 @pytest.mark.parametrize(

@@ -147,7 +147,7 @@ def test_the_parts_of_a_cost_name_the_prices_that_applied() -> None:
 
     found = pricer.on_node(pricer.price(pod, 0, lookup_in()), {"spot": "", "zone": "a"})
 
-    parts = pricer.running_parts(found)
+    parts = pricer.prices.parts(found.running, pricer.prices.on_node({"spot": ""}))
     assert [(part.metric, *part.price, part.quantity) for part in parts] == [
         ("requests.cpu", {"spot": ""}, 10**9, 10**9, 3 * 10**9),
         ("requests.memory", {}, 10**9 // 2, 2**30 * 10**9, 2**32 * 10**9),
