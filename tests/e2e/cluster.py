@@ -116,11 +116,16 @@ class RealCluster:
             scheduler.kill()
             scheduler.wait()
 
-    def session(self, url: str = "") -> aiohttp.ClientSession:
-        """Returns the admin's session with kube-apiserver, or with the one at `url`. Close it."""
+    def session(
+        self, url: str = "", *, user: str = "", connections: int = 100
+    ) -> aiohttp.ClientSession:
+        """Returns a session with kube-apiserver, or with the one at `url`, as `user` or the admin. Close it."""
+        pair = self.users.client(user) if user else self._admin_pair
         tls = ssl.create_default_context(cafile=self.kube.path)
-        tls.load_cert_chain(self._admin_pair.cert, self._admin_pair.key)
-        return aiohttp.ClientSession(url or self.url, connector=aiohttp.TCPConnector(ssl=tls))
+        tls.load_cert_chain(pair.cert, pair.key)
+        return aiohttp.ClientSession(
+            url or self.url, connector=aiohttp.TCPConnector(ssl=tls, limit=connections)
+        )
 
     def log(self, name: str) -> str:
         return (self._directory / f"{name}.log").read_text(errors="replace")

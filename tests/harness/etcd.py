@@ -67,6 +67,17 @@ def current_revision(etcd_url: str) -> int:
     return int(answer["header"]["revision"])
 
 
+def database_bytes(etcd_url: str) -> int:
+    """Returns the size of the pages that etcd's database uses."""
+    with requests.Session() as session:
+        session.trust_env = False
+        return int(
+            session.post(f"{etcd_url}/v3/maintenance/status", json={}, timeout=10).json()[
+                "dbSizeInUse"
+            ]
+        )
+
+
 def count_writes(etcd_url: str, session: requests.Session | None = None) -> int:
     """Returns a counter that increases with every write to etcd.
 

@@ -1,0 +1,147 @@
+"""While tenants flood two servers, another team's pods are admitted, and memory and etcd stay within bounds.
+
+Run with `-s` to see the measurements.
+"""
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, closing
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+
+from apis.group import GROUP
+from apis.meta.encoding.codec import encode
+from apis.meta.values import Object
+from hack.bench.servers import Process
+from tests.builders import a_pod, an_object
+from tests.e2e.cluster import RealCluster
+from tests.e2e.conftest import Environment, served
+from tests.e2e.floods import FLOODS, Attacker, padded_requests
+from tests.e2e.metering import Metering, Team, create_pod
+from tests.e2e.people import RBAC, person, wait_allowed
+from tests.harness.api import Answer, Api
+from tests.harness.balancer import Balancer
+from tests.harness.etcd import database_bytes, running_etcd
+
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
+
+MANY = 20
+MIB = 1024 * 1024
+MEMORY_LIMIT_BYTES = 512 * MIB
+SAFE_BYTES_PER_SECOND = 1024 * MIB / 150
+"""Once the chart's etcd is half full, it has 1 GiB for the 150 seconds of history that early compaction leaves."""
+
+
+@pytest.fixture(scope="module")
+def environment(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Environment]:
+    """A cluster of its own, with two servers behind a balancer. The servers have their own etcd."""
+    directory = tmp_path_factory.mktemp("floods")
+    with (
+        running_etcd(directory / "cluster-etcd") as cluster_etcd,
+        running_etcd(directory / "etcd") as etcd,
+        RealCluster(kube_bin, directory / "cluster", cluster_etcd.endpoint) as cluster,
+        served(cluster, directory, etcd.endpoint) as started,
+        started.replica,
+        closing(Balancer()) as balancer,
+    ):
+        balancer.backends = [started.server.port, started.replica.port]
+        patch = f'{{"spec": {{"service": {{"port": {balancer.port}}}}}}}'
+        cluster.kubectl("patch", "apiservice", f"v1beta1.{GROUP}", "--type=merge", "-p", patch)
+        yield started
+
+
+@pytest.fixture(scope="module")
+def teams(
+    environment: Environment, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[tuple[Team, Team]]:
+    """A metered team, and the attackers. Each of their namespaces has a user of the same name."""
+    cluster = environment.cluster
+    cluster.kubectl(
+        "create", "clusterrolebinding", "meter", "--clusterrole=quotaapi:meter", "--user=meter"
+    )
+    meter = person(cluster, "meter")
+    wait_allowed(cluster, meter, "list", f"meters.{GROUP}")
+    with Metering(cluster, tmp_path_factory.mktemp("meters")) as metering:
+        victims = metering.team({"pods": "10k"})
+        attackers = metering.team({"pods": "1"}, namespaces=MANY)
+        cluster.apply(*map(an_editor, attackers.namespaces))
+        quota = {"namespace": attackers.namespaces[0], "name": attackers.name}
+        requests = [
+            request for name in attackers.namespaces for request in padded_requests(name, quota)
+        ]
+        cluster.kubectl("create", "-f", "-", stdin=b"".join(map(encode, requests)))
+        metering.start(f"--quota-kubeconfig={meter}", replicas=2)
+        metering.enforce(victims.meter())
+        yield victims, attackers
+
+
+def an_editor(name: str) -> Object:
+    role = {"apiGroup": RBAC, "kind": "ClusterRole", "name": "edit"}
+    user = {"apiGroup": RBAC, "kind": "User", "name": name}
+    binding = an_object("RoleBinding", name=name, namespace=name, roleRef=role, subjects=[user])
+    return binding | {"apiVersion": f"{RBAC}/v1"}
+
+
+async def create_pods(api: Api, namespace: str, seconds: int) -> list[tuple[Answer, float]]:
+    """Creates two pods a second, and returns each response with the seconds that it took."""
+
+    async def create(delay: float) -> tuple[Answer, float]:
+        await asyncio.sleep(delay)
+        began = time.monotonic()
+        return await create_pod(api, a_pod(uuid4().hex, namespace)), time.monotonic() - began
+
+    return await asyncio.gather(*(create(number / 2) for number in range(2 * seconds)))
+
+
+@pytest.mark.parametrize(
+    ("name", "tenants", "seconds"),
+    [
+        ("abandoned-copies", 1, 8),
+        ("oversized-bodies", 1, 4),
+        *(
+            pytest.param(name, tenants, 20, marks=pytest.mark.slow)
+            for name in FLOODS
+            for tenants in (1, MANY)
+        ),
+        pytest.param("labels", MANY, 150, marks=pytest.mark.slow),
+    ],
+)
+async def test_a_flood_gets_no_pod_of_another_team_refused(
+    environment, teams, api, name, tenants, seconds
+) -> None:
+    victims, attackers = teams
+    flood = FLOODS[name]
+    outcomes = Counter[int]()
+    size_before = database_bytes(environment.etcd_url)
+
+    async with AsyncExitStack() as sessions, asyncio.TaskGroup() as tasks:
+        senders = []
+        for user in attackers.namespaces[:tenants]:
+            session = await sessions.enter_async_context(
+                environment.cluster.session(user=user, connections=0)
+            )
+            attacker = Attacker(session, user, outcomes)
+            connections = flood.connections if tenants == 1 else flood.connections_of_many
+            senders += [tasks.create_task(attacker.keep_sending(flood)) for _ in range(connections)]
+        pods = await create_pods(api, victims.namespaces[0], seconds)
+        for sender in senders:
+            sender.cancel()
+
+    refused = [answer for answer, _ in pods if answer.status != 201]
+    servers = (environment.server, environment.replica)
+    peaks = [Process("server", server.pid).peak_resident_mb() * 1e6 for server in servers]
+    growth = database_bytes(environment.etcd_url) - size_before
+    print(  # noqa: T201 -- the measurements
+        f"\n{name}, {tenants} tenants, {seconds} s: {dict(outcomes)}; {len(refused)} of {len(pods)} pods refused, "
+        f"slowest {max(took for _, took in pods):.1f} s; peaks so far {[round(peak / MIB) for peak in peaks]} MiB; "
+        f"etcd {growth / MIB:+.0f} MiB"
+    )
+    assert not refused
+    assert max(peaks) < MEMORY_LIMIT_BYTES
+    assert growth < SAFE_BYTES_PER_SECOND * seconds
+    assert outcomes
+    assert outcomes.keys().isdisjoint({401, 403, 404, 500}), "the flood missed its target"
