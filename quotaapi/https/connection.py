@@ -98,6 +98,12 @@ class ServerConnection(web.RequestHandler):
         """
         self._unauthenticated.discard(self)
 
+    def distrust(self) -> None:
+        """Applies the memory limit for unauthenticated clients again, until the next authenticated request."""
+        self._unauthenticated.discard(self)
+        if self.transport is not None:
+            self._unauthenticated.add(self)
+
     def abort(self) -> None:
         """Closes the connection immediately, discarding any buffered data."""
         if self.transport is not None:
@@ -189,6 +195,11 @@ class ServerConnection(web.RequestHandler):
 def mark_authenticated(request: web.BaseRequest) -> None:
     """Marks the request's connection as belonging to an authenticated client."""
     cast("ServerConnection", request.protocol).authenticated()
+
+
+def mark_untrusted(request: web.BaseRequest) -> None:
+    """Makes the request's connection count as unauthenticated, although its client has authenticated."""
+    cast("ServerConnection", request.protocol).distrust()
 
 
 def expects_continue(expectation: str) -> bool:

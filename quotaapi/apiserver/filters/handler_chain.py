@@ -88,6 +88,7 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
         reads=filters.reads,
         writes=filters.writes,
         tenants=filters.tenants,
+        identify=filters.identify,
     )
     # Auditing runs after authentication, because the policy refers to users, and before the filters that
     # refuse requests.

@@ -32,11 +32,12 @@ from aiohttp import web
 from apis.meta import errors
 from apis.meta.request_cost import TICKET, Ticket
 from apis.meta.values import GroupVersion
-from quotaapi.apiserver.auth.interface import MASTERS, Authorizer
+from quotaapi.apiserver.auth.interface import MASTERS, Authorizer, Identify
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler, read_body
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 from quotaapi.apiserver.tenants import limits
 from quotaapi.apiserver.tenants.limits import Tenants, TenantTicket
+from quotaapi.https.connection import mark_untrusted
 from quotaapi.https.listener import header_bytes
 
 StoredSize = Callable[[RequestInfo], int]
@@ -81,6 +82,7 @@ def with_request_limits(
     reads: InFlightLimit,
     writes: InFlightLimit,
     tenants: Tenants,
+    identify: Identify,
 ) -> Handler:
     """Wraps a handler to give each request its ticket. For tenants, it takes the steps before authorization."""
     exemption = RequestInfo(
@@ -104,8 +106,7 @@ def with_request_limits(
         previous = TICKET.set(ticket)
         try:
             if isinstance(ticket, TenantTicket):
-                ticket.hold(_undecoded_bytes(exchange))
-                await ticket.start_read()
+                await _enter(exchange, ticket, identify)
             return await inner(exchange)
         finally:
             ticket.release()
@@ -115,6 +116,15 @@ def with_request_limits(
         return inner(exchange) if MASTERS in exchange.user.groups else limited(exchange)
 
     return handle
+
+
+async def _enter(exchange: Exchange, ticket: TenantTicket, identify: Identify) -> None:
+    if not exchange.item and identify(exchange.request).proxy is None:
+        # A tenant that bypasses kube-apiserver can also fill the memory with idle connections and
+        # unfinished requests, which no filter sees.
+        mark_untrusted(exchange.request)
+    ticket.hold(_undecoded_bytes(exchange))
+    await ticket.start_read()
 
 
 def with_authorized_request_limits(inner: Handler, stored_size: StoredSize) -> Handler:

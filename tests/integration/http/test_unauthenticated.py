@@ -10,6 +10,7 @@ import pytest_asyncio
 
 from quotaapi.https.unauthenticated import CONNECTION_BYTES, UnauthenticatedConnections
 from tests.fakes.http_server import HttpServer, http_server
+from tests.integration.http.test_abandoned_writes import Permissive
 
 MAX_CONNECTIONS = 4
 """The number of connections without credentials that the server keeps."""
@@ -37,10 +38,15 @@ class Clients:
         return reader
 
 
+@pytest.fixture
+def authorizer() -> Permissive | None:
+    return None
+
+
 @pytest_asyncio.fixture
-async def clients(certificates: Path) -> AsyncIterator[Clients]:
+async def clients(certificates: Path, authorizer: Permissive | None) -> AsyncIterator[Clients]:
     limit = UnauthenticatedConnections(MAX_CONNECTIONS * CONNECTION_BYTES + CONNECTION_BYTES // 2)
-    async with http_server(certificates, unauthenticated=limit) as server:
+    async with http_server(certificates, unauthenticated=limit, authorizer=authorizer) as server:
         connected = Clients(server)
         yield connected
         for writer in connected.writers:
@@ -62,6 +68,13 @@ async def test_the_oldest_connections_without_credentials_are_closed_first(
     for reader in readers[:MAX_CONNECTIONS]:
         await closed(reader)
     await clients.connect(AS_ALICE)
+
+
+@pytest.mark.parametrize("authorizer", [Permissive()])
+async def test_the_direct_connections_of_a_tenant_are_limited_too(clients: Clients) -> None:
+    readers = [await clients.connect(AS_ALICE) for _ in range(MAX_CONNECTIONS + 1)]
+
+    await closed(readers[0])
 
 
 async def test_an_authenticated_connection_stays_open(clients: Clients) -> None:
