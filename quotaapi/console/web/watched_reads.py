@@ -6,7 +6,7 @@ list is then dropped, and the views that were waiting for the task read it again
 have to be interpreted, and searching or paging doesn't read a long list again.
 
 Lists that can't be watched are polled. This applies to AppliedQuotas, and to any list that the user has no
-permission to watch. Bills, UsageReports and lists of pods are too expensive to poll, so they are only
+permission or capacity to watch. Bills, UsageReports and lists of pods are too expensive to poll, so they are only
 refreshed at longer intervals. Cached lists are never shared between users.
 """
 
@@ -22,7 +22,7 @@ from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.reads import CORE, Listing, ListRead, Read
 from quotaapi.console.web.visitors import Visitor
-from quotaapi.kube.errors import Forbidden, KubeError
+from quotaapi.kube.errors import Forbidden, KubeError, TooManyRequests
 from quotaapi.kube.kube_api import METADATA_ONLY
 
 MAX_READS: Final = 500
@@ -102,7 +102,7 @@ async def _watch(read: ListRead, version: str) -> bool:
         async with aclosing(events):
             await anext(events, None)
     except KubeError as error:
-        return not isinstance(error, Forbidden)
+        return not isinstance(error, Forbidden | TooManyRequests)
     return True
 
 

@@ -5,22 +5,24 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import cast
 
+import pytest
+
 from apis.meta.values import Object
 from quotaapi.console.reads import ListRead
 from quotaapi.console.web.visitors import Visitor
 from quotaapi.console.web.watched_reads import WatchedReads
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import Forbidden
+from quotaapi.kube.errors import Forbidden, KubeError, TooManyRequests
 from quotaapi.kube.kube_api import KubeResponse
 
 
 class CountingClient:
     """Every list differs from the one before."""
 
-    def __init__(self, *, may_watch: bool = True) -> None:
+    def __init__(self, *, refusal: KubeError | None = None) -> None:
         self.lists = 0
         self.changed = asyncio.Event()
-        self._may_watch = may_watch
+        self._refusal = refusal
 
     def read(self, plural: str = "quotas") -> ListRead:
         return ListRead(Visitor("token", cast("KubeClient", self)), plural)
@@ -32,8 +34,8 @@ class CountingClient:
         )
 
     async def watch(self, _path, **_options) -> AsyncIterator[Object]:
-        if not self._may_watch:
-            raise Forbidden("forbidden")
+        if self._refusal is not None:
+            raise self._refusal
         await self.changed.wait()
         yield {}
 
@@ -56,8 +58,9 @@ async def test_a_list_is_read_again_only_after_an_event() -> None:
         assert (await reads.get(client.read())).listing.items == [{"n": 2}]
 
 
-async def test_without_the_right_to_watch_a_list_is_polled() -> None:
-    client = CountingClient(may_watch=False)
+@pytest.mark.parametrize("refusal", [Forbidden, TooManyRequests])
+async def test_a_list_is_polled_if_its_watch_is_refused(refusal) -> None:
+    client = CountingClient(refusal=refusal("refused"))
     async with watched_reads() as reads:
         await (await reads.get(client.read())).outdated
         assert client.lists == 2
