@@ -1,6 +1,7 @@
 """Two ways to share a resource among tenants: a pool that refuses the excess, and a queue in which it waits."""
 
 import asyncio
+import time
 from collections import Counter, deque
 from dataclasses import dataclass, field
 from typing import Final
@@ -72,8 +73,8 @@ class _Usage:
         """Returns the seconds until the bucket is no longer overdrawn."""
         return max(0.0, self.repaid_at - instant - self.limit.burst / self.limit.rate)
 
-    def fits(self, waiter: _Waiter) -> bool:
-        return self.seats + waiter.seats <= self.limit.seats
+    def fits(self, seats: int) -> bool:
+        return self.seats + seats <= self.limit.seats
 
 
 @dataclass(slots=True)
@@ -101,13 +102,22 @@ class FairQueue:
         self._timer: asyncio.TimerHandle | None = None
         self._swept_at = 0.0
 
+    def try_acquire(self, tenant: str, seats: int, cost: int) -> bool:
+        """Like `acquire`, but returns False if anyone has to wait. This spares most requests a future and a timer."""
+        flow = self._arrive(tenant)
+        if (
+            self._waiting
+            or not (flow.fits(seats) and self._total.fits(seats))
+            or self.delay(tenant)
+        ):
+            return False
+        self._occupy(tenant, seats, cost)
+        return True
+
     async def acquire(self, tenant: str, seats: int, cost: int) -> None:
         """Waits for the tenant's turn, occupies `seats` and charges `cost`. If cancelled, it occupies nothing."""
-        loop = asyncio.get_running_loop()
-        self._forget_idle_tenants(loop.time())
-        flow = self._flows.get(tenant) or self._flows.setdefault(tenant, _Flow(self._each))
-        flow.served = max(flow.served, self._virtual_time)
-        waiter = _Waiter(seats, cost, loop.create_future())
+        flow = self._arrive(tenant)
+        waiter = _Waiter(seats, cost, asyncio.get_running_loop().create_future())
         flow.waiters.append(waiter)
         self._waiting[tenant] = flow
         self._dispatch()
@@ -125,11 +135,12 @@ class FairQueue:
     def release(self, tenant: str, seats: int) -> None:
         self._flows[tenant].seats -= seats
         self._total.seats -= seats
-        self._dispatch()
+        if self._waiting:
+            self._dispatch()
 
     def charge(self, tenant: str, cost: int) -> None:
         """Adds to the cost of a request that occupies seats."""
-        instant = asyncio.get_running_loop().time()
+        instant = time.monotonic()
         flow = self._flows[tenant]
         flow.served += cost
         flow.charge(cost, instant)
@@ -137,7 +148,7 @@ class FairQueue:
 
     def delay(self, tenant: str) -> float:
         """Returns the seconds for which a request that occupies seats must pause to keep to the rates."""
-        instant = asyncio.get_running_loop().time()
+        instant = time.monotonic()
         return max(self._flows[tenant].delay(instant), self._total.delay(instant))
 
     def _dispatch(self) -> None:
@@ -148,7 +159,7 @@ class FairQueue:
         while delays := {
             tenant: self.delay(tenant)
             for tenant, flow in self._waiting.items()
-            if flow.fits(flow.waiters[0])
+            if flow.fits(flow.waiters[0].seats)
         }:
             ready = [tenant for tenant, delay in delays.items() if not delay]
             if not ready:
@@ -156,19 +167,30 @@ class FairQueue:
                 self._timer = asyncio.get_running_loop().call_later(seconds, self._dispatch)
                 return
             first = min(ready, key=lambda tenant: self._flows[tenant].served)
-            if not self._total.fits(self._flows[first].waiters[0]):
+            if not self._total.fits(self._flows[first].waiters[0].seats):
                 return  # If smaller requests could overtake it, a large one might never start.
             self._start(first)
 
+    def _arrive(self, tenant: str) -> _Flow:
+        flow = self._flows.get(tenant)
+        if flow is None:
+            self._forget_idle_tenants(time.monotonic())
+            flow = self._flows.setdefault(tenant, _Flow(self._each))
+        flow.served = max(flow.served, self._virtual_time)
+        return flow
+
     def _start(self, tenant: str) -> None:
-        flow = self._flows[tenant]
-        waiter = flow.waiters[0]
+        waiter = self._flows[tenant].waiters[0]
         self._dequeue(tenant, waiter)
-        self._virtual_time = max(self._virtual_time, flow.served)
-        flow.seats += waiter.seats
-        self._total.seats += waiter.seats
-        self.charge(tenant, waiter.cost)
+        self._occupy(tenant, waiter.seats, waiter.cost)
         waiter.started.set_result(None)
+
+    def _occupy(self, tenant: str, seats: int, cost: int) -> None:
+        flow = self._flows[tenant]
+        self._virtual_time = max(self._virtual_time, flow.served)
+        flow.seats += seats
+        self._total.seats += seats
+        self.charge(tenant, cost)
 
     def _dequeue(self, tenant: str, waiter: _Waiter) -> None:
         waiters = self._flows[tenant].waiters

@@ -127,11 +127,12 @@ class TenantTicket(Ticket):
         self._taken.append((pool, amount))
 
     async def _wait_for_seats(self, queue: FairQueue, limit: str, *, seats: int, cost: int) -> None:
-        try:
-            async with asyncio.timeout(self.tenants.limits.wait_seconds):
-                await queue.acquire(self._tenant, seats, cost)
-        except TimeoutError:
-            raise self._throttled(limit) from None
+        if not queue.try_acquire(self._tenant, seats, cost):
+            try:
+                async with asyncio.timeout(self.tenants.limits.wait_seconds):
+                    await queue.acquire(self._tenant, seats, cost)
+            except TimeoutError:
+                raise self._throttled(limit) from None
         self._seats = (queue, seats)
 
     def _throttled(self, limit: str) -> errors.StatusError:

@@ -26,7 +26,12 @@ async def ask(
     queue: FairQueue, tenants: str, seats: int = 1, cost: int = 1
 ) -> list[asyncio.Task[None]]:
     """Sends one request for each letter in `tenants`."""
-    requests = [asyncio.ensure_future(queue.acquire(tenant, seats, cost)) for tenant in tenants]
+
+    async def request(tenant: str) -> None:
+        if not queue.try_acquire(tenant, seats, cost):
+            await queue.acquire(tenant, seats, cost)
+
+    requests = [asyncio.ensure_future(request(tenant)) for tenant in tenants]
     await idle()
     return requests
 
