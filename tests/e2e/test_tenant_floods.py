@@ -16,13 +16,13 @@ import pytest
 from apis.group import GROUP
 from apis.meta.encoding.codec import encode
 from apis.meta.values import Object
-from hack.bench.servers import Process
 from tests.builders import a_pod, an_object
 from tests.e2e.cluster import RealCluster
 from tests.e2e.conftest import Environment, served
 from tests.e2e.floods import FLOODS, Attacker, padded_requests
 from tests.e2e.metering import Metering, Team, create_pod
 from tests.e2e.people import RBAC, person, wait_allowed
+from tests.e2e.test_meter_hostile_objects import peak_bytes
 from tests.harness.api import Answer, Api
 from tests.harness.balancer import Balancer
 from tests.harness.etcd import database_bytes, running_etcd
@@ -133,7 +133,7 @@ async def test_a_flood_gets_no_pod_of_another_team_refused(
 
     refused = [answer for answer, _ in pods if answer.status != 201]
     servers = (environment.server, environment.replica)
-    peaks = [Process("server", server.pid).peak_resident_mb() * 1e6 for server in servers]
+    peaks = [peak_bytes(server.pid) for server in servers]
     growth = database_bytes(environment.etcd_url) - size_before
     print(  # noqa: T201 -- the measurements
         f"\n{name}, {tenants} tenants, {seconds} s: {dict(outcomes)}; {len(refused)} of {len(pods)} pods refused, "
