@@ -26,7 +26,7 @@ needs. Like every other writer, it takes them in a fixed order: bindings, then C
 **Bounds.** At most `workers` batches run at a time. After `timeout_seconds`, a waiter that is not in a batch
 fails with a 504. A waiter that is in a batch waits for the outcome of the transaction, which has its own
 deadline. This way, nothing is charged after the client has been told that the request failed. The number of
-waiters is bounded by the server's limit on mutating requests in flight.
+waiters is bounded by the server's limits on mutating requests in flight.
 """
 
 import asyncio
