@@ -1,6 +1,7 @@
 """The ways in which a user with the role `edit` can try to overload the servers."""
 
 import asyncio
+import random
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
@@ -44,7 +45,9 @@ class Attacker:
             self.outcomes[0] += 1
         await asyncio.sleep(_PAUSE_SECONDS)
 
-    async def keep_sending(self, flood: "Flood") -> NoReturn:
+    async def keep_sending(self, flood: "Flood", ramp_up_seconds: float) -> NoReturn:
+        # Hundreds of simultaneous TLS handshakes would stall the test's own process.
+        await asyncio.sleep(random.uniform(0, ramp_up_seconds))
         while True:
             await flood.send(self)
 

@@ -126,7 +126,10 @@ async def test_a_flood_gets_no_pod_of_another_team_refused(
             )
             attacker = Attacker(session, user, outcomes)
             connections = flood.connections if tenants == 1 else flood.connections_of_many
-            senders += [tasks.create_task(attacker.keep_sending(flood)) for _ in range(connections)]
+            senders += [
+                tasks.create_task(attacker.keep_sending(flood, seconds / 4))
+                for _ in range(connections)
+            ]
         pods = await create_pods(api, victims.namespaces[0], seconds)
         for sender in senders:
             sender.cancel()

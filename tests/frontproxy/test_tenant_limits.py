@@ -159,3 +159,17 @@ async def test_a_small_patch_counts_with_all_that_it_stores(
 
         assert answer.status == 200
         assert count * cost <= limit.burst + limit.rate * (time.monotonic() - began)
+
+
+async def test_a_refused_body_of_brackets_uses_up_the_write_rate(
+    connect, namespace, quotas
+) -> None:
+    api = Api(connect(namespace))
+    options = {"data": b"[" * 32 * 1024, "headers": {"Content-Type": "application/json"}}
+    limit = TenantLimits().writes
+    cost = 16 * 32 * 1024
+    began = time.monotonic()
+
+    for count in range(int(limit.burst / cost) + 2):
+        assert (await api.request("POST", quotas, **options)).status == 400
+        assert count * cost <= limit.burst + limit.rate * (time.monotonic() - began)

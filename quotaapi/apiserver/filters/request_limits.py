@@ -33,6 +33,7 @@ from apis.meta import errors
 from apis.meta.request_cost import TICKET, Ticket
 from apis.meta.values import GroupVersion
 from quotaapi.apiserver.auth.interface import MASTERS, Authorizer, Identify
+from quotaapi.apiserver.endpoints.request.body import decoding_weight
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler, read_body
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 from quotaapi.apiserver.tenants import limits
@@ -176,7 +177,7 @@ def _bytes_to_decode(exchange: Exchange, body: bytes, stored_size: StoredSize) -
     info = exchange.info
     stored = _COLLECTION_BYTES if info.verb == "deletecollection" else stored_size(info)
     expansion = limits.MAX_EXPANSION_BYTES if _may_expand(exchange, body) else 0
-    return max(_MIN_WRITE_BYTES, len(body) + expansion + stored)
+    return max(_MIN_WRITE_BYTES, decoding_weight(body) + expansion + stored)
 
 
 def _may_expand(exchange: Exchange, body: bytes) -> bool:

@@ -56,7 +56,7 @@ async def decode_document(exchange: Exchange, media_type: str, data: bytes) -> D
     max_aliased_bytes = min(exchange.max_expansion_bytes, MAX_ALIASED_BYTES)
     decoder = partial(codec.decode_yaml, max_aliased_bytes=max_aliased_bytes)
     if b"&" in data:  # Aliases can make a small document large.
-        return await exchange.offload.begin(_weight(data), decoder, data)
+        return await exchange.offload.begin(decoding_weight(data), decoder, data)
     return await decode(exchange, decoder, data)
 
 
@@ -67,10 +67,10 @@ async def decode(exchange: Exchange, decoder: Callable[[bytes], T], data: bytes)
     """
     if len(data) < LARGE_BYTES:
         return decoder(data)
-    return await exchange.offload.begin(_weight(data), decoder, data)
+    return await exchange.offload.begin(decoding_weight(data), decoder, data)
 
 
-def _weight(data: bytes) -> int:
+def decoding_weight(data: bytes) -> int:
     """Returns the size of an ordinary body that takes as much memory as `data` when it is decoded."""
     return max(len(data), _CONTAINER_BYTES * (data.count(b"[") + data.count(b"{")))
 
