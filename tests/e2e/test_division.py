@@ -196,9 +196,7 @@ def test_a_suggested_quota_is_handed_to_a_department_as_in_the_guide(company: Co
     assert "exceeded quota: vision" in company.claims("vision", 5)
     company.asks("vision", home, "vision", 1)
     approve = ["approve", f"{company.named('vision')}/request", "--yes", "-n", company.home]
-    assert (
-        kubectl_quota([*approve, f"--quota={company.parent}", f"--kubeconfig={company.admin}"]) == 0
-    )
+    assert kubectl_quota([*approve, f"--quota={home}/vision", f"--kubeconfig={company.admin}"]) == 0
     assert company.claims("vision", 5) == ""
 
 
