@@ -5,6 +5,8 @@ from dataclasses import field
 
 from apis.meta.values import valueclass
 
+_SERVICE_ACCOUNT = "system:serviceaccount:"
+
 
 @valueclass
 class UserInfo:
@@ -17,3 +19,11 @@ class UserInfo:
 
 
 ANONYMOUS = UserInfo("system:anonymous", ("system:unauthenticated",))
+
+
+def tenant_of(user: UserInfo) -> str:
+    """Returns the user's tenant. A namespace's service accounts are one tenant, because `edit` can create more."""
+    if user.name.startswith(_SERVICE_ACCOUNT):
+        namespace = user.name.removeprefix(_SERVICE_ACCOUNT).partition(":")[0]
+        return f'the service accounts of namespace "{namespace}"'
+    return f'user "{user.name}"'

@@ -6,18 +6,26 @@ Errors aren't cached.
 While kube-apiserver is unavailable, a cached decision stays valid for up to `UNAVAILABLE_TTL_SECONDS`. If
 there is no cached decision, the client gets a 503, so that it retries. A 401 or 403 would make it give up,
 even though its request may be perfectly valid.
+
+All reviews share the connections to kube-apiserver, and a review continues after its client has left. A client that
+keeps sending new names or tokens could therefore queue so many that the meter's reviews time out, and the server
+becomes unready. So each tenant only has a few reviews in progress. Its other requests wait before they start theirs,
+and leave nothing behind if they are cancelled.
 """
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Hashable
+from contextlib import ExitStack
 from dataclasses import replace
 from operator import attrgetter
 from typing import Any, Final, Generic, TypeVar
+from weakref import WeakValueDictionary
 
 from cachetools import LRUCache
 
+from apis.meta import errors
 from apis.meta.values import valueclass
-from quotaapi.kube.kube_api import ClusterUnavailable
+from quotaapi.kube.kube_api import TIMEOUT_SECONDS, ClusterUnavailable
 
 TTL_SECONDS: Final = 10.0
 """How long a decision is cached, whether it allows or denies. This is the default in k8s.io/apiserver
@@ -26,6 +34,9 @@ TTL_SECONDS: Final = 10.0
 
 UNAVAILABLE_TTL_SECONDS: Final = 300.0
 """Maximum age of a decision that is used while kube-apiserver is unavailable."""
+
+MAX_REVIEWS: Final = 16
+"""The maximum number of reviews that one cache has in progress for one tenant."""
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -68,23 +79,53 @@ class ReviewCache(Generic[K, V]):
         self._spawn = spawn
         self._entries: LRUCache[K, _CachedDecision[V]] = LRUCache(size, attrgetter("weight"))
         self._reviews: dict[K, asyncio.Future[V]] = {}
+        self._slots: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     def __len__(self) -> int:
         return len(self._entries)
 
-    async def get(self, key: K, review: Callable[[], Awaitable[V]]) -> V:
-        """Returns the cached decision, or calls `review` to get a new one. Exceptions from `review` are propagated."""
-        entry = self._entries.get(key)
-        if entry is not None and self._monotonic() < entry.expires:
+    async def get(self, key: K, review: Callable[[], Awaitable[V]], tenant: str = "") -> V:
+        """Returns the cached decision, or calls `review` to get a new one. Exceptions from `review` are propagated.
+
+        Raises a 429 error if the tenant's earlier reviews take too long. Calls without a tenant count as one tenant.
+        """
+        if entry := self._fresh(key):
             return entry.value
-        running = self._reviews.get(key)
-        if running is None:
-            running = asyncio.get_running_loop().create_future()
-            # Register the future only after `spawn` succeeds, so that nobody waits for a review that never
-            # started.
-            self._spawn(self._run(key, review, running))
-            self._reviews[key] = running
-        return await asyncio.shield(running)
+        if key not in self._reviews:
+            with ExitStack() as cleanup:
+                slots = await self._take_slot(tenant)
+                cleanup.callback(slots.release)
+                # Another request may have asked the same question while this one was waiting.
+                if entry := self._fresh(key):
+                    return entry.value
+                if key not in self._reviews:
+                    self._start(key, review).add_done_callback(lambda _running: slots.release())
+                    cleanup.pop_all()
+        return await asyncio.shield(self._reviews[key])
+
+    def _fresh(self, key: K) -> _CachedDecision[V] | None:
+        entry = self._entries.get(key)
+        return entry if entry is not None and self._monotonic() < entry.expires else None
+
+    async def _take_slot(self, tenant: str) -> asyncio.Semaphore:
+        """Acquires the tenant's semaphore and returns it."""
+        slots = self._slots.setdefault(tenant, asyncio.Semaphore(MAX_REVIEWS))
+        try:
+            async with asyncio.timeout(TIMEOUT_SECONDS):
+                await slots.acquire()
+        except TimeoutError:
+            # An expired decision isn't used here, or a user could keep a revoked permission by flooding.
+            raise errors.too_many_requests(
+                "Too many requests are waiting for kube-apiserver, please try again later."
+            ) from None
+        return slots
+
+    def _start(self, key: K, review: Callable[[], Awaitable[V]]) -> "asyncio.Future[V]":
+        running: asyncio.Future[V] = asyncio.get_running_loop().create_future()
+        # Register the future only after `spawn` succeeds, so that nobody waits for a review that never started.
+        self._spawn(self._run(key, review, running))
+        self._reviews[key] = running
+        return running
 
     async def _run(
         self, key: K, review: Callable[[], Awaitable[V]], running: "asyncio.Future[V]"

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from apis.meta.types.names import dns1123_label, dns1123_subdomain
-from apis.meta.user import UserInfo
+from apis.meta.user import UserInfo, tenant_of
 from apis.meta.values import Object
 from quotaapi.apiserver.auth.interface import MASTERS, AuthorizationAttributes, Decision
 from quotaapi.kube.kube_api import METADATA_ONLY, KubeApi
@@ -88,7 +88,7 @@ class SubjectAccessReviewAuthorizer:
     async def _decide(self, user: UserInfo, verb: str, path: str, target: Target) -> Decision:
         extra = tuple(sorted(user.extra.items())) if user.extra else ()
         review = Review(user.name, user.uid, user.groups, extra, verb, path, target)
-        return await self._decisions.get(review, lambda: self._review(review))
+        return await self._decisions.get(review, lambda: self._review(review), tenant_of(user))
 
     async def _review(self, review: Review) -> Decision:
         status = await self._api.review(PATH, _body_of(review))

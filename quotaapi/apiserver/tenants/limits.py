@@ -1,4 +1,4 @@
-"""Defines who is a tenant, how much of one server tenants may use, and the ticket that counts a request's part.
+"""Defines how much of one server tenants may use, and the ticket that counts a request's part.
 
 The totals are chosen for the Helm chart's defaults: 512 MiB for each server, and 2 GiB for etcd. They aren't
 configurable. A client that needs more can be exempted, and each further replica brings its own totals.
@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from apis.meta import errors, metrics
 from apis.meta.request_cost import Ticket
-from apis.meta.user import UserInfo
+from apis.meta.user import UserInfo, tenant_of
 from quotaapi.apiserver.tenants.fair_sharing import FairQueue, Limit, Pool
 
 _KIB: Final = 1024
@@ -28,8 +28,6 @@ MAX_EXPANSION_BYTES: Final = 64 * _KIB
 
 SEAT_BYTES: Final = 32 * _KIB
 """A write occupies one seat for this much JSON. Decoded, that takes up to eighty times as much memory."""
-
-_SERVICE_ACCOUNT: Final = "system:serviceaccount:"
 
 _THROTTLED = metrics.counter(
     "quotaapi_tenant_requests_throttled_total",
@@ -52,14 +50,6 @@ class TenantLimits(NamedTuple):
     all_watches: int = 1000
     all_request_bytes: int = 64 * _MIB
     wait_seconds: float = 5.0
-
-
-def tenant_of(user: UserInfo) -> str:
-    """Returns the user's tenant. A namespace's service accounts are one tenant, because `edit` can create more."""
-    if user.name.startswith(_SERVICE_ACCOUNT):
-        namespace = user.name.removeprefix(_SERVICE_ACCOUNT).partition(":")[0]
-        return f'the service accounts of namespace "{namespace}"'
-    return f'user "{user.name}"'
 
 
 class Tenants:

@@ -6,8 +6,9 @@ import pytest
 
 from apis.meta.errors import StatusError, service_unavailable
 from quotaapi.kube.kube_api import ClusterUnavailable
-from quotaapi.kube.review_cache import ReviewCache
+from quotaapi.kube.review_cache import MAX_REVIEWS, ReviewCache
 from tests.fakes.clock import Clock
+from tests.status_errors import raises_status
 
 
 class Asked:
@@ -177,3 +178,30 @@ async def test_a_heavy_decision_takes_the_space_of_several() -> None:
             await cache.get(key, Asked())
 
     assert len(cache) == 2
+
+
+async def test_a_burst_takes_turns_and_still_shares_its_reviews() -> None:
+    ask = Asked()
+    async with asyncio.TaskGroup() as tasks:
+        cache = ReviewCache[int, int](
+            lambda _key: 10.0, size=100, monotonic=Clock(), spawn=tasks.create_task
+        )
+
+        await asyncio.gather(*(cache.get(number // 2 % 50, ask) for number in range(200)))
+
+    assert ask.times == 50
+
+
+async def test_a_request_that_gets_no_turn_is_told_to_retry(monkeypatch) -> None:
+    monkeypatch.setattr("quotaapi.kube.review_cache.TIMEOUT_SECONDS", 0)
+    ask = Asked()
+    ask.go = asyncio.Event()
+    async with asyncio.TaskGroup() as tasks:
+        cache = decisions(tasks, Clock())
+        for number in range(MAX_REVIEWS):
+            tasks.create_task(cache.get(str(number), ask))
+        await asyncio.sleep(0)
+
+        with raises_status(429):
+            await cache.get("late", ask)
+        ask.go.set()

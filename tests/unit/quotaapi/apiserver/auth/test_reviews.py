@@ -228,3 +228,43 @@ async def test_a_missing_namespace_has_no_annotations() -> None:
             UNUSED, KubeApi(code=404), monotonic=Clock(), spawn=tasks.create_task
         )
         assert await namespaces.annotation("nowhere", "key") is None
+
+
+class StalledKubeApi(KubeApi):
+    """Answers only reviews of Alice until `resumed` is set."""
+
+    def __init__(self) -> None:
+        super().__init__({"allowed": True})
+        self.resumed = asyncio.Event()
+
+    async def request(self, _method: str, path: str, body: Any = None, **_: Any) -> KubeResponse:
+        answer = await super().request(_method, path, body)
+        if body["spec"].get("user") != ALICE.name:
+            await self.resumed.wait()
+        return answer
+
+
+@pytest.mark.parametrize("varied", ["name", "account", "token"])
+async def test_abandoned_requests_leave_few_reviews_ahead_of_other_users(varied) -> None:
+    asker = StalledKubeApi()
+    async with asyncio.TaskGroup() as tasks:
+        authorizer = SubjectAccessReviewAuthorizer(
+            asker, monotonic=Clock(), spawn=tasks.create_task
+        )
+        authenticator = TokenReviewAuthenticator(asker, monotonic=Clock(), spawn=tasks.create_task)
+
+        async def send(text: str) -> object:
+            if varied == "token":
+                return await authenticator.authenticate(bearer(text))
+            account, name = (text, "quota") if varied == "account" else ("default", text)
+            user = UserInfo(f"system:serviceaccount:shop:{account}")
+            return await authorizer.may(user, "get", "", "quotas", "shop", name)
+
+        for number in range(200):
+            request = tasks.create_task(send(str(number)))
+            await asyncio.sleep(0)
+            request.cancel()
+        assert await authorizer.may(ALICE, "get", "", "quotas", "dev", "quota")
+        asker.resumed.set()
+
+    assert len(asker.asked) < 20
