@@ -1,4 +1,4 @@
-"""Keeps the members of a project from lifting the quotas of its bindings.
+"""Keeps the members of a project from lifting the quotas of its bindings, or using up those of other accounts.
 
 A binding is stored in the project's namespace, where members may have permission to write it. Its quotas belong
 to the *sponsor*, who is anyone with permission to `update` them. Such a user could raise the limits anyway, so
@@ -12,8 +12,12 @@ that permission is required for every way of getting out from under a quota:
 * Creating another binding, of any kind, that uses the same secret without the quota. This check is not a security
   boundary: its author may read the secret (`ReferenceManager`), and could copy the credentials instead.
 
-The other fields need no rule. `secretRef` is immutable, and so is the binding of a Shoot or claim. An additional
-quota only restricts. A finalizer can only prolong a deletion, during which the binding admits nothing, and a
+Adding a quota lets the project use it up. With a made-up secret, anyone who can read a quota could fill it with Shoots
+that never run. So that takes the same permission, unless the quota already belongs with the secret or the project:
+it is in the namespace of either, or another binding of that secret lists it.
+
+The other fields need no rule. `secretRef` is immutable, and so is the binding of a Shoot or claim.
+A finalizer can only prolong a deletion, during which the binding admits nothing, and a
 binding in use is protected by a count rather than by its finalizer (`admission.quota.write_rules.protection`).
 With the annotation `ALLOW_MISSING`, a binding whose quota is missing admits nothing either.
 """
@@ -34,7 +38,7 @@ from apis.meta.values import Object
 
 
 class BindingRights:
-    """Requires the verb `update` on a quota for any change to bindings that would lift that quota.
+    """Requires the verb `update` on a quota for any change to bindings that would lift or misuse that quota.
 
     It must run after `ReferenceManager`, so that only users who may read a secret learn about its other bindings.
     """
@@ -56,11 +60,26 @@ class BindingRights:
                 await self._require(attributes, quota_keys(old), "delete a binding that has")
         elif old is None:
             await self._check_new(attributes, obj)
+            await self._check_added(attributes, obj, quota_keys(obj))
         else:
             await self._require(attributes, _omitted(quota_keys(old), obj), "remove")
             if _owners(obj) != _owners(old):
                 action = "change metadata.ownerReferences of a binding that has"
                 await self._require(attributes, quota_keys(old), action)
+            await self._check_added(attributes, obj, _omitted(quota_keys(obj), old))
+
+    async def _check_added(
+        self, attributes: Attributes, binding: Object, added: Iterable[str]
+    ) -> None:
+        """Requires the permission for each added quota that is unrelated to the binding's secret and namespace."""
+        secret = secret_of(binding)
+        related = (secret[0], attributes.namespace)
+        foreign = {key for key in added if split_object_key(key)[1] not in related}
+        if not foreign:
+            return
+        for other in await self._accounts.bindings_of_secret(*secret):
+            foreign.difference_update(other.quota_keys)
+        await self._require(attributes, sorted(foreign), f"charge the secret {'/'.join(secret)} to")
 
     async def _check_new(self, attributes: Attributes, binding: Object) -> None:
         """Refuses a new binding unless its author could have turned a comparable binding into it."""

@@ -91,3 +91,19 @@ async def test_a_new_binding_needs_the_quotas_of_a_comparable_one(
     create = CreateAttributes(CROSS_SECRET_BINDING, namespace, "binding", UserInfo("member"), new)
 
     await expect(create, *stored, is_allowed=is_allowed)
+
+
+@pytest.mark.parametrize(
+    ("quota", "is_on_account", "is_allowed"),
+    [("trial", False, False), ("trial", True, True), ("own", False, True)],
+)
+async def test_a_member_cannot_charge_their_own_account_to_a_sponsors_quota(
+    quota, is_on_account, is_allowed
+) -> None:
+    plain = a_binding(quota_namespace="garden-dev")
+    charging = plain | {"quotas": a_binding(quotas=[quota])["quotas"]}
+    stored = charging if is_on_account else plain
+
+    await expect(CreateAttributes(*REQUEST, charging), stored, is_allowed=is_allowed)
+    await expect(UpdateAttributes(*REQUEST, charging, plain), stored, is_allowed=is_allowed)
+    await expect(UpdateAttributes(*REQUEST, charging, charging), is_allowed=True)
