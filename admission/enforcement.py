@@ -20,7 +20,8 @@ keep `Enforced` from flapping, a Meter only counts as unready after `UNREADY_GRA
 never been ready, the condition is Unknown during the grace period.
 
 If a Meter is only unready because the server refuses some claims, just the quotas that should count those claims
-are affected. Their usage is known to be wrong, so they get no grace period.
+are affected. Their usage is known to be wrong, so they get no grace period. The meter reports a long backlog like
+refused claims.
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
@@ -426,8 +427,8 @@ def _of_uncounted(
     if visible or selected:
         where = some_names(visible) if visible else "one of the quota's namespaces"
         message = (
-            f"the Meter {meter.name} cannot count some objects in {where}, because the server "
-            f"refuses their claims: run `kubectl describe meter {meter.name}` for details"
+            f"the Meter {meter.name} has not counted some objects in {where}: "
+            f"run `kubectl describe meter {meter.name}` for details"
         )
         yield Verdict("False", "ObjectsNotCounted", message)
 

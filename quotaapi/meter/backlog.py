@@ -30,7 +30,7 @@ on other objects.
 Each replica finds the backlog independently, and nothing about it is stored.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Set
 from itertools import islice
 
 from quotaapi.kube.keys import Key
@@ -51,6 +51,10 @@ class Backlog:
 
     def __contains__(self, key: Key) -> bool:
         return key in self._keys.get(key.namespace, ())
+
+    @property
+    def all_namespaces(self) -> Set[str]:
+        return self._keys.keys()
 
     def add(self, key: Key, metrics: Iterable[str]) -> None:
         self._keys.setdefault(key.namespace, set()).add(key)

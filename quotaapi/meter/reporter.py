@@ -5,7 +5,8 @@ that a restart doesn't make the Meter unready. Each replica pauses between its w
 that disagree don't flood the server.
 
 A refused claim makes the Meter unready, but only concerns the quotas of its namespace. The server relies on the
-meter in all other namespaces, so the reason `NotCharged` is only reported if nothing else is wrong.
+meter in all other namespaces, so the reason `NotCharged` is only reported if nothing else is wrong. An overdue
+backlog is reported in the same way.
 """
 
 import asyncio
@@ -13,10 +14,11 @@ import hashlib
 import logging
 import math
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Set
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
+from apis.garden.v1beta1.common import some_names
 from apis.garden.v1beta1.meter import METER, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
     EARLIER_WRITES,
@@ -59,6 +61,12 @@ TRUST_READY_SECONDS: Final = 15.0
 """How long a replica may be unready before it overwrites a stored `Ready` condition.
 
 This keeps a restart from making the Meter unready. A replica that finds a backlog reports it immediately.
+"""
+
+OVERDUE_SECONDS: Final = 90.0
+"""After this time, a backlog is attributed to its namespaces.
+
+It must be shorter than `admission.enforcement.UNREADY_GRACE_PERIOD`, after which no quota would count as enforced.
 """
 
 _READY: Final = metrics.gauge(
@@ -125,6 +133,7 @@ class Reporter:
             _CHARGED if inventory.action == inventory.meter["spec"]["action"] else _OBSERVING
         )
         self._in_force_since = math.inf
+        self._backlog_since = math.inf
         self._webhook_fault = ""
         self._good_until = time.monotonic() + TRUST_READY_SECONDS
         self._failure = ""
@@ -151,8 +160,10 @@ class Reporter:
         try:
             while True:
                 await asyncio.sleep(ROUND_SECONDS)
-                readiness = self._readiness()
                 instant = time.monotonic()
+                since = min(self._backlog_since, instant)
+                self._backlog_since = since if self._inventory.backlog else math.inf
+                readiness = self._readiness()
                 if readiness != _CHARGING:
                     self._uncharged = None
                 is_still_refused = readiness.reason == NOT_CHARGED and is_partly_ready(
@@ -184,14 +195,10 @@ class Reporter:
         if has_webhook and self._in_force_since == math.inf:
             why = self._webhook_fault or "the webhook is being installed"
             return Readiness(False, "WebhookNotInForce", why)
-        if inventory.backlog:
+        overdue = self._overdue_namespaces()
+        if inventory.backlog and not overdue:
             return _CHARGING
-        ready = self._ready
-        if inventory.nodes.informer.forbidden:
-            ready = ready._replace(message=ready.message + _WITHOUT_NODES)
-        if self._refused:
-            key = min(self._refused)
-            ready = Readiness(False, NOT_CHARGED, f"{key} cannot be counted: {self._refused[key]}")
+        ready = self._readiness_in_effect(overdue)
         if self._is_stored_as_ready():
             return ready
         if (
@@ -207,10 +214,31 @@ class Reporter:
         self._uncharged = list(filter(self._is_uncharged, keys))
         return _CHARGING if self._uncharged else ready
 
+    def _readiness_in_effect(self, overdue: Set[str]) -> Readiness:
+        """Returns what to report if nothing is wrong with the cluster as a whole."""
+        if self._refused:
+            key = min(self._refused)
+            return Readiness(False, NOT_CHARGED, f"{key} cannot be counted: {self._refused[key]}")
+        if overdue:
+            why = f"the existing objects in {some_names(sorted(overdue))} are still being counted"
+            return Readiness(False, NOT_CHARGED, why)
+        if self._inventory.nodes.informer.forbidden:
+            return self._ready._replace(message=self._ready.message + _WITHOUT_NODES)
+        return self._ready
+
+    def _overdue_namespaces(self) -> Set[str]:
+        """Returns the namespaces of an overdue backlog, if listing them keeps the other namespaces' quotas enforced."""
+        names = self._inventory.backlog.all_namespaces
+        if self._inventory.action == OBSERVE or self._settings.shoot or len(names) > MAX_UNCOUNTED:
+            return frozenset()
+        return names if time.monotonic() >= self._backlog_since + OVERDUE_SECONDS else frozenset()
+
     def _is_uncharged(self, key: Key) -> bool:
+        if key in self._refused or key in self._inventory.backlog:
+            return False  # Its namespace is reported as uncounted instead.
         claim = self._inventory.claims.values.get(key)
         charged = claim.state.charged if claim else {}
-        return key not in self._refused and bool(rule.excess(self._comparison.cost(key), charged))
+        return bool(rule.excess(self._comparison.cost(key), charged))
 
     def _is_stored_as_ready(self) -> bool:
         """Reports whether the stored entry says that this generation is in effect, apart from refused claims."""
@@ -222,10 +250,11 @@ class Reporter:
         return is_current and reason == self._ready.reason
 
     def _uncounted_namespaces(self, readiness: Readiness) -> list[RawUncountedNamespace]:
-        """Lists the namespaces with refused claims. The list is empty if other namespaces may be affected too."""
+        """Lists the namespaces with refused claims or an overdue backlog, or none if others may be affected too."""
         if readiness.ready or self._settings.shoot or self._ready is _OBSERVING:
             return []
         names = {key.namespace for key in self._refused}
+        names.update(self._overdue_namespaces())
         if readiness.reason != NOT_CHARGED and (stored := self._stored()):
             # This replica may not have tried all claims yet.
             names.update(namespace["name"] for namespace in stored.get("uncountedNamespaces", ()))

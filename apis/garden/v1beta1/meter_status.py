@@ -32,7 +32,7 @@ EARLIER_WRITES: Final = "EarlierWrites"
 """The `Ready` reason for a cluster whose webhook is active, while API requests that started earlier can still complete."""
 
 NOT_CHARGED: Final = "NotCharged"
-"""The `Ready` reason for a cluster whose only problem is that the server refuses the claims of some objects."""
+"""The `Ready` reason for a cluster whose only problem is that the claims of some objects are refused or overdue."""
 
 EMERGENCY_SWITCH: Final = "EmergencySwitch"
 """The `Ready` reason for a cluster that is not ready because an administrator has turned on its emergency switch."""
@@ -79,7 +79,7 @@ _UNCONTROLLED = Struct(
 )
 
 _UNCOUNTED = Struct(
-    doc="A namespace with an object whose claim the server refuses.",
+    doc="A namespace with an object whose claim is refused or overdue.",
     fields={
         "name": namespace_name("The name of the namespace."),
         "labels": MapOf(
@@ -128,7 +128,7 @@ _CLUSTER = Struct(
             max_items=MAX_EXCLUDED,
         ),
         "uncountedNamespaces": ListOf(
-            doc="The namespaces whose quotas are not enforced, because the server refuses a claim "
+            doc="The namespaces whose quotas are not enforced, because a claim is refused or overdue "
             f"there. If the reason of `Ready` is `{NOT_CHARGED}` and this list is absent, any "
             "namespace may be affected.",
             items=_UNCOUNTED,

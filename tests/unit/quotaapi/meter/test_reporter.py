@@ -1,0 +1,61 @@
+"""What the server concludes from the status of a meter whose backlog doesn't end."""
+
+import asyncio
+from typing import Any
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from apis.garden.v1beta1.meter_status import MAX_UNCOUNTED, is_partly_ready
+from quotaapi.kube.keys import Key
+from quotaapi.meter import reporter
+from quotaapi.meter.backlog import Backlog
+from tests.fakes.clock import Clock
+
+
+def an_inventory(action: str, backlog: list[Key]) -> Mock:
+    inventory = Mock(action=action, is_emergency=False, fault="", backlog=Backlog())
+    inventory.meter = {"metadata": {"generation": 1}, "spec": {"action": action}}
+    inventory.changes.unsettled.return_value = backlog
+    inventory.claims.values = {}
+    inventory.context.labels.return_value = {}
+    inventory.context.settings = Mock(shoot=None, reservation_seconds=45, excluded_namespaces=())
+    inventory.context.settings.unix_time.return_value = 0
+    for key in backlog:
+        inventory.backlog.add(key, ["pods"])
+    return inventory
+
+
+@pytest.mark.parametrize(
+    ("action", "namespaces", "seconds", "is_confined"),
+    [
+        ("Deny", 1, 100, True),
+        ("Deny", 1, 60, False),
+        ("Deny", MAX_UNCOUNTED + 1, 100, False),
+        ("Observe", 1, 100, False),
+    ],
+)
+async def test_a_long_backlog_is_confined_to_its_namespaces(
+    monkeypatch, action, namespaces, seconds, is_confined
+) -> None:
+    clock = Clock()
+    entries = asyncio.Queue[Any]()
+    monkeypatch.setattr(reporter, "time", Mock(monotonic=clock))
+    monkeypatch.setattr(reporter, "ROUND_SECONDS", 0)
+    monkeypatch.setattr(reporter, "count_objects", AsyncMock(return_value=(1, {}, {})))
+    monkeypatch.setattr(reporter.Reporter, "_write", entries.put)
+    backlog = [Key(f"team-{number}", "pod") for number in range(namespaces)]
+    reporting = reporter.Reporter(an_inventory(action, backlog), {}, lambda: None)
+    reporting.set_in_force(1, "")
+
+    async with asyncio.TaskGroup() as tasks:
+        running = tasks.create_task(reporting.run())
+        await entries.get()
+        clock.now += seconds
+        entry = await entries.get()
+        running.cancel()
+
+    assert is_partly_ready(entry) == is_confined
+    assert entry["conditions"][0]["reason"] == ("NotCharged" if is_confined else "Charging")
+    if is_confined:
+        assert entry["uncountedNamespaces"] == [{"name": "team-0", "labels": {}}]
