@@ -15,6 +15,7 @@ The lower size limit has two exceptions. It doesn't apply to the other kinds tha
 writes. And for a Shoot, it doesn't apply to users who are allowed to update one of the Shoot's quotas.
 """
 
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Final
 
@@ -46,6 +47,12 @@ If there were no such limit, a user could keep replacing the others' additions w
 had no space left for more additions.
 """
 
+_LARGE_SHARE: Final = _USER_SHARE / 4
+_MAX_LARGE_OBJECTS: Final = 20
+"""Ordinary users may only have this many objects of a kind in a namespace that exceed `_LARGE_SHARE` of its maximum
+size. Real objects are rarely that large, and a few namespaces full of them would exhaust a server's memory.
+"""
+
 _MAX_USER_LABELS: Final = 100
 """The maximum number of labels that ordinary users may put on an object.
 
@@ -57,15 +64,22 @@ class StorageLimits:
     """Limits the size of objects, and the number of objects in a namespace.
 
     Non-administrators may create up to `max_objects` objects of each kind in a namespace. A value of 0 means
-    unlimited.
+    unlimited. `count_larger` returns the number of objects under a key prefix that exceed a size in bytes.
     """
 
     def __init__(
-        self, rights: Rights, bindings: Bindings, count: Count, *, max_objects: int
+        self,
+        rights: Rights,
+        bindings: Bindings,
+        count: Count,
+        count_larger: Callable[[str, int], Awaitable[int]],
+        *,
+        max_objects: int,
     ) -> None:
         self._rights = rights
         self._bindings = bindings
         self._count = count
+        self._count_larger = count_larger
         self._max_objects = max_objects
 
     def handles(self, _resource: Resource, operation: str) -> bool:
@@ -74,17 +88,18 @@ class StorageLimits:
     async def validate(self, attributes: Attributes) -> None:
         if attributes.obj is None or attributes.subresource:
             return
-        await self._check_size(attributes, attributes.obj)
+        size = _size(attributes.obj)
+        await self._check_size(attributes, attributes.obj, size)
+        await self._check_large_objects(attributes, size)
         await self._check_labels(attributes, attributes.obj)
         is_counted = isinstance(attributes, CreateAttributes) and self._max_objects
         if is_counted and await self._is_ordinary_user(attributes):
             await self._limit_count(attributes)
 
-    async def _check_size(self, attributes: Attributes, obj: Object) -> None:
+    async def _check_size(self, attributes: Attributes, obj: Object, size: int) -> None:
         """Raises 413 if an object is too large. An object that was already too large may keep its size or shrink."""
         resource = attributes.resource
         old = attributes.old
-        size = _size(obj)
         max_user_bytes = int(resource.max_bytes * _USER_SHARE)
         if size <= max_user_bytes or (old is not None and codec.json_equal(obj, old)):
             return
@@ -103,6 +118,23 @@ class StorageLimits:
             f'{resource.kind} "{attributes.name}" has {size} bytes as JSON, including annotations '
             f"and managedFields, but {allowed}"
         )
+
+    async def _check_large_objects(self, attributes: Attributes, size: int) -> None:
+        """Raises 413 if an ordinary user makes an object large, in a namespace that has enough large objects."""
+        resource = attributes.resource
+        threshold = int(resource.max_bytes * _LARGE_SHARE)
+        old = attributes.old
+        becomes_large = size > threshold and (old is None or _size(old) <= threshold)
+        if not (becomes_large and self._max_objects and await self._is_ordinary_user(attributes)):
+            return
+        prefix = resource_prefix(resource.plural, attributes.namespace)
+        # Concurrent requests see the same count, but a tenant only has a few writes in progress.
+        if await self._count_larger(prefix, threshold) >= _MAX_LARGE_OBJECTS:
+            raise errors.entity_too_large(
+                f'{resource.kind} "{attributes.name}" has {size} bytes as JSON, but non-administrators may only '
+                f"have {_MAX_LARGE_OBJECTS} {resource.plural} of more than {threshold} bytes in a namespace: "
+                "make it smaller, or delete one of the others"
+            )
 
     async def _check_labels(self, attributes: Attributes, obj: Object) -> None:
         """Raises 413 if an ordinary user adds more labels than are allowed."""

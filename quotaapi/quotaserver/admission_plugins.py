@@ -157,7 +157,11 @@ def build_plugins(
         validating.append(ResourceQuota(resource_quotas, newest.count))
     # StorageLimits runs after ResourceQuota, and adds further limits of its own.
     limits = StorageLimits(
-        access.references, newest, newest.count, max_objects=config.max_objects_per_namespace
+        access.references,
+        newest,
+        newest.count,
+        newest.count_larger,
+        max_objects=config.max_objects_per_namespace,
     )
     for_clients = [
         MeterExpressions(metered),

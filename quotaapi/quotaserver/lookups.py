@@ -142,6 +142,11 @@ class NewestRecords:
         page = await self._reader.list(prefix, ListOptions(limit=1))
         return len(page.records) + (page.remaining or 0)
 
+    async def count_larger(self, prefix: str, size_bytes: int) -> int:
+        """Returns the number of objects under a key prefix whose JSON, including the status, exceeds a size."""
+        page = await self._reader.list(prefix, ListOptions())
+        return sum(len(record.body) > size_bytes for record in page.records)
+
     async def stored_prices(self, namespace: str, name: str) -> Mapping[str, Any] | None:
         record = await self._newest(object_key(SHOOTS, namespace, name))
         return record.header.prices if record is not None else None

@@ -156,6 +156,21 @@ async def test_users_get_exactly_the_allowed_number_of_objects(tenant: Tenant, k
     assert (await tenant.create("operator", tenant.new(kind)))[0] == 201
 
 
+async def test_users_can_only_make_twenty_objects_of_a_kind_large(tenant: Tenant) -> None:
+    bindings = [tenant.new("PrivateSecretBinding", f"n{number}") for number in range(21)]
+    for binding in bindings:
+        assert (await tenant.create("operator", binding))[0] == 201
+    padding = annotated("padding", "x" * 9000)
+
+    answers = [await tenant.patch("developer", binding, padding) for binding in bindings]
+
+    assert [status for status, _ in answers] == [200] * 20 + [413]
+    assert mentions(answers[-1][1]["message"], 20, 8192)
+    for binding in (bindings[0], bindings[-1]):
+        assert (await tenant.patch("developer", binding, annotated("note", "x")))[0] == 200
+    assert (await tenant.patch("operator", bindings[-1], padding))[0] == 200
+
+
 async def test_a_department_admin_cannot_fill_the_store_with_quotas(tenant: Tenant) -> None:
     """Like `developer`, a department admin may create quotas but may not update their status."""
     namespace = tenant.namespace

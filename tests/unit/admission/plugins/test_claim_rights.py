@@ -133,7 +133,9 @@ async def test_an_object_count_does_not_refuse_the_empty_claim_of_an_observer(
 async def test_the_number_of_claims_in_a_namespace_is_bounded_only_for_claimants(
     lookups: FakeLookups,
 ) -> None:
-    full = StorageLimits(lookups, lookups, AsyncMock(return_value=500), max_objects=500)
+    full = StorageLimits(
+        lookups, lookups, AsyncMock(return_value=500), AsyncMock(), max_objects=500
+    )
     common = QUOTA_CLAIM, NAMESPACE, "claim"
 
     await full.validate(CreateAttributes(*common, OBSERVER, PLAIN, dry_run=True))
