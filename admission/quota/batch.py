@@ -67,7 +67,7 @@ class Batch:
     must only write the ones in `exclusive`.
 
     `again` collects the requests that must go back into the queue. The scheduler first checks again which
-    keys each of them needs.
+    keys each of them needs. `ledger_bytes` has the size of each ledger that the batch has stored, by key.
     """
 
     waiters: list[Waiter]
@@ -75,6 +75,7 @@ class Batch:
     keys: frozenset[str]
     exclusive: frozenset[str]
     again: list[Waiter] = field(default_factory=list)
+    ledger_bytes: Mapping[str, int] = field(default_factory=dict)
 
 
 class BatchProcessor:
@@ -254,6 +255,9 @@ class BatchProcessor:
     def _settle(self, batch: Batch, committed: Committed | None) -> None:
         _BATCHES.inc()
         _BATCH_SIZE.observe(len(batch.waiters))
+        if committed is not None:
+            ledgers = {*batch.exclusive, *idle_spending_keys(batch.exclusive)}
+            batch.ledger_bytes = {key: committed.stored_bytes((key,)) for key in ledgers}
         for waiter in batch.waiters:
             if waiter.refusal is not None:
                 _REFUSED.inc(not isinstance(waiter.refusal, UnresolvedError))

@@ -1,9 +1,10 @@
 """Keeps a child quota from making the writes of claims large.
 
 When a claim is written, the same etcd transaction stores the new usage of up to 16 quotas. A shared quota's usage is
-stored in the Quota object itself. Department admins edit child quotas, but the writes are the meter's, which is never
-throttled. So large children could fill etcd, or make the transaction too large to record that a pod is running.
+stored in the Quota object itself. Department admins edit child quotas, but the writes are the meter's. So large
+children could use up the write rate (`write_rate.py`), or make the transaction too large to record that a pod runs.
 
+* Only a few children apply to one namespace (`selection.MAX_CHILD_QUOTAS`).
 * The metadata and spec are stored apart, and only when they change (`apis.meta.storage.bases`). They are still
   limited, because each write decodes them and sends them to watchers.
 * The status is written every time, and grows with the limits and budgets, so it has a much lower limit.

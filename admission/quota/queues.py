@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from admission.interface import FencingToken
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.spending_ledgers import idle_spending_keys
+from admission.quota.write_rate import WriteRate
 from admission.quota.write_rules.change import Change
 from apis.meta.storage.transaction import Committed, Snapshot
 from apis.meta.trace import Trace
@@ -70,7 +71,8 @@ class LedgerQueues:
     many writes.
     """
 
-    def __init__(self, max_operations: int) -> None:
+    def __init__(self, max_operations: int, write_rate: WriteRate) -> None:
+        self._write_rate = write_rate
         self._max_operations = max_operations
         self._queues: dict[LedgerSet, deque[Waiter]] = {}
         self._queues_by_ledger: dict[str, set[LedgerSet]] = {}
@@ -119,9 +121,25 @@ class LedgerQueues:
         return True
 
     def first_waiters(self) -> list[Waiter]:
-        """Returns the first request in each queue, plus all requests that need a batch of their own, oldest first."""
+        """Returns the first request in each queue, plus all requests that need a batch of their own, in order."""
         waiters = [*self._alone.values(), *(queue[0] for queue in self._queues.values())]
+        if self._write_rate.is_congested:
+            return sorted(waiters, key=self._finish_time)
         return sorted(waiters, key=lambda waiter: waiter.sequence)
+
+    def _finish_time(self, waiter: Waiter) -> float:
+        return self._write_rate.finish_time(waiter.required_keys.exclusive, waiter.since)
+
+    def _in_order(self, ledger_sets: Iterable[LedgerSet]) -> list[Waiter]:
+        """Returns the requests in these queues, oldest first.
+
+        During congestion, each queue's requests stay together instead, so that they share one write of their ledgers.
+        """
+        queues = [self._queues[ledgers] for ledgers in ledger_sets]
+        if self._write_rate.is_congested:
+            queues.sort(key=lambda queue: self._finish_time(queue[0]))
+            return list(itertools.chain.from_iterable(queues))
+        return sorted(itertools.chain.from_iterable(queues), key=lambda waiter: waiter.sequence)
 
     def is_first(self, waiter: Waiter) -> bool:
         """Returns whether a request is still first in its queue, or is still waiting for a batch of its own."""
@@ -146,16 +164,13 @@ class LedgerQueues:
         return found
 
     def oldest(self, queues: Iterable[LedgerSet], last_batch: int) -> list[Waiter]:
-        """Chooses the requests for the next batch. It takes the oldest ones that fit into one transaction,
+        """Chooses the requests for the next batch. It takes the first ones that fit into one transaction,
         and at least one.
 
         It also keeps batches similar in size. `last_batch` is the size of the previous batch, and the new
         batch is at most `(queued requests + last_batch) / 2`.
         """
-        ordered = sorted(
-            itertools.chain.from_iterable(self._queues[queue] for queue in queues),
-            key=lambda waiter: waiter.sequence,
-        )
+        ordered = self._in_order(queues)
         chosen: list[Waiter] = []
         keys: set[str] = set()
         size = 0

@@ -23,6 +23,8 @@ updating a binding or quota could still starve the waiter, because that object's
 to the next without ever being free. So the waiter also waits in line for the locks of the objects that it
 needs. Like every other writer, it takes them in a fixed order: bindings, then CloudProfiles, then quotas.
 
+**Write rate.** If ledgers are stored too fast, workers pause, and the order of the queues changes (`write_rate.py`).
+
 **Bounds.** At most `workers` batches run at a time. After `timeout_seconds`, a waiter that is not in a batch
 fails with a 504. A waiter that is in a batch waits for the outcome of the transaction, which has its own
 deadline. This way, nothing is charged after the client has been told that the request failed. The number of
@@ -39,6 +41,7 @@ from operator import mul
 from admission.quota.batch import Batch, BatchProcessor
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.queues import LedgerQueues, Waiter
+from admission.quota.write_rate import WriteRate
 from apis.garden.storage_keys import parse_object_key
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors, metrics
@@ -112,7 +115,8 @@ class BatchScheduler:
         self._plan = plan
         self._workers = workers
         self._timeout = timeout_seconds
-        self._queues = LedgerQueues(transactor.max_operations)
+        self._write_rate = WriteRate()
+        self._queues = LedgerQueues(transactor.max_operations, self._write_rate)
         self._tasks: asyncio.TaskGroup | None = None
         self._stopped = asyncio.Event()
         self._running = 0
@@ -302,10 +306,22 @@ class BatchScheduler:
                 batch, OutcomeUnknown("the server stopped while the change was being stored")
             )
             batch.lock.release()
-            self._running -= 1
+            self._pause_worker(batch)
             for waiter in batch.again:
                 await self._queue_again(waiter)
             self._wake()
+
+    def _pause_worker(self, batch: Batch) -> None:
+        """Frees the worker of a finished batch as soon as the write rate allows it."""
+        loop = asyncio.get_running_loop()
+        if seconds := self._write_rate.record(batch.ledger_bytes, loop.time()):
+            loop.call_later(seconds, self._free_worker)
+        else:
+            self._free_worker()
+
+    def _free_worker(self) -> None:
+        self._running -= 1
+        self._wake()
 
     @staticmethod
     def _fail(batch: Batch, error: BaseException) -> None:

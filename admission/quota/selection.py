@@ -39,12 +39,13 @@ selection removes both the entry and the old QuotaUsage.
 **A child quota** only selects namespaces that all its ancestors select (`division.py`). Every change to the
 tree also writes `SELECTORS`, including a move to another parent (`write_rules/quota_move.py`).
 
-**Too many quotas** would not fit into a transaction. In that case only the first `MAX_QUOTAS` are charged,
-ordered by depth and then by age, and the rest are left out. Usage in the namespace may not increase as long
-as any quota is left out. The order ensures that a child quota cannot displace an ancestor or
-any top-level quota.
+**Too many quotas** would make every transaction large. So only the first `MAX_QUOTAS` are charged, ordered by depth
+and then by age, and only `MAX_CHILD_QUOTAS` below each top-level quota. The rest are left out. Usage in the namespace
+may not increase as long as any quota is left out. The order ensures that a child quota cannot displace an ancestor
+or any top-level quota.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -71,6 +72,16 @@ MAX_QUOTAS: Final = 16
 
 Replacing all of them takes up to 112 of the 128 operations allowed in a transaction.
 """
+
+MAX_CHILD_QUOTAS: Final = 4
+"""The maximum number of one top-level quota's descendants that may select one namespace.
+
+That allows a department and a team two quotas each. Department admins create them, and each adds to every pod's writes.
+"""
+
+MAX_QUOTAS_TEXT: Final = (
+    f"at most {MAX_QUOTAS} quotas, with at most {MAX_CHILD_QUOTAS} below the same top-level quota"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,6 +186,21 @@ class Selection:
         return frozenset(quota.key for quota in self.quotas) - self.exclusive
 
 
+def _within_limits(quotas: Sequence[SelectingQuota]) -> tuple[SelectingQuota, ...]:
+    """Returns those of a namespace's quotas that are charged. In `quotas`, parents come before their children."""
+    roots: dict[str, str] = {}
+    descendants = Counter[str]()
+    kept = []
+    for quota in quotas:
+        root = roots[quota.parent] if quota.parent else quota.key
+        roots[quota.key] = root
+        if quota.parent:
+            descendants[root] += 1
+        if descendants[root] <= MAX_CHILD_QUOTAS:
+            kept.append(quota)
+    return tuple(kept[:MAX_QUOTAS])
+
+
 class Selectors:
     """A snapshot of the namespace selectors of all quotas.
 
@@ -243,12 +269,13 @@ class Selectors:
                     kept[quota.key] = quota
             return Selection(name, stored.uid, tuple(kept.values()), labels=stored.labels)
         quotas = self.matching(namespace)
+        applied = _within_limits(quotas)
         labels = namespace["metadata"].get("labels") or {}
         return Selection(
             name,
             namespace["metadata"].get("uid", ""),
-            tuple(quotas[:MAX_QUOTAS]),
-            len(quotas[MAX_QUOTAS:]),
+            applied,
+            len(quotas) - len(applied),
             tuple((key, labels[key]) for key in self._billing_labels if key in labels),
         )
 

@@ -14,7 +14,7 @@ from admission.quota.spending import millis_of, moment_of
 from admission.quota.write_rules.budget_refresh import BudgetRefresh
 from apis.garden.v1beta1.budget_use import BUDGET_INDEX
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
-from quotaapi.controllers.context import ControllerContext
+from quotaapi.controllers.context import ControllerContext, PacedWriter
 from quotaapi.controllers.controller import Controller, Watch, watched_keys
 from quotaapi.controllers.usage_refresh import ledger_and_quota, usages_of_changed_quota
 from quotaapi.kube.controller_loop import Again
@@ -30,20 +30,20 @@ def budget_refresh(context: ControllerContext) -> Controller:
     ledgers = [Watch(kind.plural, index=BUDGET_INDEX) for kind in (QUOTA, QUOTA_USAGE)]
     return Controller(
         "budget-refresh",
-        partial(_refresh, context),
+        partial(_refresh, context, PacedWriter(context)),
         [*ledgers, Watch(QUOTA.plural, partial(usages_of_changed_quota, context))],
         partial(watched_keys, context, *ledgers),
         settle_seconds=_SETTLE_SECONDS,
     )
 
 
-async def _refresh(context: ControllerContext, key: str) -> Again:
+async def _refresh(context: ControllerContext, writer: PacedWriter, key: str) -> Again:
     if (found := await ledger_and_quota(context, key)) is None:
         return None
     ledger, quota = found
     if (due_millis := outdated_at(quota, ledger.header)) is None:
         return None
     if due_millis <= millis_of(context.clock()):
-        await context.write_ledgers(BudgetRefresh(key, quota.key))
+        await writer.write_ledgers(BudgetRefresh(key, quota.key))
     # Requeue even after the write, because the write does nothing if the clock has just been set back.
     return moment_of(due_millis)

@@ -1,5 +1,6 @@
 """The context through which all controllers read and write objects."""
 
+import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -7,11 +8,13 @@ from typing import Any, Final, Protocol, TypeVar
 
 from admission.interface import FencingToken
 from admission.quota.evaluator import QuotaEvaluator
+from admission.quota.write_rate import LEDGER_BURST_BYTES, LEDGER_BYTES_PER_SECOND
 from admission.quota.write_rules.change import Change
 from apis.garden.storage_keys import split_object_key
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Committed, Unavailable
 from apis.meta.storage.transactor import Transactor
+from apis.meta.token_bucket import TokenBucket
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import (
@@ -110,3 +113,23 @@ class ControllerContext:
         return await self.run_write(
             self.evaluator.admit_change(change, seen=None, fencing_token=token)
         )
+
+
+class PacedWriter:
+    """Limits a controller to a quarter of the rate at which the server stores ledgers.
+
+    Use it if one small edit of a quota makes the controller rewrite the ledgers of many namespaces. A department
+    admin could otherwise use up the whole rate, and every pod would wait behind those writes.
+    """
+
+    def __init__(self, context: ControllerContext) -> None:
+        self._context = context
+        self._rate = TokenBucket(LEDGER_BYTES_PER_SECOND / 4, LEDGER_BURST_BYTES / 4)
+
+    async def write_ledgers(self, change: Change) -> None:
+        """Commits a change, and then pauses if necessary. A pause before it would let the change become outdated."""
+        if committed := await self._context.write_ledgers(change):
+            instant = asyncio.get_running_loop().time()
+            keys = (*committed.records, *committed.deleted)
+            self._rate.charge(committed.stored_bytes(keys), instant)
+            await asyncio.sleep(self._rate.delay(instant))

@@ -22,7 +22,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from admission.enforcement import judge
-from admission.quota.selection import MAX_QUOTAS, Selection, Selectors
+from admission.quota.selection import Selection, Selectors
 from admission.quota.write_rules import readiness
 from admission.quota.write_rules.namespace_change import NamespaceChange, NamespaceRemoval
 from apis.garden.storage_keys import (
@@ -39,7 +39,7 @@ from apis.meta.storage.record import Record
 from apis.meta.unstructured import at
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
-from quotaapi.controllers.context import ControllerContext
+from quotaapi.controllers.context import ControllerContext, PacedWriter
 from quotaapi.controllers.controller import (
     ALL,
     EXPECTED,
@@ -110,7 +110,7 @@ class _Selections:
         self, context: ControllerContext, resolver: SelectionResolver, namespaces: NamespaceSource
     ) -> None:
         self._reader = context.reader
-        self._write = context.write_ledgers
+        self._write = PacedWriter(context).write_ledgers
         self._resolver = resolver
         self._namespaces = namespaces
         self._metered = MeteredClusterReader(context.reader, resolver, namespaces, context.clock)
@@ -118,9 +118,7 @@ class _Selections:
         self._right: dict[str, _Seen] = {}
         """The namespaces whose stored selection is known to match `_selectors`."""
         self._left_out: dict[str, Sequence[str]] = {}
-        """For each namespace that more than `MAX_QUOTAS` quotas select, the keys of the quotas that can't be
-        applied.
-        """
+        """For each namespace that too many quotas select, the keys of the quotas that can't be applied."""
         self._selected: dict[str, Selection] = {}
         """The selection of quotas that each namespace should have."""
         self._compared: dict[str, Object | None] = {}
@@ -225,7 +223,9 @@ class _Selections:
             self._selected[name] = wanted
             if namespace is not None and wanted.excess:
                 self._left_out[name] = [
-                    quota.key for quota in selectors.matching(namespace)[MAX_QUOTAS:]
+                    quota.key
+                    for quota in selectors.matching(namespace)
+                    if quota not in wanted.quotas
                 ]
             if wanted == stored or (stored is None and not wanted.quotas):
                 self._right[name] = seen

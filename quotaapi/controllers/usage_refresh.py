@@ -16,7 +16,7 @@ from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from apis.meta.storage.record import Record
-from quotaapi.controllers.context import ControllerContext
+from quotaapi.controllers.context import ControllerContext, PacedWriter
 from quotaapi.controllers.controller import Controller, Watch, indexes_changed, watched_keys
 from storage.interface import Event
 
@@ -26,15 +26,15 @@ _QUOTAS = resource_prefix(QUOTA.plural)
 def usage_refresh(context: ControllerContext) -> Controller:
     return Controller(
         "usage-refresh",
-        partial(_refresh, context),
+        partial(_refresh, context, PacedWriter(context)),
         [Watch(QUOTA.plural, partial(usages_of_changed_quota, context))],
         partial(watched_keys, context, Watch(QUOTA_USAGE.plural)),
     )
 
 
-async def _refresh(context: ControllerContext, key: str) -> None:
+async def _refresh(context: ControllerContext, writer: PacedWriter, key: str) -> None:
     if (found := await ledger_and_quota(context, key)) and not shows_limits(*found):
-        await context.write_ledgers(UsageRefresh(key, found[1].key))
+        await writer.write_ledgers(UsageRefresh(key, found[1].key))
 
 
 def usages_of_changed_quota(context: ControllerContext, event: Event) -> Iterable[str]:

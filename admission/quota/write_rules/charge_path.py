@@ -10,7 +10,7 @@ from admission.quota.balances import Balances, QuotaAccount
 from admission.quota.charge_targets import ChargeTargets
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.ledgers import NamespaceLedger
-from admission.quota.selection import MAX_QUOTAS, Resolution
+from admission.quota.selection import MAX_QUOTAS_TEXT, Resolution
 from admission.quota.usage import Usage
 from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.namespace_change import resolution_keys, resolve
@@ -116,8 +116,7 @@ class ChargePath:
         namespace.trim_books(is_named)
 
     def excess(self, balances: Balances) -> str:
-        """Returns an error message if more than `MAX_QUOTAS` quotas select the namespace, and an empty string
-        otherwise.
+        """Returns an error message if too many quotas select the namespace, and an empty string otherwise.
 
         Usage in such a namespace may not increase.
         """
@@ -125,8 +124,8 @@ class ChargePath:
         if selection is None or not selection.excess:
             return ""
         return (
-            f"{MAX_QUOTAS + selection.excess} quotas select namespace {self.namespace}, but at "
-            f"most {MAX_QUOTAS} can be enforced: ask an administrator to change the namespace's "
+            f"{len(selection.quotas) + selection.excess} quotas select namespace {self.namespace}, but a namespace "
+            f"can have {MAX_QUOTAS_TEXT}: ask an administrator to change the namespace's "
             "labels or the quotas' selectors"
         )
 

@@ -15,7 +15,7 @@ from typing import Final
 from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.division import Detachment
-from admission.quota.selection import MAX_QUOTAS
+from admission.quota.selection import MAX_QUOTAS_TEXT
 from apis.garden.v1beta1.common import ENFORCED, enforced_condition, some_names
 from apis.garden.v1beta1.quota import MAX_CHILDREN, MAX_DEPTH, READY, ready_condition
 from apis.meta.storage.record import encode_body
@@ -65,8 +65,8 @@ def too_many_quotas(namespaces: Sequence[str]) -> Object:
     return {
         "status": "False",
         "reason": "TooManyQuotas",
-        "message": f"more than {MAX_QUOTAS} quotas select these namespaces, so this quota does not count "
-        f"them, and their usage cannot increase: {some_names(namespaces)}",
+        "message": f"a namespace can have {MAX_QUOTAS_TEXT}. These namespaces have more, so this quota does not "
+        f"count them, and their usage cannot increase: {some_names(namespaces)}",
     }
 
 

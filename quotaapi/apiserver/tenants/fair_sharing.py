@@ -6,6 +6,8 @@ from collections import Counter, deque
 from dataclasses import dataclass, field
 from typing import Final
 
+from apis.meta.token_bucket import TokenBucket
+
 _FREE_PER_HELD: Final = 4
 _SWEEP_SECONDS: Final = 60.0
 _MIN_TIMER_SECONDS: Final = 0.002
@@ -56,22 +58,14 @@ class _Waiter:
 
 @dataclass(slots=True)
 class _Usage:
-    """The seats and the token bucket of one tenant, or of all tenants.
-
-    The bucket is full again at the instant `repaid_at`. It can be overdrawn, because part of a request's cost is
-    only known afterwards.
-    """
+    """The seats and the token bucket of one tenant, or of all tenants."""
 
     limit: Limit
     seats: int = 0
-    repaid_at: float = 0.0
+    bucket: TokenBucket = field(init=False)
 
-    def charge(self, cost: int, instant: float) -> None:
-        self.repaid_at = max(self.repaid_at, instant) + cost / self.limit.rate
-
-    def delay(self, instant: float) -> float:
-        """Returns the seconds until the bucket is no longer overdrawn."""
-        return max(0.0, self.repaid_at - instant - self.limit.burst / self.limit.rate)
+    def __post_init__(self) -> None:
+        self.bucket = TokenBucket(self.limit.rate, self.limit.burst)
 
     def fits(self, seats: int) -> bool:
         return self.seats + seats <= self.limit.seats
@@ -143,13 +137,13 @@ class FairQueue:
         instant = time.monotonic()
         flow = self._flows[tenant]
         flow.served += cost
-        flow.charge(cost, instant)
-        self._total.charge(cost, instant)
+        flow.bucket.charge(cost, instant)
+        self._total.bucket.charge(cost, instant)
 
     def delay(self, tenant: str) -> float:
         """Returns the seconds for which a request that occupies seats must pause to keep to the rates."""
         instant = time.monotonic()
-        return max(self._flows[tenant].delay(instant), self._total.delay(instant))
+        return max(self._flows[tenant].bucket.delay(instant), self._total.bucket.delay(instant))
 
     def _dispatch(self) -> None:
         """Starts every request that can start, and sets a timer if others wait for a bucket to refill."""
@@ -205,5 +199,5 @@ class FairQueue:
         self._flows = {
             tenant: flow
             for tenant, flow in self._flows.items()
-            if flow.seats or flow.waiters or flow.repaid_at > instant
+            if flow.seats or flow.waiters or flow.bucket.repaid_at > instant
         }

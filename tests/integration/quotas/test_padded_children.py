@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from admission.quota.selection import MAX_QUOTAS
+from admission.quota.selection import MAX_CHILD_QUOTAS
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.transaction import Delete, Transaction, TransactionConflict
 from quotaapi.__main__ import main
@@ -54,14 +54,14 @@ async def bytes_of_a_claim(api: Api, store: EtcdStore, name: str) -> int:
     answer = await api.create(a_claim(name, {"cpu": "1"}, binding=None))
     revision = int(answer.body["metadata"]["resourceVersion"]) // 1000
     _, events = (await history(store, revision - 1))[0]
-    assert len(events) > 2 * MAX_QUOTAS
+    assert len(events) > 2 * MAX_CHILD_QUOTAS
     return sum(len(wire.value_of(event["kv"])) for event in events)
 
 
 async def test_padding_adds_nothing_to_the_write_of_a_claim(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
-    names = [f"team-{number}" for number in range(MAX_QUOTAS - 1)]
+    names = [f"team-{number}" for number in range(MAX_CHILD_QUOTAS)]
     with a_server(tmp_path, own_etcd_url) as server:
         async with server.client() as session, etcd_stack(own_etcd_url) as stack:
             api = Api(session)

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.queues import LedgerQueues, LedgerSet, Waiter
+from admission.quota.write_rate import WriteRate
 from admission.quota.write_rules.charged_change import ChargedChange
 
 queues = st.lists(st.frozensets(st.sampled_from("abcdefgh"), max_size=3), min_size=1, max_size=12)
@@ -34,7 +35,7 @@ def test_lanes_are_connected_by_what_is_waiting_and_by_nothing_else(
 ) -> None:
     loop = asyncio.new_event_loop()
     try:
-        by_ledger = LedgerQueues(125)
+        by_ledger = LedgerQueues(125, WriteRate())
         waiters = [a_waiter(number, queue, loop) for number, queue in enumerate(entering)]
         for waiter in waiters:
             by_ledger.enter(waiter)
@@ -61,7 +62,7 @@ def test_lanes_are_connected_by_what_is_waiting_and_by_nothing_else(
 def test_clients_that_take_turns_fall_into_even_groups(clients: int, data: st.DataObject) -> None:
     loop = asyncio.new_event_loop()
     try:
-        by_ledger = LedgerQueues(1000)
+        by_ledger = LedgerQueues(1000, WriteRate())
         ledger = frozenset("a")
         numbers = count()
         committing = data.draw(st.integers(1, clients - 1))

@@ -7,7 +7,7 @@ from itertools import count
 import pytest
 
 from admission.meter_pricing.limited_metrics import MAX_ADDED_CHARACTERS, MAX_ADDED_NAMES
-from admission.quota.selection import MAX_QUOTAS
+from admission.quota.selection import MAX_CHILD_QUOTAS
 from admission.quota.spending import MAX_IDLE_NAMES
 from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
@@ -92,7 +92,7 @@ async def test_the_largest_children_leave_space_for_a_claim(
     simulator.put(root)
     simulator.namespaces.put("garden-dev", {})
     size = await largest(scope, pad)
-    for number in range(MAX_QUOTAS - 1):
+    for number in range(MAX_CHILD_QUOTAS):
         quota = child(f"team-{number}", scope)
         pad(quota, size)
         simulator.put(quota)
@@ -113,8 +113,8 @@ async def test_the_largest_children_leave_space_for_a_claim(
         len(r.key) + len(without_base(r.body, r.header)) + len(codec.encode(r.header.to_fields()))
         for r in written
     )
-    assert len(written) > MAX_QUOTAS
-    assert total < 0.5 * ETCD_REQUEST_BYTES
+    assert len(written) > MAX_CHILD_QUOTAS
+    assert total < ETCD_REQUEST_BYTES / 6
 
 
 async def test_an_update_of_annotations_is_checked_and_a_large_quota_may_shrink() -> None:

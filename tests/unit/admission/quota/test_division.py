@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from admission.quota.selection import MAX_QUOTAS, Selectors
+from admission.quota.selection import MAX_CHILD_QUOTAS, Selectors
 from apis.garden.storage_keys import object_key, split_object_key
 from apis.garden.v1beta1.quota import MAX_CHILDREN
 from apis.meta.storage.record import NO_HEADER, Record, encode_body
@@ -89,9 +89,30 @@ def test_children_crowd_only_their_parents_namespaces_and_displace_no_younger_ro
         "child-0",
         "child-1",
     ]
-    assert inside.excess == MAX_CHILDREN + 2 - MAX_QUOTAS
+    assert inside.excess == MAX_CHILDREN - MAX_CHILD_QUOTAS
     assert ([quota.uid for quota in outside.quotas], outside.excess) == (["company"], 0)
     assert reasons(selectors) == {f"child-{MAX_CHILDREN}": "TooManyChildren"}
+
+
+def test_grandchildren_count_towards_the_limit_of_their_own_hierarchy_only() -> None:
+    selectors = selectors_of(
+        *(quota(f"team-{n}", "research") for n in range(20)),
+        *(quota("research", "company"), quota("company")),
+        *(quota("sites"), quota("europe", "sites"), quota("berlin", "europe")),
+    )
+
+    selection = selectors.select("lab", a_namespace({}), None)
+
+    teams = [f"team-{n}" for n in range(MAX_CHILD_QUOTAS - 1)]
+    assert [quota.uid for quota in selection.quotas] == [
+        "company",
+        "sites",
+        "research",
+        "europe",
+        *teams,
+        "berlin",
+    ]
+    assert selection.excess == 20 - len(teams)
 
 
 def test_what_a_deleted_namespace_has_left_behind_leaves_a_child_with_its_parent() -> None:
