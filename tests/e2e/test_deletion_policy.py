@@ -101,6 +101,28 @@ def check_claims(cluster: RealCluster, namespace: str) -> None:
         cluster.wait(partial(lambda name: bool(attempt("patch", name, *unprotect)), claim))
         assert attempt("label", claim, "team=vision") == ""
         cluster.kubectl("patch", "-n", namespace, claim, *unprotect)
+    check_forgeries(cluster, namespace, devices)
+
+
+def check_forgeries(cluster: RealCluster, namespace: str, claim: Object) -> None:
+    attempt = partial(refusing_policy, cluster, namespace)
+    policy = "quotaapi-resource-claim-protection"
+    annotation = "resource.kubernetes.io/extended-resource-claim"
+    create = ("create", "--dry-run=server", "--validate=false", "-f", "-")
+    forged = claim | {"metadata": {"name": "forged", "annotations": {annotation: "true"}}}
+    assert attempt(*create, body=claim | {"metadata": {"name": "plain"}}) == ""
+    assert attempt(*create, body=forged) == policy
+    cluster.kubectl(
+        "--as=system:kube-scheduler", "-n", namespace, *create, stdin=codec.encode(forged)
+    )
+
+    annotate = ("annotate", "resourceclaim/gpu", f"{annotation}=true")
+    assert attempt(*annotate) == policy
+    cluster.kubectl("-n", namespace, *annotate)
+    owner = {"apiVersion": "v1", "kind": "Pod", "name": "waiting", "uid": "1"}
+    patch = codec.encode({"metadata": {"ownerReferences": [owner]}}).decode()
+    assert attempt("patch", "resourceclaim/gpu", "-p", patch) == policy
+    assert attempt("label", "resourceclaim/gpu", "app=train") == ""
 
 
 def check_types(cluster: RealCluster) -> None:

@@ -176,9 +176,12 @@ async def test_four_gpus_are_four_gpus_from_any_source(api: Api, team: Team) -> 
 
 async def test_forged_and_recreated_claims_count_in_full(api: Api, team: Team) -> None:
     tenant = Tenant(api, team)
+    waiting = await create_pod(api, tenant.gpu_pod("waiting", "no-such-node"))
+    assert is_over_quota(await tenant.claim("forged", waiting.body))
+    await tenant.clear()
+
     pod = await tenant.run(tenant.gpu_pod("extended", "dra"))
     name = pod["status"]["extendedResourceClaimStatus"]["resourceClaimName"]
-    assert is_over_quota(await tenant.claim("forged", pod))
     tenant.kubectl("delete", "resourceclaim", name, "--wait=false")
     tenant.kubectl("patch", "resourceclaim", name, '-p={"metadata":{"finalizers":null}}')
     assert is_over_quota(await tenant.claim(name, pod))
@@ -189,15 +192,3 @@ async def test_forged_and_recreated_claims_count_in_full(api: Api, team: Team) -
     assert (await tenant.claim(name, pod)).status == 201
     await tenant.run(a_consumer("user", tenant.namespace, name))
     await tenant.until_spending(gpus=8, objects=3)
-    await tenant.clear()
-
-    # The scheduler finds this ResourceClaim when it places the pod, which gets its GPUs from the device plugin.
-    waiting = (await create_pod(api, tenant.gpu_pod("waiting", "later"))).body
-    assert (await tenant.claim("planted", waiting)).status == 201
-    await tenant.run(a_consumer("first", tenant.namespace, "planted"))
-    tenant.kubectl("label", "--overwrite", "node", "plugin", "name=later")
-    pod = await tenant.start("waiting")
-    await tenant.run(a_consumer("second", tenant.namespace, "planted"))
-    tenant.kubectl("delete", "pod", "first")
-    await tenant.until_spending(gpus=8, objects=3)
-    assert at(pod, "status", "extendedResourceClaimStatus", "resourceClaimName") == "planted"

@@ -121,9 +121,23 @@ spec:
     - apiGroups: [resource.k8s.io]
       apiVersions: ["*"]
       resources: [resourceclaims]
-      operations: [UPDATE]
+      operations: [CREATE, UPDATE]
   validations:
+  # The scheduler deletes a claim with this annotation when it schedules the owner, even if other pods are using it.
+  # Only schedulers are exempt, because the controller for ResourceClaimTemplates copies tenants' annotations.
   - expression: >-
+      !('resource.kubernetes.io/extended-resource-claim' in object.metadata.?annotations.orValue({})) ||
+      (request.operation == 'UPDATE' &&
+        'resource.kubernetes.io/extended-resource-claim' in oldObject.metadata.?annotations.orValue({}) &&
+        object.metadata.?ownerReferences.orValue([]).all(owner,
+          oldObject.metadata.?ownerReferences.orValue([]).exists(old, old.uid == owner.uid && old.name == owner.name))) ||
+      authorizer.group('').resource('pods').subresource('binding').check('create').allowed()
+    reason: Forbidden
+    message: >-
+      In a metered namespace, only a scheduler can set the annotation resource.kubernetes.io/extended-resource-claim,
+      or give such a claim a new owner. Remove the annotation.
+  - expression: >-
+      request.operation == 'CREATE' ||
       !('resource.kubernetes.io/delete-protection' in oldObject.metadata.?finalizers.orValue([])) ||
       'resource.kubernetes.io/delete-protection' in object.metadata.?finalizers.orValue([]) ||
       authorizer.group('resource.k8s.io').resource('resourceclaims').check('update').allowed()

@@ -15,8 +15,10 @@ only proven if all of the following is true:
 * The pod hasn't finished. Other pods can share the ResourceClaim, and keep its devices afterwards.
 * The pod's status names the ResourceClaim.
 * The ResourceClaim is reserved for the pod's uid. One that was deleted and recreated under the same name is not.
-* The devices are on the pod's node. The scheduler can mistake a forged ResourceClaim for its own, even for a pod that
-  gets its devices from a device plugin elsewhere.
+* The devices are on the pod's node. A pod elsewhere has its devices from another source.
+
+If the scheduler finds a forged ResourceClaim for a waiting pod, it deletes it, even while other pods use its devices.
+The meter can't count what is gone, so the deletion policy refuses such forgeries.
 
 Before step 4 there is no such proof, but the ResourceClaim has to fit into a quota that its pod may have filled. So if
 the scheduler itself creates it, the webhook accepts the cover, and records the pod's uid with the API request.

@@ -72,7 +72,7 @@ def price(meter: Pricer, obj: Object, user: Object, served: str = "nvidia.com/gp
         pytest.param(claim("train"), pod(uid="new"), 4, id="recreated pod"),
         pytest.param(claim("other"), pod(), 4, id="recreated claim"),
         pytest.param(claim("train"), pod(names="another"), 4, id="forged owner"),
-        pytest.param(claim("train"), pod(node="plugin"), 4, id="adopted by the scheduler"),
+        pytest.param(claim("train"), pod(node="plugin"), 4, id="another node"),
         pytest.param(
             claim("train"), pod(resource="nvidia.com/gpu.shared"), 4, id="another resource"
         ),
