@@ -69,8 +69,8 @@ def fill(site: Installation, pods: int) -> None:
                 )
         fetch("POST", f"{etcd}/txn", json={"success": puts}).raise_for_status()
     name = f"pod-{pods // _PER_WORKLOAD - 1:04}-{_PER_WORKLOAD - 1}"
-    last = f"namespaces/platform/quotas/team/usage?fieldSelector=metadata.name={name}"
-    wait_until(lambda: site.api("GET", last).json()["objects"])
+    last = f"namespaces/platform/quotas/team/usage?groupBy=object&objectFieldSelector=metadata.name={name}"
+    wait_until(lambda: site.api("GET", last).json()["rows"])
 
 
 def _base64(text: str) -> str:

@@ -5,7 +5,7 @@ from collections.abc import Container, Sequence
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from quotaapi.console.charged import CLUSTER
-from quotaapi.console.object_reader import CLUSTERS, ObjectQuery, charged
+from quotaapi.console.object_reader import charged
 from quotaapi.console.usage_reports import UsageQuery
 from quotaapi.console.web.models.object_columns import request_columns
 from quotaapi.console.web.models.tables import Table, table
@@ -22,10 +22,9 @@ async def users_of_bindings(
     The counts appear in the form that ends a team's access to a cloud account. If any number of objects were
     read, a team could make that form time out by creating enough of them.
     """
-    bound = ObjectQuery("claims", "quotaclaims", ("secretBindingRef.name!=",))
     if not await visit.may("list", "usagereports", namespace):
         return None  # The reports of the user's own quotas could miss some objects.
-    found = await charged(visit, UsageQuery(namespace=namespace), (CLUSTERS, bound))
+    found = await charged(visit, UsageQuery(namespace=namespace))
     if found.cut:
         return None
     types = [obj.type for obj in found.objects if obj.binding in names]
