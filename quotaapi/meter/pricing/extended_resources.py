@@ -33,6 +33,7 @@ from admission.meter_pricing.references import Lookup
 from admission.meter_pricing.resource_claims import allocated_node, requested_devices
 from admission.quota.usage import Usage, difference
 from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS
+from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.units import ZERO
 from apis.meta.unstructured import list_at, own_namespace, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -74,7 +75,11 @@ class ExtendedResources:
         if not candidates or not (served := self._served(claim, lookup)):
             return None
         uid = text_at(candidates[0], "uid")
-        pod = lookup(ObjectKey(POD_RESOURCE, own_namespace(claim), text_at(candidates[0], "name")))
+        name = text_at(candidates[0], "name")
+        # Kubernetes accepts any text as an owner's name, even if it is too long for a URL.
+        if dns1123_subdomain(name):
+            return None
+        pod = lookup(ObjectKey(POD_RESOURCE, own_namespace(claim), name))
         if pod is None or text_at(pod, "metadata", "uid") != uid:
             return None
         is_proven = _is_proven(claim, pod)
@@ -100,6 +105,9 @@ class ExtendedResources:
             device_class = lookup(
                 ObjectKey(self.device_classes, "", metric.removesuffix(DEVICES_OF_CLASS))
             )
+            # Each missing class costs an API request, and the scheduler only names classes that exist.
+            if device_class is None:
+                break
             if resource := text_at(device_class, "spec", "extendedResourceName"):
                 served[metric] = f"requests.{resource}"
         return served

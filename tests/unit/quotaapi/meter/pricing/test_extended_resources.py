@@ -148,3 +148,22 @@ def test_gpus_inside_a_shoot_are_paid_with_its_machines() -> None:
     meter = Pricer(a_meter(RESOURCE_CLAIMS), a_shoot(), pods={"prices": [GPU_PRICE]})
 
     assert "cost" not in price(meter, claim("other"), pod()).usage
+
+
+def test_an_owner_that_cannot_be_a_pod_is_not_looked_up() -> None:
+    forged = claim()
+    forged["metadata"]["ownerReferences"][0]["name"] = "x" * 2**20
+
+    found = price(PRICED, forged, pod())
+
+    assert [key.resource.resource for key in found.read] == ["deviceclasses"]
+    assert found.usage == price(PRICED, claim(), pod()).usage
+
+
+def test_invented_classes_cost_only_one_lookup() -> None:
+    forged = claim()
+    forged["spec"]["devices"]["requests"] = [
+        {"name": f"r{number}", "exactly": {"deviceClassName": f"c{number}"}} for number in range(32)
+    ]
+
+    assert len(PRICED.price(forged, 0, lambda _key: None).read) == 1
