@@ -2,14 +2,19 @@
 
 Amounts don't matter, because a spent budget refuses any amount. Whatever another webhook adds to the pods is unknown
 here, so the prediction can miss a metric.
+
+Kubernetes doesn't validate the pod templates in custom kinds of job. An invalid quantity or name is skipped, because no
+pod can have it, and an error would hold up the namespace's other Workloads.
 """
 
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import filterfalse
 from typing import Final
 
 from admission.meter_pricing.pod_resources import with_default_requests
 from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS
+from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.errors import NotFound
@@ -36,7 +41,10 @@ async def metrics_of(service: MeterService, workload: Object) -> frozenset[str]:
         path = _LIMIT_RANGES.path(key.namespace)
         ranges, _ = await list_all(service.context.cluster, path, {}, lambda obj: obj)
         for template in templates:
-            spec = _pod_spec(dict_at(template, "spec"), ranges)
+            try:
+                spec = _pod_spec(dict_at(template, "spec"), ranges)
+            except ValueError:
+                continue
             metrics |= await _priced(pods, key, {**template, "spec": spec})
     if devices := denying_inventory(service, RESOURCE_CLAIMS, key.namespace):
         metrics |= await _device_metrics(devices, key.namespace, templates)
@@ -64,7 +72,7 @@ async def _device_metrics(
     }
     resource = devices.resource._replace(plural="resourceclaimtemplates")
     metrics: set[str] = set()
-    for name in sorted(filter(None, names))[:_MAX_CLAIM_TEMPLATES]:
+    for name in sorted(filterfalse(dns1123_subdomain, names))[:_MAX_CLAIM_TEMPLATES]:
         key = Key(namespace, name)
         with suppress(NotFound):
             if found := (await read(devices.context.cluster, resource, key)).obj:

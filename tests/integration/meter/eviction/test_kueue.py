@@ -182,6 +182,14 @@ async def test_one_refusal_does_not_hold_up_the_other_workloads(scene, queue) ->
     assert await queue.inactive() == ["next"]
 
 
+async def test_an_invalid_template_does_not_hold_up_other_workloads(queue) -> None:
+    container = {"name": "main", "resources": {"limits": {"cpu": "-1"}}}
+    await queue.add("invalid", containers=[container], resources={"limits": {"cpu": "1"}})
+    await queue.add()
+
+    assert await queue.after_pass() == ["train"]
+
+
 async def test_a_limit_range_counts_and_a_gate_hides_nothing(scene, queue) -> None:
     limits = [{"type": "Container", "defaultRequest": {"cpu": "1"}}]
     limit_range = {"metadata": {"name": "defaults"}, "spec": {"limits": limits}}
@@ -203,8 +211,9 @@ async def test_the_devices_in_a_claim_template_count(scene, queue, monkeypatch) 
         "POST", f"/apis/resource.k8s.io/v1/namespaces/{scene.team}/resourceclaimtemplates", template
     )
 
+    names = ("gpu", "missing", "too-long" * 10_000)
     workload = await queue.add(
-        resourceClaims=[{"resourceClaimTemplateName": name} for name in ("gpu", "missing")]
+        resourceClaims=[{"resourceClaimTemplateName": name} for name in names]
     )
 
     assert await metrics_of(scene.meter.service, workload) >= {devices, "cost"}
