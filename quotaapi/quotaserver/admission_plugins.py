@@ -30,6 +30,7 @@ from admission.plugins.expiration_annotation import ExpirationAnnotation
 from admission.plugins.limit_ranger import LimitRanger
 from admission.plugins.lookups import MeteredClusters
 from admission.plugins.meter_expressions import MeterExpressions
+from admission.plugins.meter_status_rights import MeterStatusRights
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.namespace_selectors import NamespaceSelectors
 from admission.plugins.omitted_quotas import OmittedQuotaWarnings
@@ -185,6 +186,7 @@ def _clients_only(
     usage = CurrentUsageReader(stack.reader, stack.transactor, metered, ViewCache(), server.clock)
     return _enabled(
         config,
+        MeterStatusRights(access.references),
         ClaimRights(access.references, access.namespaces),
         DeletionConfirmation(access.namespaces, required=config.require_deletion_confirmation),
         ProtectedFinalizers(config.protected_finalizers, access.references),

@@ -34,6 +34,7 @@ REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
     "ClaimRights": "without it, users could release the quota of objects that still exist in a cluster",
     "EvictionRights": "without it, anyone who can edit a quota could have pods evicted",
     "ExpirationAnnotation": "without it, clusters would live longer than their quotas allow",
+    "MeterStatusRights": "without it, a Shoot's meter could change every quota's Enforced condition",
     "NamespaceSelectors": "without it, any quota owner could block any namespace",
     "QuotaAdmission": "it stores every object together with its usage",
     "QuotaRequests": "without it, users could grant quota requests that they are not allowed to approve",
