@@ -83,6 +83,6 @@ def _spent(quota: RawAppliedQuota) -> Iterator[SpentBudget]:
             # The text has no amounts, because each change to it is a write to every waiting Workload.
             explanation = (
                 f"The budget for {metric} of quota {name} is spent, and {renewal}. To get more, "
-                f"use `kubectl quota request --budget {metric}=AMOUNT`{contact}."
+                f"use `kubectl quota request NAME --budget {metric}=AMOUNT --reason TEXT`{contact}."
             )
             yield SpentBudget(canonical_metric(metric) or metric, explanation)
