@@ -8,20 +8,18 @@ There are three kinds:
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Final
 
-from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.claim_owners import meter_name, resource_of
 from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.quotaclaim import RUNNING
 from apis.garden.v1beta1.wire.quotaclaim import RawObjectRef
 from apis.garden.v1beta1.wire.usagereport import RawChargedObject
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.types.units import ZERO, Nanos
 from quotaapi.console.report_values import Amounts
 from quotaapi.console.usage_values import UsageRow
 
@@ -160,10 +158,6 @@ def once_each(objects: Iterable[ChargedObject]) -> list[ChargedObject]:
         replace(obj, owner=obj.owner or owners.get(obj.link, "")) if obj.shoot else obj
         for obj in unique
     ]
-
-
-def nanos_by_metric(amounts: Mapping[str, str]) -> dict[str, Nanos]:
-    return {metric: parsed_nanos(text) or ZERO for metric, text in amounts.items()}
 
 
 def _type_of(ref: RawObjectRef) -> str:

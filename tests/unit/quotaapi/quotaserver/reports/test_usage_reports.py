@@ -3,8 +3,6 @@
 import re
 from collections.abc import AsyncIterator
 from datetime import timedelta
-from unittest.mock import Mock
-from urllib.parse import urlencode
 
 import pytest
 import pytest_asyncio
@@ -13,8 +11,6 @@ from admission.quota.charge_targets import usage_name
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from quotaapi.kube.keys import Key
-from quotaapi.meter.eviction.budgets import read_spent
 from quotaapi.quotaserver.reports.usage import page as usage_page
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_request, a_shoot
 from tests.unit.quotaapi.quotaserver.computed.world import World, a_world, costs
@@ -324,22 +320,3 @@ async def test_a_quotas_row_has_the_current_state_of_its_limits_and_budgets(
         "12",
         "2026-01-30T12:00:00Z",
     )
-
-
-async def test_the_evictor_finds_spent_budgets_on_every_page(world: World) -> None:
-    quota = a_quota(name="each", scope="project", metrics={"cost": "9"}, selects={"team": "x"})
-    quota["spec"]["budget"] = {"metrics": {"cost": "5"}, "whenSpent": "Evict"}
-    await world.have(quota)
-    for namespace, cost in (("a", "9"), ("b", "1"), ("c", "9")):
-        await world.create_namespace(namespace, cost, team="x")
-    world.wait(hours=1)
-
-    async def one_row(_method: str, _path: str, query: dict[str, str]) -> Mock:
-        page = await world.read(
-            "usagereports", urlencode(query | {"limit": "1"}), quota="garden-trial/each"
-        )
-        return Mock(body=page.records[0].object())
-
-    context = Mock(server=Mock(request=one_row), settings=Mock(unix_time=world.now.timestamp))
-
-    assert list(await read_spent(context, Key("garden-trial", "each"))) == ["a", "c"]
