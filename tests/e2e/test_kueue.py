@@ -243,7 +243,12 @@ async def test_without_evict_only_jobs_without_pods_are_deactivated(poor) -> Non
     assert await poor.running() == pods - first_step
     assert is_released(await poor.until_workload("running"))
     assert is_released(await poor.until_workload("partial"))
-    assert "partial" in {event["involvedObject"]["name"] for event in await poor.events(INCOMPLETE)}
+
+    async def partial_job_has_event() -> bool:
+        events = await poor.events(INCOMPLETE)
+        return "partial" in {event["involvedObject"]["name"] for event in events}
+
+    await until(partial_job_has_event)
 
 
 async def test_with_evict_jobs_are_suspended_and_none_fails(poor, rich) -> None:
@@ -258,7 +263,7 @@ async def test_with_evict_jobs_are_suspended_and_none_fails(poor, rich) -> None:
     await rich.complete("all")
     for name in four:
         await poor.until_workload(name, is_waiting)
-    assert await poor.events(NOTICE)
+    await until(lambda: poor.events(NOTICE))
     await poor.grant()
     await poor.complete(*four)
     assert not await poor.events(EVICTED)
