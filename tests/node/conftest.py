@@ -47,7 +47,7 @@ def installed(bare_node: Node) -> Node:
 
 @pytest.fixture
 def node(installed: Node) -> Node:
-    """The node, with a working installation whose Meters enforce quotas on pods, volume claims and services."""
+    """The node, with a working installation whose built-in Meters enforce quotas."""
     wait_until_whole(installed)
     return installed
 

@@ -5,7 +5,7 @@ An HTTP request first passes through `visitors`, which identifies the user. `app
 which `rendering` fills in. API errors reach the template through `console.faults`. Forms submit each change
 as a dry run first, and `confirming` decides whether to go ahead with it.
 
-Views read usage through `console.reader`, as the plugin does. They share the `readers`, which fetch the data
+Views read quotas and reports in the same way as the plugin. They share the `readers`, which fetch the data
 for charts and pickers, and the `models`, which compute what to display without calling the API.
 
 To stay up to date, an open page requests its own address again as a stream of server-sent events. `live` then

@@ -1,1 +1,1 @@
-"""The handlers of the subresources `approval` and `usage`."""
+"""The handler of the subresource `approval`. A quota's reports are served by `quotaapi.quotaserver.reports`."""
