@@ -17,7 +17,7 @@ from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
 from apis.garden.v1beta1.reports import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.garden.v1beta1.wire.usagereport import RawLimit
-from apis.meta.types.quantity import Quantity, nanos_of
+from apis.meta.types.quantity import Format, Quantity, nanos_of
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console import reader
 from quotaapi.console.calls import if_readable
@@ -158,7 +158,7 @@ def trees_of(report: UsageReport) -> list[Tree]:
     for key, depth in in_tree_order(parents):
         if depth == 0:
             trees.append([])
-        trees[-1].append(_branch(key, depth, rows[key]))
+        trees[-1].append(_branch(key, depth, rows[key], report))
     return [Tree(branches, report.currency) for branches in trees]
 
 
@@ -179,7 +179,7 @@ def in_tree_order(parents: Mapping[_KeyT, _KeyT | None]) -> Iterator[tuple[_KeyT
             waiting += ((child, depth + 1) for child in reversed(children.get(key, ())))
 
 
-def _branch(key: reader.QuotaKey, depth: int, row: UsageRow) -> Branch:
+def _branch(key: reader.QuotaKey, depth: int, row: UsageRow, report: UsageReport) -> Branch:
     quota = row.body["quota"]
     return Branch(
         key=key,
@@ -187,18 +187,22 @@ def _branch(key: reader.QuotaKey, depth: int, row: UsageRow) -> Branch:
         quota=quota,
         namespaces=row.body.get("namespaceCount", 0),
         warn_at_percent=quota["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
-        limits=[_limit(item) for item in row.body.get("limits", ())],
+        limits=[_limit(item, report) for item in row.body.get("limits", ())],
         usage=row,
     )
 
 
-def _limit(item: RawLimit) -> DividedLimit:
-    per_namespace = item.get("hardPerNamespace")
+def _limit(item: RawLimit, report: UsageReport) -> DividedLimit:
+    # The amounts in a report have no suffix, so only its units say which of them are sizes.
+    metric = canonical_name(item["metric"])
+    unit = report.units.get(metric) or PlainUnit.of(metric)
+    form: Format = "BinarySI" if unit.is_size else "DecimalSI"
+    per_namespace = parsed_nanos(item.get("hardPerNamespace"))
     return DividedLimit(
         metric=item["metric"],
         period=item.get("period", ""),
-        limit=Quantity.parse(item["hard"]),
-        per_namespace=None if per_namespace is None else Quantity.parse(per_namespace),
+        limit=Quantity(nanos_of(item["hard"]), form),
+        per_namespace=None if per_namespace is None else Quantity(per_namespace, form),
         granted=nanos_of(item.get("granted", "0")),
         used=parsed_nanos(item.get("used")),
         given=parsed_nanos(item.get("givenToChildren")),
