@@ -40,7 +40,10 @@ PARAMETERS: Final = {
         f"What a row stands for: `{BY_NAMESPACE}` (the default), `{BY_QUOTA}` or `{LABEL_PREFIX}KEY`.",
     ),
     "interval": ("string", f"Set this to `{DAY}` to get separate rows for each day."),
-    "metrics": ("string", "Return only these metrics, separated by commas."),
+    "metrics": (
+        "string",
+        "Return only these metrics, separated by commas. `gpu`, `cpu` and `memory` include the requests of pods.",
+    ),
 }
 """The query parameters of a bill, each with its type and description."""
 

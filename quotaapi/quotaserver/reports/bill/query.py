@@ -3,6 +3,7 @@
 from datetime import date, datetime
 
 from apis.garden.v1beta1.bill import DAY
+from apis.garden.v1beta1.metric_names import counts_as
 from apis.garden.v1beta1.reports import BY_NAMESPACE, is_namespace_grouping
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
@@ -21,7 +22,7 @@ from quotaapi.quotaserver.reports.serving import ReportRequest
 class BillQuery:
     """The parsed request for one page of a bill, which covers the days from `first` to `last` inclusive.
 
-    If `metrics` is empty, the bill has all metrics.
+    If `metrics` is empty, the bill has all metrics. A short name such as `gpu` selects every metric that counts as it.
     """
 
     scope: ReportScope
@@ -33,7 +34,7 @@ class BillQuery:
     metrics: frozenset[str] = frozenset()
 
     def has_metric(self, metric: str) -> bool:
-        return not self.metrics or metric in self.metrics
+        return not self.metrics or any(counts_as(metric, name) for name in self.metrics)
 
 
 def bill_query(request: ReportRequest) -> BillQuery:

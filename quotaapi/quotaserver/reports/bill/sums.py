@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
+from functools import cache
 from typing import Final
 
 from admission.quota.books import Day
@@ -51,6 +52,7 @@ class BillSums:
 
     def __init__(self, query: BillQuery) -> None:
         self._query = query
+        self._has_metric = cache(query.has_metric)  # called for every account, day and metric
         self._groups: defaultdict[tuple[str, str], _Group] = defaultdict(_Group)
         self._days: dict[date, Amounts] = {}
 
@@ -147,7 +149,7 @@ class BillSums:
     def _wanted(self, spent: Mapping[str, NanoHours]) -> Mapping[str, NanoHours]:
         if not self._query.metrics:
             return spent
-        return {metric: nanos for metric, nanos in spent.items() if metric in self._query.metrics}
+        return {metric: nanos for metric, nanos in spent.items() if self._has_metric(metric)}
 
     def _wanted_lines(self, lines: Sequence[CorrectionLine]) -> list[CorrectionLine]:
         return [

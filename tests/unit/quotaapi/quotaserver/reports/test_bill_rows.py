@@ -71,6 +71,20 @@ async def test_a_bill_is_valid_and_covers_this_month_by_default(world: World, la
     assert (bill["restricted"], bill["warnings"]) == (["cpu", "example.com/secret"], [])
 
 
+async def test_short_metric_names_select_the_requests_of_pods(world: World, later) -> None:
+    gpus = {"requests.nvidia.com/gpu": "1", "requests.amd.com/gpu": "2"}
+    metrics = gpus | {"requests.cpu": "1", "limits.cpu": "2"}
+    await world.have(a_claim(name="pod", metrics=metrics, namespace="vision", binding=None))
+    await later(4)
+
+    async def billed(names: str) -> set[str]:
+        return set((await world.bill(f"metrics={names}"))["total"]["spent"])
+
+    assert await billed("gpu") == set(gpus)
+    assert await billed("cpu") - {"cpu"} == {"requests.cpu"}
+    assert await billed("requests.amd.com/gpu") == {"requests.amd.com/gpu"}
+
+
 async def test_a_child_quota_cannot_change_the_units_of_other_teams(world: World) -> None:
     gpu = "requests.nvidia.com/gpu"
     disk = "example.com/disk"
