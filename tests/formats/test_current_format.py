@@ -59,7 +59,7 @@ def test_the_sample_has_every_kind_of_record() -> None:
 
     for prefix in prefixes:
         assert any(under(prefix)), prefix
-    for field in set(HEADER_FIELDS) - ({"base"} if SAMPLE.name == "format-5" else set()):
+    for field in HEADER_FIELDS:
         assert any(field in record.header.to_fields() for record in RECORDS.values()), field
 
 
@@ -71,9 +71,6 @@ def test_the_sample_has_the_optional_parts_of_headers(text: str) -> None:
     assert any(text.encode() in records.rest(record.header, b"") for record in RECORDS.values())
 
 
-@pytest.mark.skipif(
-    not (SAMPLE / "store.jsonl").exists(), reason="no released format has a sample yet"
-)
 def test_values_and_the_export_are_encoded_as_in_the_sample() -> None:
     file = BytesIO()
     writer = ExportWriter(file)
