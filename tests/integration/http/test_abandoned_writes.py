@@ -33,7 +33,7 @@ async def test_an_abandoned_write_only_holds_up_its_own_tenant(certificates) -> 
         server.quotas.before_write = lambda: asyncio.shield(go)
         quota = a_quota(namespace="ns")
 
-        abandoned = await server.session.post(f"{QUOTAS}?timeout=200ms", json=quota)
+        abandoned = await server.session.post(f"{QUOTAS}?timeout=2s", json=quota)
         second = await server.session.post(f"{QUOTAS}?timeout=10s", json=quota)
         read = await server.session.get(QUOTAS)
         authorizer.exempts = True

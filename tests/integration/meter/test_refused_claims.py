@@ -6,6 +6,8 @@ import pytest
 
 from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.meter_status import ready_condition
+from apis.meta.clock import utc_now
+from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import text_at
 from tests.admission_configurations import a_policy, a_policy_binding, a_rule
 from tests.builders import a_meter, a_quota
@@ -67,6 +69,7 @@ async def test_only_the_quotas_that_should_count_the_pod_are_not_enforced(
 
     # The refusal doesn't hide a state that concerns everyone, and that state doesn't hide the refusal.
     since = ready_condition(await metered.entry())["lastTransitionTime"]
+    await until(lambda: format_rfc3339(utc_now()) > since)  # Conditions have whole seconds.
     meter.kill9()
     meter = await metered.start_meter("--reservation-timeout=1h")
     merge = {"Content-Type": "application/merge-patch+json"}
