@@ -20,6 +20,7 @@ doesn't wait for midnight. Otherwise, a department admin could fill etcd within 
 deleting quotas with new names.
 """
 
+import logging
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Final
@@ -52,6 +53,8 @@ from quotaapi.controllers.controller import ALL, Controller, Watch
 from quotaapi.kube.controller_loop import Again
 from storage.interface import ListOptions
 from storage.paging import read_pages
+
+_log = logging.getLogger(__name__)
 
 DATES_PER_DAY: Final = 7
 """The maximum number of days of history that the leader removes in one day."""
@@ -142,6 +145,7 @@ class _HistoryPruning:
         await _remove(self._context, corrections)
         await self._remove_all(corrected_key(day))
         await self._remove_all(days_prefix(day))
+        _log.info("deleted the spending of %s, with %d Corrections", day, len(corrections))
 
     async def _remove_index_before(self, first_kept: date) -> None:
         while page := (await self._context.backend.range(ACCOUNT_INDEX, limit=1)).records:
