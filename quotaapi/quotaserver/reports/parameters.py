@@ -34,7 +34,8 @@ def refuse_unknown(given: Query, known: Collection[str], standard: Collection[st
         name = go_quote(min(unknown)[:64])
         raise errors.bad_request(f"unknown parameter {name}: use {', '.join(known)}")
     for name in known:
-        if len(set(given.get(name, ()))) > 1:
+        # As in kube-apiserver, the first value of a list option counts.
+        if name not in LIST_OPTIONS and len(set(given.get(name, ()))) > 1:
             raise invalid(name, given[name][-1], "given only once")
 
 
