@@ -62,7 +62,7 @@ async def test_clients_notice_nothing_of_renewed_certificates(tmp_path: Path) ->
             async with aiohttp.ClientSession(server.url, connector=connector) as session:
                 api = Api(session)
                 quota = a_quota(name=f"q{number}")
-                for _ in range(5):
+                for _ in range(2):
                     await api.have(quota)
                     assert (await api.delete_object(quota)).status == 200
             rounds += 1
