@@ -31,6 +31,8 @@ class ScriptedApi:
         await request.read()
         if request.method == "GET" and request.path.endswith(("/cloudprofiles", "quotas")):
             return web.json_response({"metadata": {"resourceVersion": "1"}, "items": []})
+        if request.path.endswith("/usagereports"):
+            return web.json_response({}, status=403)
         step = "200" if "selfsubject" in request.path else self.script.pop(0)
         if step == "close" and request.transport:
             request.transport.close()

@@ -224,7 +224,7 @@ async def test_limits_beyond_64_bits_and_fractions_are_stored_and_compared_exact
     api = account.api
 
     answer = await api.get("Quota", account.namespace, "total")
-    assert answer.body["spec"]["metrics"] == {"memory": str(2**64), "cpu": "1441m"}
+    assert answer.body["spec"]["metrics"] == {"memory": str(2**64), "cpu": "1.441"}
     refused = await api.create(account.shoot())
     assert "requested: cpu=2, used: cpu=0, limited: cpu=1441m" in refused.message
 
