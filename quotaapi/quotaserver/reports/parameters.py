@@ -77,9 +77,8 @@ def label_parameter(given: Query) -> tuple[str, str] | None:
 
 def limit_parameter(given: Query) -> int:
     """Returns the number of rows on a page. As in Kubernetes, that can be less than the client asked for."""
-    if (limit := query.integer(given, "limit") or DEFAULT_LIMIT) < 0:
-        raise invalid("limit", str(limit), "positive")
-    return min(limit, MAX_LIMIT)
+    limit = query.integer(given, "limit") or 0
+    return min(limit, MAX_LIMIT) if limit > 0 else DEFAULT_LIMIT
 
 
 def metric_parameter(parameter: str, name: str) -> str:

@@ -280,7 +280,6 @@ async def test_a_list_covers_a_week_by_default_and_never_more_than_is_kept(world
         "groupBy=team",
         "continue=1",
         "groupBy=quota&continue=1",
-        "limit=-1",
         "form=2026-01-01",
         "from=2027-01-01",
     ],

@@ -252,7 +252,6 @@ async def test_a_namespace_cannot_tell_the_quotas_of_others_from_missing_ones(wo
         ("groupBy=team", 'invalid groupBy "team"'),
         ("sortBy=gups", 'invalid sortBy "gups"'),
         ("continue=x", 'invalid continue "x"'),
-        ("limit=-1", 'invalid limit "-1"'),
     ],
 )
 async def test_a_wrong_parameter_is_named(world: World, given: str, message: str) -> None:
