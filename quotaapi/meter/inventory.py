@@ -80,7 +80,12 @@ class Inventory:
         self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot)
         self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot)
         self.labels = spec.get("labels", [])
-        pricer = Pricer(meter, self.shoot, pods=pods.meter["spec"] if pods else None)
+        pricer = Pricer(
+            meter,
+            self.shoot,
+            pods=pods.meter["spec"] if pods else None,
+            reads_device_classes=settings.reads_device_classes,
+        )
         self.pricer = pricer
         self.nodes = Nodes(context.cluster, pricer.prices.keys, self._nodes_changed)
         self.node_prices = NodePrices(self.nodes, pricer, can_move=self.name != PODS)

@@ -32,11 +32,14 @@ class MeterSettings:
     cluster is a Shoot. An object is *pending* if it has been admitted, but doesn't exist yet. `max_pending`
     limits the number of pending objects in each namespace. `unix_time` returns the current time in seconds
     since 1970.
+
+    Without `reads_device_classes`, a ResourceClaim counts in full even if a pod is charged for the same devices.
     """
 
     cluster: str
     shoot: tuple[str, str] | None = None
     observe: bool = False
+    reads_device_classes: bool = True
     excluded_namespaces: frozenset[str] = frozenset({"kube-system"})
     reservation_seconds: float = RESERVATION_SECONDS
     max_pending: int = MAX_PENDING

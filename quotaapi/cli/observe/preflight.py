@@ -54,6 +54,15 @@ async def readable(cluster: KubeClient) -> tuple[dict[str, str], list[str]]:
     return {name: versions[name] for name in NOUNS if name in versions}, left_out
 
 
+async def can_read_device_classes(cluster: KubeClient) -> bool:
+    """Reports whether DeviceClasses can be listed and watched. The ClusterRole `view` doesn't allow that."""
+    try:
+        await _version(cluster, "deviceclasses.resource.k8s.io")
+    except (_LeftOut, KubeError):
+        return False
+    return True
+
+
 async def _version(cluster: KubeClient, name: str) -> str:
     """Checks that a resource can be listed and watched, and returns its preferred version.
 
@@ -67,8 +76,6 @@ async def _version(cluster: KubeClient, name: str) -> str:
             since = {"resourceVersion": listed.body["metadata"]["resourceVersion"]}
             async with aclosing(cluster.watch(path, query=since, seconds=1)) as events:
                 await anext(events, None)
-            if name == RESOURCE_CLAIMS:
-                await _version(cluster, f"deviceclasses.{group}")
             return version
     except Forbidden:
         raise _LeftOut(f"you may not list and watch {name} in all namespaces") from None

@@ -127,6 +127,7 @@ class Pricer:
         shoot: Object | None = None,
         *,
         pods: ReadOnlyObject | None = None,
+        reads_device_classes: bool = True,
         cost_limit: int = COST_LIMIT,
     ) -> None:
         typed = cast("RawMeter", meter)
@@ -141,8 +142,9 @@ class Pricer:
         if self._name == meters.RESOURCE_CLAIMS:
             pods = {**(pods or {}), "prices": []} if shoot else pods or {}
             spec = with_gpu_prices(spec, pods)
-            self._extended_resources = ExtendedResources(text_at(spec, "version"), pods)
-            self.resources |= {self._extended_resources.device_classes}
+            if reads_device_classes:
+                self._extended_resources = ExtendedResources(text_at(spec, "version"), pods)
+                self.resources |= {self._extended_resources.device_classes}
         self.prices = MeterPrices(spec)
         self._weights = GpuWeights(spec)
         self._is_built_in_pods = self._name == meters.PODS and not spec.get("charges")
