@@ -39,8 +39,8 @@ class MeterSettings:
     cluster: str
     shoot: tuple[str, str] | None = None
     observe: bool = False
-    reads_device_classes: bool = True
     excluded_namespaces: frozenset[str] = frozenset({"kube-system"})
     reservation_seconds: float = RESERVATION_SECONDS
     max_pending: int = MAX_PENDING
     unix_time: Callable[[], float] = lambda: datetime.now(UTC).timestamp()
+    reads_device_classes: bool = True
