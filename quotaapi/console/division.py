@@ -8,7 +8,6 @@ allowed to read the parent Quota itself.
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import TypeVar
 
 from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit, parsed_nanos
@@ -18,7 +17,6 @@ from apis.garden.v1beta1.reports import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.garden.v1beta1.wire.usagereport import RawLimit
 from apis.meta.types.quantity import Format, Quantity, nanos_of
-from apis.meta.types.times import parse_rfc3339
 from quotaapi.console import reader
 from quotaapi.console.calls import if_readable
 from quotaapi.console.names import namespace_and_name
@@ -38,8 +36,6 @@ class DividedLimit:
     * `per_namespace` is None unless the quota has `scope: project`.
     * `used` is None if the usage is unknown.
     * `given` is the amount given to child quotas, or None if there are no children.
-    * `state` is a state such as NearLimit, if the server reports one.
-    * `runs_out` is the time at which a budget will be spent, unless it renews before that.
     """
 
     metric: str
@@ -50,8 +46,6 @@ class DividedLimit:
     used: int | None
     given: int | None
     overcommitted_by: int
-    state: str = ""
-    runs_out: datetime | None = None
 
     @property
     def key(self) -> tuple[str, str]:
@@ -207,6 +201,4 @@ def _limit(item: RawLimit, report: UsageReport) -> DividedLimit:
         used=parsed_nanos(item.get("used")),
         given=parsed_nanos(item.get("givenToChildren")),
         overcommitted_by=nanos_of(item.get("overcommittedBy", "0")),
-        state=item.get("state", ""),
-        runs_out=parse_rfc3339(item["exhaustionTime"]) if "exhaustionTime" in item else None,
     )
