@@ -48,9 +48,12 @@ had no space left for more additions.
 """
 
 _LARGE_SHARE: Final = _USER_SHARE / 4
+"""An object is *large* if it exceeds this fraction of its kind's maximum size. Real objects rarely do."""
+
 _MAX_LARGE_OBJECTS: Final = 20
-"""Ordinary users may only have this many objects of a kind in a namespace that exceed `_LARGE_SHARE` of its maximum
-size. Real objects are rarely that large, and a few namespaces full of them would exhaust a server's memory.
+"""The number of large objects of each kind that ordinary users may have in a namespace.
+
+Without this limit, a few namespaces could exhaust a server's memory.
 """
 
 _MAX_USER_LABELS: Final = 100
