@@ -245,7 +245,9 @@ ui:
   containerSecurityContext: {}
 
 monitoring:
-  # Create ServiceMonitors, a PrometheusRule and Grafana dashboards. Requires the Prometheus operator.
+  # Let Prometheus read the metrics, and create a ConfigMap with Grafana dashboards.
   enabled: false
+  # Also create ServiceMonitors and a PrometheusRule. Turn this off if you don't use the Prometheus operator.
+  prometheusOperator: true
   # Labels by which your Prometheus selects the ServiceMonitors and the PrometheusRule.
   labels: {}

@@ -40,6 +40,7 @@ subjects:
 - kind: ServiceAccount
   name: quotaapi-metrics
   namespace: {{ .Release.Namespace }}
+{{- if .Values.monitoring.prometheusOperator }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -126,6 +127,7 @@ metadata:
   {{- include "quotaapi.labels" (list $ (dict "app.kubernetes.io/name" "quotaapi") .Values.monitoring.labels) | nindent 2 }}
 spec:
   {{- .Files.Get "monitoring/alerts.yaml" | nindent 2 }}
+{{- end }}
 ---
 apiVersion: v1
 kind: ConfigMap
