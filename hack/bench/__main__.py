@@ -117,11 +117,56 @@ def _of_meter(options: argparse.Namespace, running: ExitStack) -> MeterCompariso
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="hack/bench/run", description=__doc__)
     add = parser.add_argument
-    variant = parser.add_mutually_exclusive_group().add_argument
     add("--against", type=Path, metavar="DIR", help="another checkout, with its own .venv")
-    variant("--summary", action="store_true", help="measure pods and shoots for the performance page")
-    variant("--budget", action="store_true", help="give the quota of this checkout's shoots a budget")
     add("--aggregated", action="store_true", help="also measure shoots through the aggregator")
+    add("--replicas", type=int, default=1, help="servers and meters in a cluster (default 1)")
+    add("--rounds", type=int, default=3, help="turns of each server (default %(default)s)")
+    add("--seconds", type=int, default=3, help="length of a turn (default %(default)s)")
+    _add_benchmarks(parser)
+    _add_sizes(parser)
+    return parser
+
+
+def _add_benchmarks(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("what to measure").add_mutually_exclusive_group().add_argument
+    add("--summary", action="store_true", help="measure pods and shoots for the performance page")
+    add("--budget", action="store_true", help="give the quota of this checkout's shoots a budget")
+    add(
+        "--claims",
+        type=int,
+        nargs="?",
+        const=100_000,
+        metavar="N",
+        help="measure claims instead, also under a quota that has N of them (default %(const)s)",
+    )
+    add(
+        "--meter",
+        type=int,
+        nargs="?",
+        const=400,
+        metavar="N",
+        help="measure pods instead: creates, and the whole life of N of them (default %(const)s)",
+    )
+    add(
+        "--existing",
+        type=int,
+        nargs="+",
+        metavar="N",
+        help="measure a meter that starts beside N running pods instead: time and memory",
+    )
+    add(
+        "--history",
+        type=int,
+        nargs="?",
+        const=400,
+        metavar="DAYS",
+        help="measure reports and background work instead, in a large company with DAYS of history "
+        "(default %(const)s, at least 31)",
+    )
+
+
+def _add_sizes(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("sizes").add_argument
     add("--shoots", type=int, default=5000, help="shoots to read; 0: only creates (default 5000)")
     add("--watchers", type=int, default=1000, help="concurrent watches (default %(default)s)")
     add("--lists", type=int, default=100, help="lists that nobody reads (default %(default)s)")
@@ -132,27 +177,11 @@ def _parser() -> argparse.ArgumentParser:
         default=[1, 20, 100],
         help="numbers of connections that create (default 1 20 100)",
     )
-    variant(
-        "--claims",
-        type=int,
-        nargs="?",
-        const=100_000,
-        metavar="N",
-        help="measure claims instead, also under a quota that has N of them (default %(const)s)",
-    )
     add(
         "--namespaces",
         type=int,
         default=2000,
         help="with --claims or --history: the number of namespaces (default %(default)s)",
-    )
-    variant(
-        "--meter",
-        type=int,
-        nargs="?",
-        const=400,
-        metavar="N",
-        help="measure pods instead: creates, and the whole life of N of them (default %(const)s)",
     )
     add(
         "--deployment",
@@ -169,34 +198,8 @@ def _parser() -> argparse.ArgumentParser:
         metavar="N",
         help="with --meter: also measure pods that arrive at N per second (default 2 8)",
     )
-    variant(
-        "--existing",
-        type=int,
-        nargs="+",
-        metavar="N",
-        help="measure a meter that starts beside N running pods instead: time and memory",
-    )
-    variant(
-        "--history",
-        type=int,
-        nargs="?",
-        const=400,
-        metavar="DAYS",
-        help="measure reports and background work instead, in a large company with DAYS of history "
-        "(default %(const)s, at least 31)",
-    )
     add("--quotas", type=int, default=500, help="with --history: at least 12 (default %(default)s)")
-    add(
-        "--claims-per-namespace",
-        type=int,
-        default=1,
-        metavar="N",
-        help="with --history (default %(default)s)",
-    )
-    add("--replicas", type=int, default=1, help="servers and meters in a cluster (default 1)")
-    add("--rounds", type=int, default=3, help="turns of each server (default %(default)s)")
-    add("--seconds", type=int, default=3, help="length of a turn (default %(default)s)")
-    return parser
+    add("--claims-per-namespace", type=int, default=1, metavar="N", help="with --history (default %(default)s)")
 
 
 def _environment(options: argparse.Namespace) -> str:
