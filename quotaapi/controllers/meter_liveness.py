@@ -28,7 +28,7 @@ from apis.garden.v1beta1.meter_status import (
     NO_HEARTBEAT,
     READY,
     clusters_of,
-    is_partly_ready,
+    owes_heartbeats,
     ready_condition,
     shoot_of_cluster,
 )
@@ -88,7 +88,7 @@ class _Liveness:
             await self._context.run_write(self._store.forget(sender))
             return self._unknown(HIBERNATED, "the Shoot is hibernated, so its meter is not running")
         if last is None:
-            if _owes_heartbeats(entry):
+            if owes_heartbeats(entry):
                 await self._context.run_write(self._store.renew(sender))
             return None
         # A meter that cannot watch is silent too, but its own condition says why.
@@ -112,12 +112,6 @@ class _Liveness:
             "reason": reason,
             "message": message,
         }
-
-
-def _owes_heartbeats(entry: Object) -> bool:
-    """Reports whether an entry's meter should be working. One that has never got that far causes no gap."""
-    has_worked = ready_condition(entry).get("status") != "False" or is_partly_ready(entry)
-    return has_worked and bool(entry.get("sendsHeartbeats"))
 
 
 def _silence_message(last: Heartbeat) -> str:

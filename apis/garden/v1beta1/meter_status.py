@@ -249,6 +249,12 @@ def is_partly_ready(cluster: object) -> bool:
     return is_listed and ready_condition(cluster).get("reason") == NOT_CHARGED
 
 
+def owes_heartbeats(entry: Object) -> bool:
+    """Reports whether an entry's meter should be working. One that has never got that far causes no gap."""
+    has_worked = ready_condition(entry).get("status") != "False" or is_partly_ready(entry)
+    return has_worked and bool(entry.get("sendsHeartbeats"))
+
+
 def derive_ready(meter: Object) -> None:
     """Updates a Meter's `status.conditions` and `status.observedGeneration` in place, based on what its
     clusters report.

@@ -10,7 +10,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
+from admission.enforcement.heartbeats import Heartbeat, Sender
+from admission.quota.spending import moment_of
 from apis.garden.storage_keys import refusal_index_key
+from apis.garden.v1beta1.meter_status import clusters_of, owes_heartbeats
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import at
 from apis.meta.values import Object
@@ -28,6 +31,10 @@ def convert(records: Iterable[Record]) -> Iterator[Record]:
 
     The same input always gives the same records in the same order, which an interrupted import relies on.
     """
+    return _with_heartbeats(_converted(records))
+
+
+def _converted(records: Iterable[Record]) -> Iterator[Record]:
     for record in map(_with_named_periods, with_history_by_month(convert_corrections(records))):
         if record.key.startswith("~refusals/"):
             yield from _refusal_index(record)
@@ -38,6 +45,26 @@ def convert(records: Iterable[Record]) -> Iterator[Record]:
         obj = wire.decode(record.body)
         converter(obj)
         yield Record(record.key, 0, 0, wire.encode(obj), record.header)
+
+
+def _with_heartbeats(records: Iterable[Record]) -> Iterator[Record]:
+    """Adds a last heartbeat for each working meter, so that the time until it is back becomes a gap.
+
+    Format 5 had no heartbeats, and an export doesn't say when it was made. The latest write to a ledger is the last
+    time at which the old installation is known to have worked.
+    """
+    senders: list[Sender] = []
+    last_write_millis = 0
+    for record in records:
+        yield record
+        if record.header.spending is not None:
+            last_write_millis = max(last_write_millis, record.header.spending["at"])
+        if record.key.startswith("garden.sapcloud.io/meters/"):
+            meter = wire.decode(record.body)
+            senders += (Sender.of_entry(meter, entry) for entry in clusters_of(meter) if owes_heartbeats(entry))
+    if last_write_millis:
+        for sender in senders:
+            yield Record(sender.key, 0, 0, Heartbeat(sender, moment_of(last_write_millis)).encode())
 
 
 def _with_named_periods(record: Record) -> Record:
