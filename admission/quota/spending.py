@@ -77,16 +77,11 @@ DAY: Final = 24 * HOUR
 MAX_CLOCK_LAG: Final = 60 * SECOND
 """If a ledger's time is more than this far ahead of a replica's clock, then some clock is or was wrong."""
 
-MAX_IDLE_NAMES: Final = 32
+MAX_IDLE_NAMES: Final = 16
 """The maximum number of idle metric names for which a ledger keeps the spending, as counted by `count_names`.
 
 A name is idle unless it is in use, built in, or named by a quota. The transaction for a claim stores the
 spending of up to 16 quotas, so the size limit in `child_size.py` depends on this number.
-"""
-
-_FEW_NAMES: Final = MAX_IDLE_NAMES // 3
-"""Up to this many metric names always fit within `MAX_IDLE_NAMES`, because even the longest name counts as
-only three.
 """
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -334,7 +329,7 @@ def without_excess_names(spent: Spent, used: Usage, is_named: Callable[[str], bo
     All other names are *idle*, and only the oldest `MAX_IDLE_NAMES` of them are kept. Because old names take
     priority, a flood of new names can't erase earlier spending.
     """
-    if len(spent) <= _FEW_NAMES or count_names(spent) <= MAX_IDLE_NAMES:
+    if count_names(spent) <= MAX_IDLE_NAMES:
         return spent
     rate = rate_of(used)
     kept = {}

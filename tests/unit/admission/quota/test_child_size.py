@@ -106,7 +106,7 @@ async def test_the_largest_children_leave_space_for_a_claim(scope: str, pad: Cal
         len(r.key) + len(without_base(r.body, r.header)) + len(codec.encode(r.header.to_fields())) for r in written
     )
     assert len(written) > MAX_CHILD_QUOTAS
-    assert total < ETCD_REQUEST_BYTES / 6
+    assert total < ETCD_REQUEST_BYTES / 12
 
 
 async def test_an_update_of_annotations_is_checked_and_a_large_quota_may_shrink() -> None:
