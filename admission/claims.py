@@ -4,7 +4,7 @@ A claim states its own cost, so this module reads no other objects. It only tell
 charge (`admission.quota.charged_kind`). The engine checks the quotas and updates their ledgers.
 
 **Requested and observed usage.** `spec.metrics` is the usage that a client asks for, and a quota can refuse
-it. `status.observed` is usage that already exists. It is never refused, because that would only make the
+it. `status.observed` is usage that already exists. No limit refuses it, because that would only make the
 quota's `used` wrong. For each metric, the charge is the larger of the two:
 
     operation                                 the charge    checked against limits
@@ -78,6 +78,18 @@ record observed usage, which must always be possible.
 """
 
 
+def charge_and_running(claim: Object) -> tuple[Usage, Usage]:
+    """Returns a claim's charge, including its adjustments, and what it spends according to `status.running`."""
+    count = {CLAIM_COUNT: NANOS}
+    charge = decode(charged_of(claim)) | count
+    running = running_of(claim)
+    if running is None:
+        return charge, {}
+    spends = decode(running) | count if running else {}
+    charge |= adjustments(charge, spends)
+    return charge, spends
+
+
 class ClaimKind:
     """Charges a QuotaClaim for the larger of its requested and its observed usage."""
 
@@ -101,16 +113,11 @@ class ClaimKind:
         return any(of(claim) != of(old) for of in (line_items_of, charged_of, running_of, billed_cluster))
 
     def cost(self, attributes: Attributes, claim: Object, _stored: Header, _read: Read) -> Cost:
-        count = {CLAIM_COUNT: NANOS}
-        charge = decode(charged_of(claim)) | count
+        charge, spends = charge_and_running(claim)
         items = None
-        if running := running_of(claim):
-            spends = decode(running) | count
-            charge |= adjustments(charge, spends)
+        if spends:
             parts = parts_in(line_items_of(claim))
             items = encode_items(items_of(billed_cluster(claim), parts, spends.get(COST, ZERO)))
-        elif running is not None:
-            charge |= adjustments(charge, {})
         is_fact = bool(attributes.subresource) or FOR_OBSERVATION in attributes.relied_on
         return Cost(Header(charge=encode(charge), items=items or None), {}, is_fact)
 

@@ -20,13 +20,14 @@ class Facts:
     """The labels, fields and index values of an object, extracted so that selectors and indexes can use them.
 
     This corresponds to the result of GetAttrs in Kubernetes. `generation` is 0 if the object has no
-    generation.
+    generation. Memory is added up separately for each `space`.
     """
 
     labels: Mapping[str, str] = field(default_factory=dict)
     fields: Mapping[str, str] = field(default_factory=dict)
     indexes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     generation: int = 0
+    space: str = ""
 
 
 Extract = Callable[[str, Object], Facts]
@@ -235,9 +236,9 @@ class Reader(Protocol):
         """Returns the values for which `by_index` finds records, like client-go's ListIndexFuncValues."""
         ...
 
-    def footprints(self, resource: str) -> Mapping[str, int]:
-        """Returns the estimated bytes of memory that a resource's objects take, by the key prefix of their
-        namespace.
+    def footprints(self, resource: str, space: str) -> Mapping[str, int]:
+        """Returns the estimated bytes of memory that a resource's objects with this `Facts.space` take, by the key
+        prefix of their namespace.
         """
         ...
 

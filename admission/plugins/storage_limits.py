@@ -17,23 +17,28 @@ A limit for each namespace isn't enough, because one team can have many. So ever
 space for each kind, and whatever exceeds it comes from a space that all namespaces share. A namespace may only take a
 fifth of what the others have left there, so something remains for the next one.
 
-For claims, each namespace gets as much as if it were alone. Otherwise, the meter's claims would use up the shared space
-in a large cluster.
+The claims of meters are counted apart from other claims, because there are many more of them:
 
-A Shoot's meter may update the status of claims, but belongs to a tenant. So an observer of single namespaces has a
-limited space too. It is much larger, and also covers the status.
+* The meter of a shared cluster is trusted, so its claims have no limit and take nothing from tenants.
+* A Shoot's meter belongs to a tenant. The claims of all Shoots have a larger space, which is divided in the same way.
+
+Such a meter may update the status of claims. So for claims, the status takes space too, and only users who may
+update it in all namespaces are exempt.
 """
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes
+from admission.claims import charge_and_running
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import SHOOTS, Bindings
+from admission.quota.write_rules.metric_bounds import REPORTED_BY_TENANT
 from admission.quota.write_rules.object_counts import COUNT_LIMITS, Count, CountLimits
 from admission.shoots.kind import SHOOT_KIND
 from apis.garden.storage_keys import resource_prefix, split_object_key
+from apis.garden.v1beta1.claim_owners import SHARED_CLUSTERS_SPACE, SHOOTS_SPACE
 from apis.garden.v1beta1.quota import QUOTA
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, line_items_of
 from apis.group import GROUP
@@ -62,18 +67,41 @@ _GUARANTEED_BYTES: Final = 256 * 1024
 _SHARED_BYTES_PER_OBJECT: Final = 64 * 1024
 """Times the maximum number of objects in a namespace, this gives the shared space for a kind: 31 MiB by default."""
 
-_OBSERVED_BYTES_PER_OBJECT: Final = 80 * 1024
-"""Likewise, this gives the space for a Shoot's meter: 39 MiB by default, or 5,000 claims of 8 KiB."""
+_SHOOTS_GUARANTEED_BYTES_PER_OBJECT: Final = 4 * 1024
+_SHOOTS_SHARED_BYTES_PER_OBJECT: Final = 180 * 1024
+"""Likewise for the claims of Shoots' meters. By default, a namespace always has 2 MiB, or 500 claims of 4 KiB, and
+all share 88 MiB. A namespace that is alone can then have 5,000 claims, like one in a shared cluster.
+"""
 
 _MAX_USER_LABELS: Final = 100
 """The maximum number of labels that ordinary users may put on an object."""
+
+
+class Space(NamedTuple):
+    """The bytes that each namespace can always store, and the further bytes that all namespaces share."""
+
+    guaranteed: int
+    shared: int
+
+    @classmethod
+    def named(cls, name: str, max_objects: int) -> "Space":
+        """Returns the sizes for a result of `Resource.space`."""
+        if name == SHOOTS_SPACE:
+            return cls(max_objects * _SHOOTS_GUARANTEED_BYTES_PER_OBJECT, max_objects * _SHOOTS_SHARED_BYTES_PER_OBJECT)
+        return cls(_GUARANTEED_BYTES, max_objects * _SHARED_BYTES_PER_OBJECT)
+
+    def for_namespace(self, others: Iterable[int]) -> int:
+        """Returns the bytes that a namespace may take, given the bytes of each other namespace."""
+        taken = sum(used - self.guaranteed for used in others if used > self.guaranteed)
+        return self.guaranteed + max(self.shared - taken, 0) // 5
 
 
 class StorageLimits:
     """Limits the size of objects, and the number of objects in a namespace.
 
     Non-administrators may create up to `max_objects` objects of each kind in a namespace. A value of 0 means
-    unlimited. `footprints` returns the bytes that a resource's objects take, by the key prefix of their namespace.
+    unlimited. `footprints` returns the bytes that a resource's objects take in a space, by the key prefix of their
+    namespace.
     """
 
     def __init__(
@@ -81,7 +109,7 @@ class StorageLimits:
         rights: Rights,
         bindings: Bindings,
         count: Count,
-        footprints: Callable[[str], Mapping[str, int]],
+        footprints: Callable[[str, str], Mapping[str, int]],
         *,
         max_objects: int,
     ) -> None:
@@ -97,22 +125,23 @@ class StorageLimits:
     async def validate(self, attributes: Attributes) -> None:
         if attributes.obj is None:
             return
-        if attributes.resource is QUOTA_CLAIM:
-            await self._check_observed_space(attributes, attributes.obj)
         if attributes.subresource:
+            if attributes.resource is QUOTA_CLAIM and await self._is_tenant(attributes):
+                attributes.relied_on[REPORTED_BY_TENANT] = True
+                await self._check_space(attributes, attributes.obj)
             return
-        size = _size(attributes.obj)
-        await self._check_size(attributes, attributes.obj, size)
-        await self._check_space(attributes, attributes.obj, size)
+        await self._check_size(attributes, attributes.obj)
+        await self._check_space(attributes, attributes.obj)
         await self._check_labels(attributes, attributes.obj)
         is_counted = isinstance(attributes, CreateAttributes) and self._max_objects
         if is_counted and await self._is_ordinary_user(attributes):
             await self._limit_count(attributes)
 
-    async def _check_size(self, attributes: Attributes, obj: Object, size: int) -> None:
+    async def _check_size(self, attributes: Attributes, obj: Object) -> None:
         """Raises 413 if an object is too large. An object that was already too large may keep its size or shrink."""
         resource = attributes.resource
         old = attributes.old
+        size = _size(obj)
         max_user_bytes = int(resource.max_bytes * _USER_SHARE)
         if size <= max_user_bytes or (old is not None and codec.json_equal(obj, old)):
             return
@@ -130,38 +159,28 @@ class StorageLimits:
             f"and managedFields, but {allowed}"
         )
 
-    async def _check_space(self, attributes: Attributes, obj: Object, size: int) -> None:
-        """Raises 413 if an ordinary user takes a namespace above its share of the server's memory."""
-        if not self._max_objects:
-            return
+    async def _check_space(self, attributes: Attributes, obj: Object) -> None:
+        """Raises 413 if a tenant takes a namespace above its share of the server's memory."""
         resource = attributes.resource
-        growth = footprint(size, _label_count(obj))
-        if attributes.old is not None:
-            growth -= footprint(_size(attributes.old), _label_count(attributes.old))
+        space_name = resource.space(obj)
+        if not self._max_objects or space_name == SHARED_CLUSTERS_SPACE:
+            return
+        space = Space.named(space_name, self._max_objects)
         # Concurrent requests see the same figures, but a tenant only has a few writes in progress.
-        footprints = self._footprints(resource.plural)
+        footprints = self._footprints(resource.plural, space_name)
         prefix = resource_prefix(resource.plural, attributes.namespace)
+        growth = _growth(resource, obj, attributes.old)
         wanted = footprints.get(prefix, 0) + growth
-        if growth <= 0 or wanted <= _GUARANTEED_BYTES or not await self._is_ordinary_user(attributes):
+        if growth <= 0 or wanted <= space.guaranteed or not await self._is_tenant(attributes):
             return
-        others = (used for other, used in footprints.items() if other != prefix)
-        allowed = namespace_space(() if resource is QUOTA_CLAIM else others, self._max_objects)
+        allowed = space.for_namespace(used for other, used in footprints.items() if other != prefix)
         if wanted > allowed:
-            raise _out_of_space(attributes, wanted, allowed)
-
-    async def _check_observed_space(self, attributes: Attributes, claim: Object) -> None:
-        """Raises 413 if a namespace's claims grow although it is full, unless the user observes all namespaces."""
-        plural = QUOTA_CLAIM.plural
-        used = self._footprints(plural).get(resource_prefix(plural, attributes.namespace), 0)
-        allowed = self._max_objects * _OBSERVED_BYTES_PER_OBJECT
-        if not allowed or used < allowed:
-            return
-        if await self._rights.may(attributes.user, "update", GROUP, f"{plural}/status", "", ""):
-            return
-        # The old line items don't count, because the ledger may not have taken them.
-        growth = _whole_footprint(claim, len(line_items_of(claim))) - _whole_footprint(attributes.old)
-        if growth > 0:
-            raise _out_of_space(attributes, used + growth, allowed)
+            raise errors.entity_too_large(
+                f'with {resource.kind} "{attributes.name}", the {resource.plural} of namespace {attributes.namespace} '
+                f"would take {wanted // 1024} KiB, but its share of the server's memory is {allowed // 1024} KiB, "
+                "given what other namespaces use: delete some, or ask an administrator to raise the server's "
+                f"--max-objects-per-namespace (now {self._max_objects}) and its memory limit"
+            )
 
     async def _check_labels(self, attributes: Attributes, obj: Object) -> None:
         """Raises 413 if an ordinary user adds more labels than are allowed."""
@@ -190,6 +209,12 @@ class StorageLimits:
             # A QuotaReview is a dry run that never reaches that transaction.
             limits.check(attributes, await self._count(limits.prefix))
 
+    async def _is_tenant(self, attributes: Attributes) -> bool:
+        """Like `_is_ordinary_user`, but also true for someone who observes claims in only some namespaces."""
+        if attributes.resource is not QUOTA_CLAIM:
+            return await self._is_ordinary_user(attributes)
+        return not await self._rights.may(attributes.user, "update", GROUP, f"{QUOTA_CLAIM.plural}/status", "", "")
+
     async def _is_ordinary_user(self, attributes: Attributes) -> bool:
         resource = attributes.resource
         if resource.writers == "operator" and resource is not QUOTA:
@@ -209,25 +234,19 @@ class StorageLimits:
         return False
 
 
-def namespace_space(others: Iterable[int], max_objects: int) -> int:
-    """Returns the bytes that a namespace's objects of one kind may take, given the bytes of each other namespace."""
-    taken = sum(used - _GUARANTEED_BYTES for used in others if used > _GUARANTEED_BYTES)
-    free = max(max_objects * _SHARED_BYTES_PER_OBJECT - taken, 0)
-    return _GUARANTEED_BYTES + free // 5
+def _growth(resource: Resource, obj: Object, old: Object | None) -> int:
+    """Returns the estimated bytes of memory that a create or update adds."""
+    # The old line items don't count, because the ledger may not have taken them.
+    before = 0 if old is None else _footprint(resource, old, items=0)
+    return _footprint(resource, obj, items=len(line_items_of(obj))) - before
 
 
-def _out_of_space(attributes: Attributes, wanted: int, allowed: int) -> errors.StatusError:
-    resource = attributes.resource
-    return errors.entity_too_large(
-        f'with {resource.kind} "{attributes.name}", the {resource.plural} of namespace {attributes.namespace} '
-        f"would take {wanted // 1024} KiB, but its share of the server's memory is {allowed // 1024} KiB: "
-        "delete some, or ask an administrator to raise --max-objects-per-namespace"
-    )
-
-
-def _whole_footprint(obj: Object | None, items: int = 0) -> int:
-    """Returns an object's estimated memory in bytes, including its status."""
-    return 0 if obj is None else footprint(len(codec.encode(obj)), _label_count(obj), items)
+def _footprint(resource: Resource, obj: Object, *, items: int) -> int:
+    """Returns the estimated memory in bytes of the parts of an object that a tenant can write."""
+    if resource is not QUOTA_CLAIM:
+        return footprint(_size(obj), _label_count(obj))
+    charge, _ = charge_and_running(obj)
+    return footprint(len(codec.encode(obj)), _label_count(obj), items, len(charge))
 
 
 def _label_count(obj: Object) -> int:

@@ -98,6 +98,11 @@ def without_adjustments(stored: Mapping[str, _Amount]) -> dict[str, _Amount]:
     return {name: amount for name, amount in stored.items() if name[0] not in _SIGNS}
 
 
+def metrics_in(entries: Iterable[str]) -> set[str]:
+    """Returns the metrics that the entries of a charge or ledger are about, even if they only have an adjustment."""
+    return {name[1:] if name[0] in _SIGNS else name for name in entries}
+
+
 def rate_of(stored: Usage) -> Usage:
     """Returns the amounts that a stored charge or ledger is currently spending.
 

@@ -75,6 +75,8 @@ class Resource:
     * `selectable_fields` declares the fields that a field selector can use. It maps each field to a function
       that returns its value. metadata.name and metadata.namespace are always supported.
     * `indexes` maps each watch cache index to a function that returns an object's values in that index.
+    * `space` names the part of the server's memory that an object counts towards, if the kind has several. The result
+      must never change for an object.
     """
 
     group_version: GroupVersion
@@ -104,6 +106,7 @@ class Resource:
     warnings: Callable[[Object, Object | None], list[str]] = lambda _new, _old: []
     selectable_fields: Mapping[str, Callable[[Object], str]] = field(default_factory=dict)
     indexes: Mapping[str, Callable[[Object], tuple[str, ...]]] = field(default_factory=dict)
+    space: Callable[[Object], str] = lambda _obj: ""
 
     @property
     def group(self) -> str:

@@ -136,8 +136,8 @@ class NewestRecords:
         page = await self._reader.list(prefix, ListOptions(limit=1))
         return len(page.records) + (page.remaining or 0)
 
-    def footprints(self, resource: str) -> Mapping[str, int]:
-        return self._reader.footprints(resource)
+    def footprints(self, resource: str, space: str) -> Mapping[str, int]:
+        return self._reader.footprints(resource, space)
 
     async def stored_prices(self, namespace: str, name: str) -> Mapping[str, Any] | None:
         record = await self._newest(object_key(SHOOTS, namespace, name))

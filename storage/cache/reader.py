@@ -76,8 +76,8 @@ class CacheReader:
     def index_values(self, resource: str, index: str) -> Sequence[str]:
         return self._cache.index_values(resource, index)
 
-    def footprints(self, resource: str) -> Mapping[str, int]:
-        return self._cache.footprints(resource)
+    def footprints(self, resource: str, space: str) -> Mapping[str, int]:
+        return self._cache.footprints(resource, space)
 
     async def current_version(self) -> int:
         return list_version(await self._freshness.current_revision())

@@ -3,7 +3,7 @@
 Entries are replaced rather than modified, so a copied list of entries stays valid.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable
 from itertools import islice
 
@@ -29,8 +29,8 @@ class ResourceStore:
     def __init__(self, extract: Extract) -> None:
         self.extract = extract
         self.entries: SortedDict[str, CachedObject] = SortedDict()
-        self.footprints = Counter[str]()
-        """The estimated bytes of memory under each namespace's key prefix."""
+        self.footprints = defaultdict[str, Counter[str]](Counter)
+        """The estimated bytes of memory, by `Facts.space` and then by the key prefix of the namespace."""
         # index name -> value -> keys
         self._indexes: dict[str, dict[str, set[str]]] = {}
 
@@ -95,10 +95,13 @@ class ResourceStore:
     def _count(self, entry: CachedObject, sign: int) -> None:
         key = entry.record.key
         prefix = key[: key.rfind("/") + 1]
-        items = len(entry.record.header.items or ())
-        self.footprints[prefix] += sign * footprint(len(entry.record.body), len(entry.facts.labels), items)
-        if not self.footprints[prefix]:
-            del self.footprints[prefix]
+        header = entry.record.header
+        footprints = self.footprints[entry.facts.space]
+        footprints[prefix] += sign * footprint(
+            len(entry.record.body), len(entry.facts.labels), len(header.items or ()), len(header.charge or ())
+        )
+        if not footprints[prefix]:
+            del footprints[prefix]
 
     def _index(self, key: str, facts: Facts) -> None:
         for index, values in facts.indexes.items():

@@ -169,9 +169,9 @@ class WatchCache:
         store = self._stores.get(self._prefixes.get(resource, ""))
         return store.index_values(index) if store is not None else []
 
-    def footprints(self, resource: str) -> Mapping[str, int]:
+    def footprints(self, resource: str, space: str) -> Mapping[str, int]:
         store = self._stores.get(self._prefixes.get(resource, ""))
-        return store.footprints if store is not None else {}
+        return store.footprints.get(space, {}) if store is not None else {}
 
     def events_after(self, prefix: str, since: int, wanted: EventFilter | None = None) -> list[Event] | None:
         """Returns the events under `prefix` after version `since`, or None if some have already been dropped."""

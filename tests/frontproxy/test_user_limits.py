@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.plugins.storage_limits import namespace_space
+from admission.plugins.storage_limits import Space
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.encoding import codec
 from apis.meta.values import Object
@@ -173,14 +173,15 @@ async def test_a_namespace_only_gets_its_share_of_the_memory(tenant: Tenant) -> 
 
 @given(st.lists(st.integers(0, 99), min_size=100))
 def test_a_hundred_greedy_namespaces_take_little_memory_and_leave_some(turns: list[int]) -> None:
+    space = Space.named("", max_objects=500)
     used: dict[int, int] = {}
 
     for turn in turns:
         before = used.pop(turn, 0)
-        used[turn] = max(before, namespace_space(used.values(), max_objects=500))
+        used[turn] = max(before, space.for_namespace(used.values()))
 
     assert sum(used.values()) < 60 * 1024 * 1024
-    assert namespace_space(used.values(), max_objects=500) >= 2 * MAX_USER_BYTES["Shoot"]
+    assert space.for_namespace(used.values()) >= 2 * MAX_USER_BYTES["Shoot"]
 
 
 async def test_a_department_admin_cannot_fill_the_store_with_quotas(tenant: Tenant) -> None:

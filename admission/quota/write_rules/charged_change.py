@@ -20,7 +20,7 @@ from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.charge_path import ChargePath
 from admission.quota.write_rules.claim_bound import too_many_claims
-from admission.quota.write_rules.metric_bounds import too_many_metrics
+from admission.quota.write_rules.metric_bounds import REPORTED_BY_TENANT, too_many_metrics
 from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.refusal_causes import Shortage
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
@@ -147,6 +147,7 @@ class ChargedChange(ObjectChange):
         asked |= {metric: max(nanos, added.get(metric, ZERO)) for metric, nanos in cost.must_fit.items()}
         accounts = self.path.accounts(balances)
         objections = self._kind.objections(self._attributes, obj, cost, accounts)
+        own = balances.namespace_ledger(self.path.namespace).used
         refuse = None
         refused: list[Shortage] = []
         needs_quota = not cost.exempt and max(asked.values(), default=0) > 0
@@ -154,7 +155,6 @@ class ChargedChange(ObjectChange):
             refuse = partial(self._attributes.forbidden, why)
         elif not cost.exempt:
             refused = [shortage for account in accounts for shortage in account.refuse(asked, prolonged)]
-            own = balances.namespace_ledger(self.path.namespace).used
             objections = [
                 *objections,
                 *too_many_metrics(added, own, accounts),
@@ -163,6 +163,10 @@ class ChargedChange(ObjectChange):
             if refused or objections:
                 notes = field_errors.describe_defaults(self._attributes.defaulted)
                 refuse = partial(refusal, self._attributes, refused, [*objections, *notes])
+        elif REPORTED_BY_TENANT in self._attributes.relied_on and (
+            crowded := list(too_many_metrics(added, own, accounts))
+        ):
+            refuse = partial(refusal, self._attributes, refused, crowded)
         elif prolonged and (
             refused := [exceeded for account in accounts for exceeded in account.refuse({}, prolonged)]
         ):

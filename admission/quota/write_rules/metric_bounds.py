@@ -11,17 +11,21 @@ enough, because one namespace could use it up for all namespaces that share a qu
 Many namespaces together can still fill a shared quota's ledger. But that only blocks new names for which the
 quota has no limit. The quota's owner can unblock such a name by setting a limit for it. Like quota limits,
 these maximums do not apply to requests that are exempt from quota checks, such as a report of observed usage.
+They do apply if a tenant sends that report, as a Shoot's meter does.
 """
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator, Set
 from typing import Final
 
 from admission.quota.balances import QuotaAccount
-from admission.quota.usage import Usage, without_adjustments
+from admission.quota.usage import Usage, metrics_in
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
 
 MAX_PER_NAMESPACE: Final = 128
 MAX_PER_QUOTA: Final = 1024
+
+REPORTED_BY_TENANT: Final = "reported by tenant"
+"""A key in `Attributes.relied_on` that applies these maximums to an update of a claim's status."""
 
 
 def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount]) -> Iterator[str]:
@@ -29,8 +33,8 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
 
     `added` is the usage that the request adds, and `own` is the namespace's current usage.
     """
-    grown = (name for name, nanos in added.items() if nanos > 0 and not is_fixed_name(name))
-    names = without_adjustments(dict.fromkeys(grown))
+    grown = metrics_in(name for name, nanos in added.items() if nanos > 0)
+    names = {name for name in grown if not is_fixed_name(name)}
     if new := _beyond(MAX_PER_NAMESPACE, own, names):
         yield (
             f"a namespace can use at most {MAX_PER_NAMESPACE} different metrics at a time, so "
@@ -41,7 +45,7 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
         if account.total is not None and _beyond(MAX_PER_QUOTA, account.used, names):
             quota = account.quota
             limited = {limit.metric for limit in account.limits}
-            if new := _beyond(MAX_PER_QUOTA, account.used, set(names) - limited):
+            if new := _beyond(MAX_PER_QUOTA, account.used, names - limited):
                 yield (
                     f"quota {quota.namespace}/{quota.name} tracks at most {MAX_PER_QUOTA} "
                     f"different metrics, so it cannot add {new}: ask the quota owner to set a "
@@ -49,10 +53,13 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
                 )
 
 
-def _beyond(most: int, used: Usage, names: Collection[str]) -> str:
+def _beyond(most: int, used: Usage, names: Set[str]) -> str:
     """Checks whether adding `names` to `used` would bring the number of metric names above `most`.
 
     If so, returns one of the new names, for use in the error message. Otherwise, returns an empty string.
     """
-    new = [name for name in names if name not in used]
-    return min(new) if new and count_names((*without_adjustments(used), *new)) > most else ""
+    if names <= used.keys():
+        return ""
+    known = metrics_in(used)
+    new = names - known
+    return min(new) if new and count_names(known | new) > most else ""

@@ -24,6 +24,9 @@ such names.
 OWNER_INDEX: Final = "owner"
 """The name of the watch cache index that finds objects by their `Owner`. Look an owner up as `str(owner)`."""
 
+SHARED_CLUSTERS_SPACE: Final = "shared clusters"
+SHOOTS_SPACE: Final = "shoots"
+
 _READABLE_LENGTH: Final = 60
 _DIGEST_LENGTH: Final = 32
 """The length of the hash in a claim's name. It is long enough that tenants can't construct a collision."""
@@ -70,6 +73,16 @@ def metered_name(cluster: str, group: str, resource: str, namespace: str, name: 
 
 def is_metered(claim: Object | None) -> bool:
     return METER_FINALIZER in list_at(claim, "metadata", "finalizers")
+
+
+def space_of(claim: Object) -> str:
+    """Returns the part of the server's memory that a meter's claim counts towards, or "" for any other claim.
+
+    Neither the name nor `spec.shootRef` can change, and `ClaimRights` keeps tenants out of `SHARED_CLUSTERS_SPACE`.
+    """
+    if not text_at(claim, "metadata", "name").startswith(METERED_PREFIX):
+        return ""
+    return SHOOTS_SPACE if at(claim, "spec", "shootRef") else SHARED_CLUSTERS_SPACE
 
 
 def meter_of(claim: Object) -> Owner | None:

@@ -13,6 +13,7 @@ from apis.garden.v1beta1.claim_owners import (
     is_metered,
     owner_index,
     resource_of,
+    space_of,
 )
 from apis.garden.v1beta1.common import EXPIRING, amounts_text, metric_name_errors
 from apis.garden.v1beta1.label_selector import label_errors
@@ -359,6 +360,7 @@ QUOTA_CLAIM = Resource(
     rules=bounded(_rules),
     warnings=_warnings,
     selectable_fields={path: _field(path) for path in _SELECTABLE},
+    space=space_of,
     indexes={
         "binding": _binding_keys,
         OWNER_INDEX: owner_index,

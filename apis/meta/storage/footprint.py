@@ -10,9 +10,14 @@ _LABEL_BYTES: Final = 128
 _ITEM_BYTES: Final = 384
 """The line items in a record's header are decoded too."""
 
+_CHARGE_ENTRY_BYTES: Final = 128
+_USUAL_CHARGE_ENTRIES: Final = 24
+"""So is the charge. The entries that an ordinary pod needs don't count, so that its claim stays within one block."""
 
-def footprint(json_bytes: int, labels: int, items: int = 0) -> int:
+
+def footprint(json_bytes: int, labels: int, items: int = 0, charge_entries: int = 0) -> int:
     """Returns an object's estimated memory in bytes. It is rounded up to whole blocks, so most edits don't
     change it.
     """
-    return ceil((json_bytes + labels * _LABEL_BYTES + items * _ITEM_BYTES) / _BLOCK_BYTES) * _BLOCK_BYTES
+    header_bytes = items * _ITEM_BYTES + max(charge_entries - _USUAL_CHARGE_ENTRIES, 0) * _CHARGE_ENTRY_BYTES
+    return ceil((json_bytes + labels * _LABEL_BYTES + header_bytes) / _BLOCK_BYTES) * _BLOCK_BYTES

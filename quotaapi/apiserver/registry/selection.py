@@ -46,7 +46,8 @@ def extract(resource: Resource) -> Extract:
         labels = metadata.get("labels") or {}
         if len(labels) <= _FEW_LABELS:
             labels = _shared_labels(*labels.items())
-        return Facts(labels, {NAME: metadata["name"], **selectable}, indexes, metadata.get("generation", 0))
+        generation = metadata.get("generation", 0)
+        return Facts(labels, {NAME: metadata["name"], **selectable}, indexes, generation, resource.space(obj))
 
     return facts
 

@@ -139,22 +139,24 @@ async def test_a_shoots_meter_writes_its_own_claims(lookups: FakeLookups) -> Non
 
 async def test_a_shoots_meter_cannot_fill_the_memory(lookups: FakeLookups) -> None:
     prefix = resource_prefix(QUOTA_CLAIM.plural, NAMESPACE)
-    used = {prefix: 4999 * 8192}
-    limits = StorageLimits(lookups, lookups, AsyncMock(), lambda _resource: used, max_objects=500)
-    padded = OF_CLUSTER | {"status": {"lineItems": [{"metric": "pods"}] * 50}}
-    await limits.validate(write(OBSERVER, EMPTY))
+    used = {prefix: 4999 * 4096}
+    limits = StorageLimits(lookups, lookups, AsyncMock(), lambda _resource, _space: used, max_objects=500)
+    claim = a_shoots_claim("dev")
+    claim["metadata"]["name"] = "metered.pod"
+    padded = claim | {"status": {"lineItems": [{"metric": "pods"}] * 50}}
+    await limits.validate(write(OBSERVER, claim))
 
-    used[prefix] += 8192
+    used[prefix] += 4096
 
     for growth in (
-        write(OBSERVER, EMPTY),
-        replace(write(OBSERVER, padded, OF_CLUSTER), subresource="status"),
+        write(OBSERVER, claim),
+        replace(write(OBSERVER, padded, claim), subresource="status"),
     ):
         with raises_status(413, NAMESPACE, "--max-objects-per-namespace"):
             await limits.validate(growth)
         await limits.validate(replace(growth, user=SHARED_METER))
-    running = OF_CLUSTER | {"status": {"running": {"cost": "1"}}}
-    for old in (padded, OF_CLUSTER):
+    running = claim | {"status": {"running": {"cost": "1"}}}
+    for old in (padded, claim):
         await limits.validate(replace(write(OBSERVER, running, old), subresource="status"))
 
 
@@ -209,7 +211,7 @@ async def test_an_object_count_does_not_refuse_the_empty_claim_of_an_observer(
 async def test_the_number_of_claims_in_a_namespace_is_bounded_only_for_claimants(
     lookups: FakeLookups,
 ) -> None:
-    full = StorageLimits(lookups, lookups, AsyncMock(return_value=500), lambda _resource: {}, max_objects=500)
+    full = StorageLimits(lookups, lookups, AsyncMock(return_value=500), lambda _resource, _space: {}, max_objects=500)
     common = QUOTA_CLAIM, NAMESPACE, "claim"
 
     await full.validate(CreateAttributes(*common, OBSERVER, PLAIN, dry_run=True))

@@ -115,7 +115,7 @@ async def test_items_count_towards_the_memory_of_their_namespace(world: World) -
     await world.create_namespace("lab", "")
     await run(world, "lab", "dev", "2000", *(T4 | {"perHour": str(price)} for price in range(30)))
 
-    footprints = world.registry.reader.footprints("quotaclaims")
+    footprints = world.registry.reader.footprints("quotaclaims", "")
 
     assert footprints[resource_prefix("quotaclaims", "lab")] == 16 * 1024
 
