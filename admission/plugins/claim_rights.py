@@ -91,6 +91,7 @@ class ClaimRights:
             return False
         if text_at(ref, "namespace") != attributes.namespace:
             return True
+        # A shared cluster that isn't listed yet replaces the claim later. See `quotaapi.meter.claims`.
         meters = (await self._metered.metering()).meters.values()
         return not any(cluster in meter.shared_clusters for meter in meters)
 

@@ -2,6 +2,10 @@
 
 A write normally only succeeds if the claim's resourceVersion hasn't changed. The exceptions are
 `raise_status`, `show_eviction` and the creation of a claim.
+
+Until a shared cluster has reported to a Meter, the server doesn't know its name, so a Shoot's meter can create claims
+under the names that this cluster will need. The tenant could lower such a claim at any time, so the shared cluster's
+meter never adopts one. Its watch ignores the claim, and it deletes the claim once it needs the name.
 """
 
 from collections.abc import Mapping, Sequence
@@ -22,7 +26,7 @@ from apis.meta.types.selectors import escape_field_value
 from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.api_client import JSON_PATCH, MERGE_PATCH
-from quotaapi.kube.errors import Conflict, Forbidden, NotFound, Refused
+from quotaapi.kube.errors import Conflict, Forbidden, Invalid, NotFound, Refused
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.attribution import Attribution
@@ -88,15 +92,36 @@ class ClaimStore:
 
     def object_key(self, claim: ReadOnlyObject) -> Key | None:
         """Returns the key of the object that a claim is for, or None if the claim doesn't belong to the meter."""
+        if self._is_foreign(claim):
+            return None
         ref = cast("RawQuotaClaim", claim).get("spec", {}).get("objectRef", {})
         key = Key(ref.get("namespace", ""), ref.get("name", ""))
         return key if key_of(claim) == (self.namespace_of(key), self._name(key)) else None
 
     async def get(self, key: Key) -> Claim | None:
+        """Reads an object's claim, or returns None if it has none. Deletes a Shoot's claim that has taken the name."""
         try:
-            return parse_claim((await self._server.request("GET", self._path(key))).body)
+            stored = (await self._server.request("GET", self._path(key))).body
         except NotFound:
             return None
+        if self._is_foreign(stored):
+            await self._force_delete(key, stored["metadata"]["uid"])
+            return None
+        return parse_claim(stored)
+
+    def _is_foreign(self, claim: ReadOnlyObject) -> bool:
+        """Reports whether a claim belongs to a Shoot, although this cluster isn't one."""
+        return not self._settings.shoot and at(claim, "spec", "shootRef") is not None
+
+    async def _force_delete(self, key: Key, uid: str) -> None:
+        """Deletes a claim and then removes its finalizers. In this order, nobody can add another one."""
+        await self._send("DELETE", self._path(key), {"preconditions": {"uid": uid}})
+        patch = [
+            {"op": "test", "path": "/metadata/uid", "value": uid},
+            {"op": "remove", "path": "/metadata/finalizers"},
+        ]
+        with suppress(NotFound, Invalid):  # The claim is already gone.
+            await self._server.request("PATCH", self._path(key), patch, content_type=JSON_PATCH)
 
     async def save(
         self,
@@ -142,7 +167,7 @@ class ClaimStore:
         with suppress(Refused):
             stored = (await self._server.request("GET", self._path(key))).body
             claim = parse_claim(stored)
-            if claim.is_released:
+            if claim.is_released or self._is_foreign(stored):
                 return
             if claim.state.running == before.running != after.running:
                 node = after.node and node_status(after.node)
