@@ -63,6 +63,7 @@ class _Liveness:
         stored = map(Heartbeat.of_record, self._context.cached(HEARTBEATS))
         heartbeats = {heartbeat.sender: heartbeat for heartbeat in stored}
         listed = {Sender.of_entry(meter, entry) for meter in map(Record.object, meters) for entry in clusters_of(meter)}
+        # These senders need no check, because `forget` stores a silence as a gap.
         for sender in heartbeats.keys() - listed:
             await self._context.run_write(self._store.forget(sender))
         await for_each(meters, partial(self._check_meter, heartbeats))

@@ -186,7 +186,10 @@ _FORECAST = Struct(
 _GAP = Struct(
     doc="A period in which a cluster was not metered.",
     fields={
-        "cluster": String(doc="The name of the cluster. Absent if the gap stands for several Shoots."),
+        "cluster": String(
+            doc="The name of the cluster. Absent if the gap stands for several Shoots, or for a Shoot in a namespace "
+            "that the bill's quota doesn't select."
+        ),
         "namespace": String(doc="The namespace of the Shoot, if the cluster is one."),
         "startTime": String(doc="The time of the last heartbeat before the gap."),
         "endTime": String(doc="The time at which the gap ended. Absent if it is still going on."),

@@ -2,6 +2,9 @@
 
 Nobody knows which namespaces ran something during a gap, so the gap of an ordinary cluster is on every bill. The gap
 of a Shoot is only on the bills that cover its namespace.
+
+A quota with bindings only covers some of a namespace's Shoots, and a gap doesn't record which quotas applied to it.
+So that quota's bill lists all gaps of the namespace, but without the names, which may belong to another sponsor.
 """
 
 from collections.abc import Iterator, Mapping, Sequence, Set
@@ -13,8 +16,9 @@ from admission.enforcement.heartbeats import overdue
 from admission.quota.books import Books
 from apis.garden.storage_keys import GAPS, HEARTBEATS, gaps_prefix, heartbeats_prefix
 from quotaapi.apiserver.offload import in_parts
-from quotaapi.quotaserver.reports.accounts import included_accounts
+from quotaapi.quotaserver.reports.accounts import included_accounts, visible_quotas
 from quotaapi.quotaserver.reports.bill.query import BillQuery
+from quotaapi.quotaserver.reports.scope import Access
 from quotaapi.quotaserver.reports.sources import ReportSources
 
 _MAX_WARNINGS: Final = 10
@@ -43,6 +47,10 @@ async def read_gaps(
     gaps = [heartbeat.gap for heartbeat in overdue(heartbeats, query.now)]
     async for part in in_parts(records):
         gaps += (gap for record in part for gap in decode_gaps(record))
+    if query.scope.access is Access.QUOTA:
+        # The account of a whole namespace has that namespace's name.
+        accounts = {account for account, of_account in books.items() if visible_quotas(query.scope, of_account.owners)}
+        gaps = [gap._replace(cluster="") if gap.namespace and gap.namespace not in accounts else gap for gap in gaps]
     first = max(query.first, query.scope.since)
     return [gap for gap in merged(gaps) if gap.overlaps(first, min(last, query.now.date()))]
 

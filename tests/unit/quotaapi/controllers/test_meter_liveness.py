@@ -243,12 +243,36 @@ async def test_a_silent_shoot_only_affects_its_entry_and_its_project(world: Worl
     assert await reasons(world) == ["Charged", "NoHeartbeat"]
     assert await ready_and_enforced(world) == HEALTHY
     for end in (None, 300):
-        for scope in ({}, {"within": "garden-dev"}, {"quota": "garden-trial/quota"}):
+        for scope in ({}, {"within": "garden-dev"}):
             assert await gaps(world, **scope) == [a_gap(0, end, SHOOT)]
         assert await gaps(world, within="shop") == []
         assert await gaps(world, quota="platform/sales") == []
         assert await gaps(world, "label=team=shop") == []
         await beat(world, SHOOT)
+
+
+async def test_a_quotas_bill_only_names_shoots_if_it_covers_their_whole_project(world: World, with_shoot) -> None:
+    await world.have(
+        a_quota(name="other"), a_binding(name="other", quotas=["other"]), a_shoot("other", binding="other")
+    )
+    await world.relabel("garden-dev", team="shop")
+    await run(world, 120, EAST)
+
+    for end in (None, 120):
+        gap = a_gap(0, end, SHOOT)
+        assert await gaps(world, quota="platform/sales") == [gap]
+        del gap["cluster"]
+        for sponsor in ("garden-trial/quota", "garden-trial/other"):
+            assert await gaps(world, quota=sponsor) == [gap]
+        await beat(world, SHOOT)
+
+
+async def test_removing_an_entry_before_its_silence_is_noticed_leaves_a_gap(world: World, with_shoot) -> None:
+    world.wait(hours=1)
+    await report(world)
+    await run(world, 30)
+
+    assert await gaps(world) == [a_gap(0, 3615), a_gap(0, 3615, SHOOT)]
 
 
 async def test_hibernation_is_no_gap_but_a_meter_that_does_not_wake_up_is(world: World, with_shoot) -> None:
