@@ -6,6 +6,9 @@ decide every quota's `Enforced` condition, whereas a Shoot's meter is only trust
 Keeping a tenant from changing other entries isn't enough. By applying an exact copy of one, it would become a
 co-owner, and the real meter could no longer remove any of its fields. It could also fill the Meter with entries or
 field managers, until nobody else's status fits.
+
+The server enlarges an entry too, when it replaces the condition of a silent meter. That write is never refused, and a
+tenant can cause it again and again. So the limits reserve space for it, which the tenant can't use for anything else.
 """
 
 from collections.abc import Mapping
@@ -36,6 +39,9 @@ MAX_PROJECT_ENTRIES: Final = 128
 MAX_METER_BYTES: Final = 768 * 1024
 """The size beyond which tenants cannot grow a Meter. It leaves half of etcd's default limit to the other clusters."""
 
+_SILENCE_BYTES: Final = 512
+"""The maximum size of the server's condition in a Shoot's entry, with its managedFields but not the entry's name."""
+
 
 class _Ownership(NamedTuple):
     """Says that a field manager owns fields of a cluster's entry. `cluster` is empty if it owns no entry at all."""
@@ -62,13 +68,18 @@ class MeterStatusRights:
         owned_before = _owned_fields(old)
         owned = _owned_fields(new)
         owners = {owner for owner in (*owned, *owned_before) if owned.get(owner) != owned_before.get(owner)}
-        touched = _changed_clusters(old, new) | {owner.cluster for owner in owners}
+        changed = _changed_clusters(old, new)
+        touched = changed | {owner.cluster for owner in owners}
         for entry in (*clusters_of(old), *clusters_of(new)):
             if entry["name"] in touched:
                 await check_may_report(self._rights, attributes.user, Sender.of_entry(new, entry))
         for owner in owned.keys() - owned_before.keys():
             _check_manager(attributes, owner)
-        if _size(new) > _size(old):
+        before = _entries_by_name(old)
+        for name, entry in _entries_by_name(new).items():
+            if name in changed:
+                _check_entry(attributes, entry, before.get(name, {}))
+        if _size(new) > _size(old) or _size_without_conditions(new) > _size_without_conditions(old):
             _check_sizes(attributes, new, touched)
 
 
@@ -91,9 +102,13 @@ async def _may_record_usage(rights: Rights, user: UserInfo, namespace: str) -> b
     return await rights.may(user, "update", QUOTA_CLAIM.group, _CLAIM_STATUS, namespace, "")
 
 
+def _entries_by_name(meter: Object) -> dict[str, Object]:
+    return {entry["name"]: entry for entry in clusters_of(meter)}
+
+
 def _changed_clusters(old: Object, new: Object) -> set[str]:
-    before = {entry["name"]: entry for entry in clusters_of(old)}
-    after = {entry["name"]: entry for entry in clusters_of(new)}
+    before = _entries_by_name(old)
+    after = _entries_by_name(new)
     return {name for name in (*before, *after) if before.get(name) != after.get(name)}
 
 
@@ -118,12 +133,31 @@ def _check_manager(attributes: Attributes, owner: _Ownership) -> None:
             f"the field manager {go_quote(owner.manager)} would own no entry in status.clusters: to remove an entry, "
             "use a JSON patch"
         )
-    expected = field_manager(owner.cluster)
-    if (owner.manager, owner.operation) != (expected, "Apply"):
-        raise attributes.forbidden(
-            f"the entry {go_quote(owner.cluster)} in status.clusters must be written with server-side apply and the "
-            f"field manager {expected}"
-        )
+    if (owner.manager, owner.operation) != (field_manager(owner.cluster), "Apply"):
+        raise _wrong_manager(attributes, owner.cluster)
+
+
+def _wrong_manager(attributes: Attributes, cluster: str) -> errors.StatusError:
+    return attributes.forbidden(
+        f"the entry {go_quote(cluster)} in status.clusters must be written with server-side apply and the "
+        f"field manager {field_manager(cluster)}"
+    )
+
+
+def _check_entry(attributes: Attributes, entry: Object, before: Object) -> None:
+    """Checks that a new or changed entry is written by its own field manager, and is the only one of its Shoot."""
+    # A tenant that uses the name of the server's field manager doesn't show up as a new owner.
+    options = attributes.options and attributes.options.to_object(attributes.operation)
+    if text_at(options, "fieldManager") != field_manager(entry["name"]):
+        raise _wrong_manager(attributes, entry["name"])
+    if entry["shoot"] == before.get("shoot"):
+        return
+    for other in clusters_of(attributes.old or {}):
+        if other.get("shoot") == entry["shoot"]:
+            raise attributes.forbidden(
+                f"status.clusters: the Shoot {entry['shoot']['name']} already has the entry {go_quote(other['name'])}. "
+                "Pass that name as the meter's --cluster, and add --uninstall if you want to remove the entry"
+            )
 
 
 def _check_sizes(attributes: Attributes, meter: Object, touched: set[str]) -> None:
@@ -139,13 +173,24 @@ def _check_sizes(attributes: Attributes, meter: Object, touched: set[str]) -> No
         for subject, size, limit in (
             (f"the entry {go_quote(entry['name'])}", _size(entry), MAX_SHOOT_ENTRY_BYTES),
             (f"the entries of the namespace {namespace}", _size(of_project), MAX_PROJECT_BYTES),
-            ("the Meter", _size(meter), MAX_METER_BYTES),
+            ("the Meter", _size_when_silent(meter), MAX_METER_BYTES),
         ):
             if size > limit:
                 raise attributes.forbidden(
                     f"status.clusters: {subject} would take {size} bytes, but the limit for a Shoot's meter is "
                     f"{limit}. Shorten the entry, or remove entries that are no longer needed"
                 )
+
+
+def _size_when_silent(meter: Object) -> int:
+    """Returns the maximum size of a Meter after the server has replaced the conditions of all its Shoots."""
+    names = (entry["name"] for entry in clusters_of(meter) if "shoot" in entry)
+    # In managedFields, a name is escaped a second time.
+    return _size(meter) + sum(_SILENCE_BYTES + 2 * _size(name) for name in names)
+
+
+def _size_without_conditions(meter: Object) -> int:
+    return _size([entry | {"conditions": []} for entry in clusters_of(meter)])
 
 
 def _size(value: object) -> int:
