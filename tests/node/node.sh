@@ -11,7 +11,9 @@ folder=$(readlink -f "${1:?usage: $0 EMPTY_FOLDER}")
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/quotaapi
 packages=(containerd runc containernetworking-plugins busybox-static
     nftables libnftables1 libnftnl11 libxtables12 libjansson4 libedit2)
-tools=$cache/node-tools-$(cksum <<<"${packages[*]}" | cut -d' ' -f1)
+# Debian's Prometheus can't discover pods.
+conda_packages=(coredns prometheus=2.34.0)
+tools=$cache/node-tools-$(cksum <<<"${packages[*]} ${conda_packages[*]}" | cut -d' ' -f1)
 export CONTROLLERS="cpu cpuacct cpuset memory devices freezer blkio pids"
 
 # The packages are unpacked, because installing them would start containerd on the host.
@@ -19,7 +21,7 @@ fetch_tools() (
     mkdir -p "$tools" && cd "$tools"
     apt-get download -qq -o APT::Sandbox::User=root "${packages[@]}"
     for file in ./*.deb; do dpkg --extract "$file" . && rm "$file"; done
-    micromamba create --quiet --yes --prefix "$tools/conda" --channel conda-forge coredns
+    micromamba create --quiet --yes --prefix "$tools/conda" --channel conda-forge "${conda_packages[@]}"
     touch complete
 )
 

@@ -17,9 +17,9 @@ MONITORING = "--namespace=monitoring"
 
 
 def prometheus_pod() -> Object:
-    """Returns a pod that runs the host's Prometheus, because the node can't pull an image."""
+    """Returns a pod that runs the Prometheus that node.sh has fetched, because the node can't pull an image."""
     volumes: dict[str, Object] = {
-        **{path: {"hostPath": {"path": path}} for path in ("/usr", "/lib", "/lib64")},
+        "/conda": {"hostPath": {"path": "/var/lib/tools/conda"}},
         "/data": {"emptyDir": {}},
         "/etc/prometheus": {"configMap": {"name": "prometheus"}},
         "/etc/quotaapi": {"secret": {"secretName": "quotaapi-metrics"}},
@@ -29,7 +29,7 @@ def prometheus_pod() -> Object:
         "name": "prometheus",
         "image": BUSYBOX,
         "command": [
-            "/usr/bin/prometheus",
+            "/conda/bin/prometheus",
             "--config.file=/etc/prometheus/prometheus.yaml",
             "--storage.tsdb.path=/data",
         ],
