@@ -213,8 +213,9 @@ groups:
     annotations:
       summary: The clock of a replica of quotaapi, or of kube-apiserver, is or was wrong.
   - alert: QuotaapiVerificationFailed
-    # kube-state-metrics has this metric, of the CronJob that runs `quotaapi verify`.
-    expr: max by (namespace, job_name) (kube_job_status_failed{job_name=~"quotaapi-verify.*"}) > 0
+    # kube-state-metrics has this metric, of the CronJob that runs `quotaapi verify`. A single failed pod doesn't count,
+    # because the Job tries again if etcd was unavailable.
+    expr: max by (namespace, job_name) (kube_job_failed{job_name=~"quotaapi-verify.*", condition="true"}) > 0
     labels:
       severity: critical
     annotations:

@@ -302,9 +302,11 @@ tests:
   input_series:
   - series: 'quotaapi_ledger_drift_total{job="quotaapi", instance="a"}'
     values: '0x10 2x60'
-  - series: 'kube_job_status_failed{namespace="quotaapi", job_name="quotaapi-verify-29500000", reason="BackoffLimitExceeded"}'
+  - series: 'kube_job_status_failed{namespace="quotaapi", job_name="quotaapi-verify-retried"}'
+    values: 1x20
+  - series: 'kube_job_failed{namespace="quotaapi", job_name="quotaapi-verify-29500000", condition="true"}'
     values: '_x10 1x60'
-  - series: 'kube_job_status_failed{namespace="quotaapi", job_name="another", reason="BackoffLimitExceeded"}'
+  - series: 'kube_job_failed{namespace="quotaapi", job_name="another", condition="true"}'
     values: '1x70'
   alert_rule_test:
   - eval_time: 9m
