@@ -78,9 +78,10 @@ async def _leader(bounds: Bounds, fault: Fault, end: Fault) -> None:
         for _ in range(bounds.rounds):
             await load.some_answers(40)
             leader = await cluster.leader()
-            await asyncio.to_thread(fault, cluster, leader)
+            # The proxies' connections may only be cut from the event loop's own thread.
+            fault(cluster, leader)
             await cluster.leader(besides=leader)
             await load.some_answers(40)  # while it is away
-            await asyncio.to_thread(end, cluster, leader)
+            end(cluster, leader)
             await cluster.leader()
         await load.some_answers(40)
