@@ -1,5 +1,6 @@
 """The alert rules: tested by promtool, and on a real Prometheus with servers that are in trouble."""
 
+import asyncio
 import base64
 import ipaddress
 import subprocess
@@ -79,10 +80,14 @@ def old_certificate(data_dir: Path) -> Sequence[str]:
     )
 
 
-def etcd(url: str, method: str, **body: str) -> Object:
+def call_etcd(url: str, method: str, **body: object) -> requests.Response:
     with requests.Session() as session:
         session.trust_env = False
-        answer = session.post(f"{url}/v3/kv/{method}", json=body, timeout=10)
+        return session.post(f"{url}/v3/kv/{method}", json=body, timeout=10)
+
+
+def etcd(url: str, method: str, **body: str) -> Object:
+    answer = call_etcd(url, method, **body)
     assert answer.status_code == 200, answer.text
     found: Object = answer.json()
     return found
@@ -111,13 +116,18 @@ async def block_the_garbage_collector(api: Api, folder: AdmissionFolder, leader:
     await api.have(orphan)
 
 
-async def fill(api: Api) -> None:
-    """Until etcd takes no more writes."""
-    for number in count():
-        patch = {"metadata": {"annotations": {"fill": f"{number:03}" * 80_000}}}
-        answer = await api.patch("Quota", "garden-trial", "spare", patch)
-        if answer.status != 200:
-            assert answer.status == 507, answer
+def fill(url: str) -> None:
+    """Stores small values until etcd takes no more.
+
+    etcd is full when its file reaches the limit. Large values can leave a quarter of that file unused, so that etcd
+    would be full without being nearly full.
+    """
+    value = base64.b64encode(bytes(500)).decode()
+    for batch in count():
+        keys = (base64.b64encode(f"/fill/{batch}/{number}".encode()).decode() for number in range(100))
+        answer = call_etcd(url, "txn", success=[{"request_put": {"key": key, "value": value}} for key in keys])
+        if answer.status_code != 200:
+            assert "database space exceeded" in answer.text
             return
 
 
@@ -160,7 +170,7 @@ async def test_the_alerts_fire_for_servers_in_trouble(tmp_path: Path) -> None:
                 "QuotaapiAuditEventsLost",
             ):
                 await fires(name)
-            await fill(Api(session))
+            await asyncio.to_thread(fill, store.endpoint)
             await fires("QuotaapiEtcdNearlyFull")
             await fires("QuotaapiEtcdFull")
         one.kill9()  # it was started first, so it leads
