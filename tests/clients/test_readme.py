@@ -62,6 +62,7 @@ def assert_prints(step: str, demo: Demo, clone: Path) -> None:
     """Runs the command that `step` begins with, and compares its output with the remaining lines."""
     command, _, shown = step.replace("\\\n", "").partition("\n")
     printed = in_second_shell(command, demo, clone)
+    assert "Warning:" not in printed
     assert re.fullmatch(re.escape(shown.rstrip()).replace("…", "(?s:.*)"), printed.rstrip()), printed
 
 

@@ -2,7 +2,7 @@ apiVersion: garden.sapcloud.io/v1beta1
 kind: Quota
 metadata: {namespace: garden-trial, name: trial}
 spec:
-  scope: project    # a separate limit for each namespace
+  scope: secret    # one limit for the whole cloud account
   metrics: {cpu: "10"}
 ---
 apiVersion: garden.sapcloud.io/v1beta1
