@@ -12,6 +12,7 @@ from apis.garden.v1beta1.common import enforced_condition
 from apis.meta.encoding.codec import encode
 from quotaapi.meter.installation.configuration import NAME
 from tests.builders import a_core, a_meter, a_pod
+from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import WEBHOOKS
 from tests.e2e.people import refusal
@@ -184,7 +185,8 @@ def test_uninstalling_removes_what_belongs_to_that_cluster(cluster, metering) ->
     assert (len(meter_webhooks(cluster)), team.claims(), team.used()) == (2, [], {"pods": "0"})
     assert not cluster.get("meter", "pods")["status"].get("clusters")
 
-    assert "claims of cluster east released: 0" in run_meter(*uninstall).stdout
+    _, documented = example("docs/tasks/meter.md", "uninstall").splitlines()
+    assert mentions(run_meter(*uninstall).stdout, documented, "claims of cluster east released: 0")
     left = cluster.kubectl("get", f"{WEBHOOKS},secrets", "-n", "kube-system", "-o", "name")
     assert NAME.encode() not in left.stdout
 

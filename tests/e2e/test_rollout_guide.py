@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import decode_json, decode_yaml_stream, encode
-from tests.builders import a_core, a_pod
+from tests.builders import a_core, a_meter, a_pod
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
@@ -151,7 +151,8 @@ def test_thirty_teams_get_quotas_that_are_enforced_one_at_a_time(
 
     terminal.follow("label")
     # This stands in for the chart, which creates the same Meter.
-    assert terminal.run("kubectl apply -f hack/examples/meter/2-warn.yaml").returncode == 0
+    metered = {"matchLabels": {"quota.garden.sapcloud.io/metered": "true"}}
+    cluster.apply(a_meter(action="Warn", namespaceSelector=metered))
     terminal.follow("count")
     terminal.follow("suggest")
     written = (clone / "quotas.yaml").read_bytes()
