@@ -3,12 +3,17 @@ clusters of Shoots.
 
 Without its finalizer, a deleted Shoot would disappear before a provisioner had seen the deletion. It would no
 longer count against its quotas, but its machines would keep running.
+
+A meter's claims are exempt. Only meters can change them, and a Shoot's meter must not be able to create one that a
+shared cluster's meter can't replace (see `quotaapi.meter.claims`).
 """
 
 from collections.abc import Collection
 
 from admission.attributes import Attributes, UpdateAttributes
 from admission.cluster_lookups import Rights
+from apis.garden.v1beta1.claim_owners import METERED_PREFIX
+from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 
@@ -25,6 +30,8 @@ class ProtectedFinalizers:
 
     async def validate(self, attributes: Attributes) -> None:
         if not isinstance(attributes, UpdateAttributes):
+            return
+        if attributes.resource is QUOTA_CLAIM and attributes.name.startswith(METERED_PREFIX):
             return
         before = attributes.old["metadata"].get("finalizers", ())
         after = attributes.obj["metadata"].get("finalizers", ())

@@ -120,8 +120,12 @@ class ClaimStore:
             {"op": "test", "path": "/metadata/uid", "value": uid},
             {"op": "remove", "path": "/metadata/finalizers"},
         ]
-        with suppress(NotFound, Invalid):  # The claim is already gone.
+        try:
             await self._server.request("PATCH", self._path(key), patch, content_type=JSON_PATCH)
+        except (NotFound, Invalid):
+            pass  # The claim is already gone.
+        except Refused as error:
+            raise _meaning(error) from error
 
     async def save(
         self,
