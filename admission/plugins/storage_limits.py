@@ -14,8 +14,9 @@ The lower size limit has two exceptions. It doesn't apply to the other kinds tha
 writes. And for a Shoot, it doesn't apply to users who are allowed to update one of the Shoot's quotas.
 
 A limit for each namespace isn't enough, because one team can have many. So every namespace has a small guaranteed
-space for each kind, and whatever exceeds it comes from a space that all namespaces share. A namespace may only take a
-fifth of what the others have left there, so something remains for the next one.
+space for each kind, and whatever exceeds it comes from a space that all namespaces share. A namespace may take a fifth
+of that space, so one greedy namespace doesn't reduce what another can have. It may also take at most half of what the
+others have left, so something remains for the next one.
 
 The claims of meters are counted apart from other claims, because there are many more of them:
 
@@ -93,7 +94,7 @@ class Space(NamedTuple):
     def for_namespace(self, others: Iterable[int]) -> int:
         """Returns the bytes that a namespace may take, given the bytes of each other namespace."""
         taken = sum(used - self.guaranteed for used in others if used > self.guaranteed)
-        return self.guaranteed + max(self.shared - taken, 0) // 5
+        return self.guaranteed + min(self.shared // 5, max(self.shared - taken, 0) // 2)
 
 
 class StorageLimits:

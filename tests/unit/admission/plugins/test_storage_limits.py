@@ -93,6 +93,15 @@ async def test_many_namespaces_share_one_space_and_leave_room_for_another_team(
         await create(registry, user, "lab", number)
 
 
+@pytest.mark.parametrize("user", [CLAIMANT, SHOOT_METER])
+async def test_greedy_namespaces_only_take_space_from_another_if_there_are_several(
+    registry: StoredRegistry, user: UserInfo
+) -> None:
+    first, second, third, fourth, fifth = [await fill(registry, user, namespace) for namespace in NAMESPACES[:5]]
+
+    assert first == second == third == fourth > fifth
+
+
 async def test_claimants_and_the_two_sorts_of_meters_take_no_space_from_each_other(registry: StoredRegistry) -> None:
     taken = [await fill(registry, user, "lab") for user in (SHARED_METER, SHOOT_METER, CLAIMANT)]
 
