@@ -9,6 +9,7 @@ from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 import pytest
 import requests
@@ -80,7 +81,7 @@ def old_certificate(data_dir: Path) -> Sequence[str]:
     )
 
 
-def call_etcd(url: str, method: str, **body: object) -> requests.Response:
+def call_etcd(url: str, method: str, **body: Any) -> requests.Response:
     with requests.Session() as session:
         session.trust_env = False
         return session.post(f"{url}/v3/kv/{method}", json=body, timeout=10)
