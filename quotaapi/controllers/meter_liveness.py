@@ -23,11 +23,11 @@ from apis.garden.storage_keys import HEARTBEATS, resource_prefix
 from apis.garden.v1beta1.heartbeat import INTERVAL_SECONDS
 from apis.garden.v1beta1.meter import METER
 from apis.garden.v1beta1.meter_status import (
-    CANNOT_WATCH,
     HIBERNATED,
     NO_HEARTBEAT,
     READY,
     clusters_of,
+    explains_silence,
     owes_heartbeats,
     ready_condition,
     shoot_of_cluster,
@@ -92,8 +92,7 @@ class _Liveness:
             if owes_heartbeats(entry):
                 await self._context.run_write(self._store.renew(sender))
             return None
-        # A meter that cannot watch is silent too, but its own condition says why.
-        if last.is_overdue(now) and ready_condition(entry).get("reason") not in CANNOT_WATCH:
+        if last.is_overdue(now) and not explains_silence(entry):
             return self._unknown(NO_HEARTBEAT, _silence_message(last))
         return None
 

@@ -1,7 +1,7 @@
 """Tells the server that this replica is watching the objects of a Meter.
 
 Every replica sends its own heartbeats, so losing one replica interrupts nothing. They run in a task of their own, so
-a refused claim or a slow status update doesn't delay them.
+a slow write of a claim or of the status doesn't delay them.
 """
 
 from collections.abc import Callable

@@ -20,7 +20,6 @@ from typing import Final, NamedTuple
 from apis.garden.v1beta1.common import some_names
 from apis.garden.v1beta1.meter import OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
-    CANNOT_WATCH,
     EARLIER_WRITES,
     EMERGENCY_SWITCH,
     MAX_UNCOUNTED,
@@ -30,6 +29,7 @@ from apis.garden.v1beta1.meter_status import (
     NOT_WATCHING,
     OBSERVING,
     READY,
+    explains_silence,
     is_partly_ready,
     is_silent,
     ready_condition,
@@ -180,13 +180,14 @@ class Reporter:
 
     def _is_working(self) -> bool:
         """Reports whether this replica should send heartbeats. The server only accepts them once the entry exists."""
+        if self._settings.shoot and self._refused:
+            return False  # The Shoot's bill is incomplete, and only a gap can say so. See decision 93.
         is_watching = self.skipped.ready if self.skipped else not self._inventory.fault
         return is_watching and self._stored() is not None
 
     def _is_overruled(self, entry: RawClusterStatus) -> bool:
         """Reports whether the server would replace the entry's condition again, because no heartbeat has arrived."""
-        explains_silence = ready_condition(entry)["reason"] in CANNOT_WATCH
-        return is_silent(self._stored()) and not self.heartbeats.is_heard and not explains_silence
+        return is_silent(self._stored()) and not self.heartbeats.is_heard and not explains_silence(entry)
 
     def _readiness(self) -> Readiness:
         inventory = self._inventory

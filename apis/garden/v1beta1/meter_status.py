@@ -44,7 +44,7 @@ EMERGENCY_SWITCH: Final = "EmergencySwitch"
 NOT_WATCHING: Final = "NotWatching"
 VERSION_NOT_SERVED: Final = "VersionNotServed"
 WRONG_NAME: Final = "WrongName"
-CANNOT_WATCH: Final = (NOT_WATCHING, VERSION_NOT_SERVED, WRONG_NAME)
+_CANNOT_WATCH: Final = (NOT_WATCHING, VERSION_NOT_SERVED, WRONG_NAME)
 """The `Ready` reasons for a cluster whose meter is running, but cannot see the objects. It sends no heartbeats."""
 
 NO_HEARTBEAT: Final = "NoHeartbeat"
@@ -251,8 +251,15 @@ def is_partly_ready(cluster: object) -> bool:
 
 def owes_heartbeats(entry: Object) -> bool:
     """Reports whether an entry's meter should be working. One that has never got that far causes no gap."""
-    has_worked = ready_condition(entry).get("status") != "False" or is_partly_ready(entry)
+    condition = ready_condition(entry)
+    has_worked = condition.get("status") != "False" or condition.get("reason") == NOT_CHARGED
     return has_worked and bool(entry.get("sendsHeartbeats"))
+
+
+def explains_silence(entry: object) -> bool:
+    """Reports whether an entry's own condition says why its meter sends no heartbeats."""
+    reason = ready_condition(entry).get("reason")
+    return reason in _CANNOT_WATCH or (reason == NOT_CHARGED and shoot_of_cluster(entry) is not None)
 
 
 def derive_ready(meter: Object) -> None:

@@ -237,6 +237,21 @@ async def test_a_meter_that_cannot_watch_keeps_its_explanation(world: World) -> 
     assert await gaps(world) == [a_gap(0)]
 
 
+@pytest.mark.parametrize("has_sent_heartbeats", [True, False])
+async def test_a_shoot_with_a_refused_claim_keeps_its_explanation_and_has_a_gap(
+    world: World, with_shoot, has_sent_heartbeats: bool
+) -> None:
+    if not has_sent_heartbeats:
+        await HeartbeatStore(world.leader().transactor, lambda: world.now).forget(SHOOT)
+    refused = an_entry("dev", "NotCharged", shoot={"namespace": "garden-dev", "name": "dev", "uid": "1"})
+    await report(world, an_entry(), refused)
+    await run(world, 120, EAST)
+
+    assert await reasons(world) == ["Charged", "NotCharged"]
+    assert await ready_and_enforced(world) == HEALTHY
+    assert await gaps(world) == [a_gap(0 if has_sent_heartbeats else INTERVAL_SECONDS, sender=SHOOT)]
+
+
 async def test_a_silent_shoot_only_affects_its_entry_and_its_project(world: World, with_shoot) -> None:
     await run(world, 300, EAST)
 

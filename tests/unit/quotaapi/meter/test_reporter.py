@@ -67,7 +67,13 @@ async def test_a_long_backlog_is_confined_to_its_namespaces(
         assert entry["uncountedNamespaces"] == [{"name": key.namespace, "labels": {}} for key in sorted(backlog)]
 
 
-async def test_only_a_lost_view_of_the_cluster_stops_the_heartbeats(monkeypatch) -> None:
+async def is_beating(inventory: Mock, clock: Clock) -> bool:
+    inventory.context.server.reset_mock()
+    await clock.advance(INTERVAL_SECONDS + 1)
+    return bool(inventory.context.server.request.called)
+
+
+async def test_only_a_lost_view_of_a_shared_cluster_stops_the_heartbeats(monkeypatch) -> None:
     clock = Clock.of_event_loop(monkeypatch)
     inventory = an_inventory("Deny", [Key("shop", "uncounted")])
     inventory.context.server = AsyncMock()
@@ -75,18 +81,29 @@ async def test_only_a_lost_view_of_the_cluster_stops_the_heartbeats(monkeypatch)
     refused = {Key("shop", "odd"): "a policy refuses it"}
     run_during_test(reporter.Reporter(inventory, refused, lambda: {"name": "east"}).heartbeats.run())
 
-    async def is_beating() -> bool:
-        inventory.context.server.reset_mock()
-        await clock.advance(INTERVAL_SECONDS + 1)
-        return bool(inventory.context.server.request.called)
-
-    assert await is_beating()
+    assert await is_beating(inventory, clock)
     inventory.fault = "cannot read the pods"
-    assert not await is_beating()
+    assert not await is_beating(inventory, clock)
     inventory.fault = ""
-    assert await is_beating()
+    assert await is_beating(inventory, clock)
     inventory.context.cluster.request.side_effect = KubeUnavailable("no response")
-    assert not await is_beating()
+    assert not await is_beating(inventory, clock)
+
+
+async def test_a_shoots_meter_sends_no_heartbeats_while_a_claim_is_refused(monkeypatch) -> None:
+    clock = Clock.of_event_loop(monkeypatch)
+    inventory = an_inventory("Deny", [])
+    inventory.context.settings.shoot = ("garden-dev", "dev")
+    inventory.context.server = AsyncMock()
+    inventory.context.cluster = AsyncMock()
+    refused: dict[Key, str] = {}
+    run_during_test(reporter.Reporter(inventory, refused, lambda: {"name": "dev"}).heartbeats.run())
+
+    assert await is_beating(inventory, clock)
+    refused[Key("kube-system", "large")] = "the project has no space left"
+    assert not await is_beating(inventory, clock)
+    refused.clear()
+    assert await is_beating(inventory, clock)
 
 
 def test_a_shoots_entry_is_shortened_to_what_the_server_accepts() -> None:
