@@ -12,7 +12,7 @@ from apis.meta.values import Object
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, an_object
 from tests.fuzz.wire import Answer, Wire, request
 from tests.harness.api import path_of
-from tests.harness.etcd import count_writes
+from tests.harness.etcd import Fingerprint, fingerprint
 from tests.harness.server import GROUP_PATH, ServerProcess
 
 SEED: Final[tuple[Object, ...]] = (
@@ -69,11 +69,10 @@ class Target:
             for path in collections:
                 self.wire.send(request("DELETE", path), method="DELETE")
 
-    def revision(self) -> int:
-        """A number that increases with every write of an object or a ledger."""
-        return count_writes(self._etcd_url, self._etcd)
+    def fingerprint(self) -> Fingerprint:
+        return fingerprint(self._etcd_url, self._etcd)
 
-    def check(self, answer: Answer | None, before: int, *, reads: bool, of_many: bool = False) -> None:
+    def check(self, answer: Answer | None, before: Fingerprint, *, reads: bool, of_many: bool = False) -> None:
         """`reads`: what was asked for changes nothing even where it succeeds. `of_many`: a collection
         was to be deleted, where the first object that cannot go does not bring back those before it.
 
@@ -83,7 +82,7 @@ class Target:
             self._no_fault(answer)
         partly = of_many and not reads and answer is not None and answer.status == 409
         if not partly and (reads or answer is None or answer.status >= 400):
-            assert self.revision() == before, (answer, "the store moved")
+            assert self.fingerprint() == before, (answer, "the store moved")
         self.assert_quiet()
 
     def _no_fault(self, answer: Answer) -> None:

@@ -31,7 +31,7 @@ def post(head: str, body: bytes = BODY, path: str = QUOTAS) -> bytes:
 
 def refused(target: Target, data: bytes, *, method: str = "GET") -> Answer | None:
     """The response, which must be an error; None if the server closed the connection without one."""
-    before = target.revision()
+    before = target.fingerprint()
     answer = target.wire.send(data, method=method)
     target.check(answer, before, reads=True)
     assert answer is None or answer.status >= 400, answer
@@ -70,7 +70,7 @@ SEGMENTS = st.one_of(
     method=st.sampled_from(("GET", "PUT", "POST", "DELETE", "PATCH", "HEAD")),
 )
 def test_paths(target: Target, segments, below, method) -> None:
-    before = target.revision()
+    before = target.fingerprint()
     path = below + "".join(f"/{segment}" for segment in segments)
 
     answer = target.wire.send(request(method, path or "/", [("Content-Type", "application/json")]), method=method)
@@ -113,7 +113,7 @@ def test_a_long_path_or_query_is_answered(target: Target, length) -> None:
 @_quick
 @given(query=st.text(st.characters(min_codepoint=33, max_codepoint=126, exclude_characters="#")))
 def test_queries(target: Target, query) -> None:
-    before = target.revision()
+    before = target.fingerprint()
 
     answer = target.wire.send(request("GET", f"{QUOTAS}?{query}"), streams="watch" in query)
 
@@ -149,7 +149,7 @@ def test_queries(target: Target, query) -> None:
     path=st.sampled_from((QUOTAS, f"{QUOTAS}/quota", "/openapi/v2", "/apis", "/readyz", "/metrics")),
 )
 def test_headers(target: Target, name, value, path) -> None:
-    before = target.revision()
+    before = target.fingerprint()
 
     answer = target.wire.send(request("GET", path, [(name, value)]))
 
@@ -162,7 +162,7 @@ def test_headers(target: Target, name, value, path) -> None:
     path=st.sampled_from((QUOTAS, f"{QUOTAS}/quota", f"{QUOTAS}/quota/status", "/", "/version")),
 )
 def test_methods(target: Target, method, path) -> None:
-    before = target.revision()
+    before = target.fingerprint()
 
     answer = target.wire.send(request(method, path), method=method)
 
@@ -172,7 +172,7 @@ def test_methods(target: Target, method, path) -> None:
 @_quick
 @given(data=st.one_of(st.binary(min_size=1, max_size=200), st.sampled_from(GARBAGE[1:])))
 def test_input_that_is_not_http(target: Target, data) -> None:
-    before = target.revision()
+    before = target.fingerprint()
 
     try:
         answer = target.wire.send(b"x" + data[:60_000] + b"\r\n\r\n", seconds=0.2)
@@ -212,7 +212,7 @@ BROKEN_HEADS = {
 
 @pytest.mark.parametrize("head", BROKEN_HEADS.values(), ids=BROKEN_HEADS)
 def test_a_broken_head_is_refused(target: Target, head) -> None:
-    before = target.revision()
+    before = target.fingerprint()
 
     answer = target.wire.send(head)
 
@@ -295,7 +295,7 @@ def test_broken_chunks_are_refused(target: Target, chunks) -> None:
 @pytest.mark.parametrize("head", ["Content-Length: 5000\r\n", "Transfer-Encoding: chunked\r\n"])
 @pytest.mark.parametrize("leaves", [True, False], ids=["client leaves", "client waits"])
 def test_waiting_for_a_missing_body_times_out(target: Target, head, leaves) -> None:
-    before = target.revision()
+    before = target.fingerprint()
     body = b"" if leaves else b"fffffffffffff\r\n{    \r\n"
     data = post(head, body)
 
@@ -308,7 +308,7 @@ def test_waiting_for_a_missing_body_times_out(target: Target, head, leaves) -> N
         target.wire.close()
 
     target.assert_alive()
-    assert target.revision() == before
+    assert target.fingerprint() == before
     target.assert_quiet()
 
 
@@ -316,7 +316,7 @@ def test_waiting_for_a_missing_body_times_out(target: Target, head, leaves) -> N
 def test_random_bodies(target: Target, method) -> None:
     path = QUOTAS if method == "POST" else f"{QUOTAS}/nope"
     for content_type, body in itertools.product(BODY_TYPES, GARBAGE):
-        before = target.revision()
+        before = target.fingerprint()
         headers = [("Content-Type", content_type)]
         answer = target.wire.send(request(method, path, headers, body), method=method)
         assert answer is not None
@@ -329,13 +329,13 @@ def test_a_request_inside_a_body_is_not_executed(
 ) -> None:
     """A body that looks like a request is only data."""
     smuggled = request("DELETE", f"{QUOTAS}/quota")
-    before = target.revision()
+    before = target.fingerprint()
 
     answer = target.wire.send(post(f"Content-Length: {len(smuggled)}\r\n", smuggled), method="POST")
 
     assert answer is not None
     assert answer.status == 400
-    assert target.revision() == before
+    assert target.fingerprint() == before
 
 
 def test_connections_without_tls_are_not_served(target: Target) -> None:

@@ -92,7 +92,7 @@ class Asking:
         method = METHODS[self._verb]
         headers = [("Content-Type", MEDIA_TYPES.get(self._verb, "application/json"))]
         data = request(method, f"{self._path}?{self._query(given)}", headers, self._body)
-        before = self._target.revision()
+        before = self._target.fingerprint()
         answer = self._target.wire.send(data, method=method, streams=self._verb == "watch")
         assert answer is not None, given
         self._target.check(answer, before, reads=True)

@@ -19,7 +19,7 @@ EXAMPLES = 1000
 )
 @given(sent=requests())
 def test_every_request_gets_a_response_and_refused_ones_change_nothing(target: Target, sent: Request) -> None:
-    before = target.revision()
+    before = target.fingerprint()
     data = request(sent.method, sent.target, sent.headers, sent.body)
 
     answer = target.wire.send(data, method=sent.method, streams=sent.streams)

@@ -1,4 +1,4 @@
-"""Helpers to start etcd, read its counters, and verify the ledgers (the records of quota usage) stored in it."""
+"""Helpers to start etcd, read its counters, and verify the ledgers stored in it."""
 
 import shutil
 import subprocess
@@ -10,13 +10,14 @@ from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
 from io import StringIO
 from pathlib import Path
+from typing import NamedTuple
 
 import requests
 
-from apis.garden.storage_keys import REFUSAL_INDEX, REFUSALS
+from apis.garden.storage_keys import LEDGERS
+from apis.group import GROUP
 from apis.meta.encoding.codec import decode_json
 from quotaapi.cli.verify import command as verify_command
-from quotaapi.controllers.leader_election import KEY as LEADER_KEY
 from tests.etcd_process import EtcdProcess
 from tests.harness.server import ROOT
 
@@ -74,22 +75,28 @@ def database_bytes(etcd_url: str) -> int:
         return int(session.post(f"{etcd_url}/v3/maintenance/status", json={}, timeout=10).json()["dbSizeInUse"])
 
 
-def count_writes(etcd_url: str, session: requests.Session | None = None) -> int:
-    """Returns a counter that increases with every write to etcd.
+class Fingerprint(NamedTuple):
+    """The number of objects and ledgers, and the newest revision among them. Any write to one of them changes it."""
 
-    The server writes records of refusals and the leader's key at unpredictable times, so those aren't counted.
+    keys: int
+    newest_revision: int
+
+
+def fingerprint(etcd_url: str, session: requests.Session | None = None) -> Fingerprint:
+    """Returns a value with which a test can show that a request has stored nothing.
+
+    etcd's revision wouldn't do, because the server writes other records, such as refusals, at unpredictable times.
     """
+    newest_key: dict[str, str | int] = {"sort_target": "MOD", "sort_order": "DESCEND", "limit": 1, "keys_only": True}
+    reads = [{"request_range": _range(f"/registry/{prefix}") | newest_key} for prefix in (f"{GROUP}/", LEDGERS)]
     with requests.Session() as own:
         own.trust_env = False
-        prefixes = tuple(f"/registry/{key}" for key in (REFUSALS, REFUSAL_INDEX, LEADER_KEY))
-        reads = {"success": [{"request_range": _range(prefix)} for prefix in prefixes]}
-        answer = (session or own).post(f"{etcd_url}/v3/kv/txn", json=reads, timeout=10).json()
-    in_background = sum(
-        int(stored["version"])
-        for response in answer["responses"]
-        for stored in response["response_range"].get("kvs", ())
+        answer = (session or own).post(f"{etcd_url}/v3/kv/txn", json={"success": reads}, timeout=10).json()
+    ranges = [response["response_range"] for response in answer["responses"]]
+    return Fingerprint(
+        keys=sum(int(found.get("count", 0)) for found in ranges),
+        newest_revision=max((int(key["mod_revision"]) for found in ranges for key in found.get("kvs", ())), default=0),
     )
-    return int(answer["header"]["revision"]) - in_background
 
 
 def most_keys(etcd_url: str, prefix: str, since: int) -> int:

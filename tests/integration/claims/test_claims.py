@@ -5,7 +5,7 @@ import pytest
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot
 from tests.facts import mentions
 from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import count_writes
+from tests.harness.etcd import fingerprint
 from tests.harness.server import ServerProcess
 from tests.waiting import until
 
@@ -157,7 +157,7 @@ async def test_bad_metrics_are_refused_and_change_nothing(
     api: Api, etcd_url: str, metrics: dict[str, str], reason: str
 ) -> None:
     await api.have(a_claim(metrics={}, binding=None))
-    before = count_writes(etcd_url)
+    before = fingerprint(etcd_url)
 
     answers = [
         await api.create(a_claim("bad", metrics, binding=None)),
@@ -169,7 +169,7 @@ async def test_bad_metrics_are_refused_and_change_nothing(
         assert answer.status in (400, 422)
         assert reason in answer.message
         assert "status.charged" not in answer.message
-    assert count_writes(etcd_url) == before
+    assert fingerprint(etcd_url) == before
 
 
 @pytest.mark.parametrize(

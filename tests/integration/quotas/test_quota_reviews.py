@@ -11,7 +11,7 @@ import pytest_asyncio
 
 from tests.builders import a_binding, a_shoot, a_worker, an_object
 from tests.harness.api import Api, Object
-from tests.harness.etcd import count_writes
+from tests.harness.etcd import fingerprint
 from tests.integration.quotas.review_cases import (
     NAMESPACE,
     WORLD,
@@ -65,9 +65,9 @@ async def test_review_dry_run_and_real_request_agree(world: Api, etcd_url: str) 
     for _ in range(CASES):
         await cases.disturb(world)
         shoot = cases.shoot()
-        before = count_writes(etcd_url)
+        before = fingerprint(etcd_url)
         status = await review(world, shoot)
-        assert count_writes(etcd_url) == before
+        assert fingerprint(etcd_url) == before
         await compare(world, shoot, status, outcomes)
 
     assert_varied(outcomes)

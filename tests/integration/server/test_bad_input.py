@@ -9,7 +9,7 @@ import requests
 from apis.meta.encoding.codec import encode
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
 from tests.harness.api import Object, path_of
-from tests.harness.etcd import count_writes
+from tests.harness.etcd import fingerprint
 from tests.harness.server import ServerProcess
 
 JSON = "application/json"
@@ -150,9 +150,9 @@ def server(module_server: ServerProcess) -> Iterator[ServerProcess]:
 @pytest.fixture
 def stored_nothing(server: ServerProcess, etcd_url: str) -> Iterator[None]:
     """Assert that the test has not changed etcd's revision."""
-    before = count_writes(etcd_url)
+    before = fingerprint(etcd_url)
     yield
-    assert count_writes(etcd_url) == before
+    assert fingerprint(etcd_url) == before
 
 
 @pytest.fixture(scope="module")
