@@ -252,7 +252,11 @@ def is_partly_ready(cluster: object) -> bool:
 def owes_heartbeats(entry: Object) -> bool:
     """Reports whether an entry's meter should be working. One that has never got that far causes no gap."""
     condition = ready_condition(entry)
-    has_worked = condition.get("status") != "False" or condition.get("reason") == NOT_CHARGED
+    if shoot_of_cluster(entry) is None:
+        has_worked = condition.get("status") != "False" or is_partly_ready(entry)
+    else:
+        # A Shoot's administrator can keep its meter from ever becoming ready.
+        has_worked = condition.get("reason") not in _CANNOT_WATCH
     return has_worked and bool(entry.get("sendsHeartbeats"))
 
 

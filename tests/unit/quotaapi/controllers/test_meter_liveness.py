@@ -252,6 +252,18 @@ async def test_a_shoot_with_a_refused_claim_keeps_its_explanation_and_has_a_gap(
     assert await gaps(world) == [a_gap(0 if has_sent_heartbeats else INTERVAL_SECONDS, sender=SHOOT)]
 
 
+@pytest.mark.parametrize(("reason", "gap_count"), [("WebhookNotInForce", 1), ("Charging", 1), ("WrongName", 0)])
+async def test_a_shoot_that_was_never_ready_owes_heartbeats_if_it_can_watch(
+    world: World, with_shoot, reason: str, gap_count: int
+) -> None:
+    await HeartbeatStore(world.leader().transactor, lambda: world.now).forget(SHOOT)
+    entry = an_entry("dev", reason, shoot={"namespace": "garden-dev", "name": "dev", "uid": "1"})
+    await report(world, an_entry(), entry)
+    await run(world, 120, EAST)
+
+    assert len(await gaps(world)) == gap_count
+
+
 async def test_a_silent_shoot_only_affects_its_entry_and_its_project(world: World, with_shoot) -> None:
     await run(world, 300, EAST)
 
