@@ -4,8 +4,8 @@ clusters of Shoots.
 Without its finalizer, a deleted Shoot would disappear before a provisioner had seen the deletion. It would no
 longer count against its quotas, but its machines would keep running.
 
-A meter's claims are exempt. Only meters can change them, and a Shoot's meter must not be able to create one that a
-shared cluster's meter can't replace (see `quotaapi.meter.claims`).
+A meter's claims are exempt, because a shared cluster's meter has to delete any claim that a tenant has created in
+its place (see `quotaapi.meter.claims`). Only meters can change those claims.
 """
 
 from collections.abc import Collection

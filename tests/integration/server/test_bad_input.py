@@ -149,7 +149,7 @@ def server(module_server: ServerProcess) -> Iterator[ServerProcess]:
 
 @pytest.fixture
 def stored_nothing(server: ServerProcess, etcd_url: str) -> Iterator[None]:
-    """Assert that the test has not changed etcd's revision."""
+    """Fails a test that has changed an object or a ledger."""
     before = fingerprint(etcd_url)
     yield
     assert fingerprint(etcd_url) == before
