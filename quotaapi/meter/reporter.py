@@ -36,7 +36,7 @@ from apis.garden.v1beta1.meter_status import (
 )
 from apis.garden.v1beta1.wire.common import RawCondition
 from apis.garden.v1beta1.wire.meter import (
-    RawClusterStatus,
+    RawMeterEntry,
     RawUncountedNamespace,
     RawUnpricedObject,
 )
@@ -119,7 +119,7 @@ class Reporter:
         self,
         inventory: Inventory,
         refused: Mapping[Key, str],
-        stored: Callable[[], RawClusterStatus | None],
+        stored: Callable[[], RawMeterEntry | None],
     ) -> None:
         self._inventory = inventory
         self._refused = refused
@@ -185,7 +185,7 @@ class Reporter:
         is_watching = self.skipped.ready if self.skipped else not self._inventory.fault
         return is_watching and self._stored() is not None
 
-    def _is_overruled(self, entry: RawClusterStatus) -> bool:
+    def _is_overruled(self, entry: RawMeterEntry) -> bool:
         """Reports whether the server would replace the entry's condition again, because no heartbeat has arrived."""
         return is_silent(self._stored()) and not self.heartbeats.is_heard and not explains_silence(entry)
 
@@ -279,7 +279,7 @@ class Reporter:
             "message": readiness.message,
         }
 
-    async def _entry(self, readiness: Readiness) -> RawClusterStatus:
+    async def _entry(self, readiness: Readiness) -> RawMeterEntry:
         condition = self._condition(readiness)
         uncounted = self._uncounted_namespaces(readiness)
         count, unpriced, uncontrolled = await count_objects(self._inventory)
@@ -288,7 +288,7 @@ class Reporter:
         _OBJECTS.labels(name, "priced").set(count - len(unpriced))
         _OBJECTS.labels(name, "unpriced").set(len(unpriced))
         _PENDING.labels(name).set(sum(map(self._comparison.is_waiting, self._inventory.changes.unsettled())))
-        entry: RawClusterStatus = {
+        entry: RawMeterEntry = {
             "name": self._settings.cluster,
             "observedGeneration": self._generation,
             "conditions": [condition],
@@ -327,7 +327,7 @@ class Reporter:
         stored = self._stored()
         return stored is not None and stored.get("mayEvict", False)
 
-    async def _write(self, entry: RawClusterStatus) -> None:
+    async def _write(self, entry: RawMeterEntry) -> None:
         if entry == self._stored() or (self._settings.shoot and not self._inventory.shoot):
             return
         if self._is_overruled(entry):

@@ -7,7 +7,7 @@ from typing import Final
 
 from apis.garden.v1beta1.meter import meter_name
 from apis.garden.v1beta1.meter_status import NOT_WATCHING, SKIPPED, VERSION_NOT_SERVED, WRONG_NAME
-from apis.garden.v1beta1.wire.meter import RawClusterStatus
+from apis.garden.v1beta1.wire.meter import RawMeterEntry
 from apis.meta.unstructured import text_at
 from quotaapi.kube.discovery import GroupResources, discover_group, versions_of
 from quotaapi.kube.errors import KubeError
@@ -32,7 +32,7 @@ class MeterRunner:
     `stored` returns this cluster's entry in the Meter's status.
     """
 
-    def __init__(self, inventory: Inventory, stored: Callable[[], RawClusterStatus | None]) -> None:
+    def __init__(self, inventory: Inventory, stored: Callable[[], RawMeterEntry | None]) -> None:
         self._inventory = inventory
         self._controller = ClaimController(inventory)
         self.reporter = Reporter(inventory, self._controller.refused, stored)

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final, cast
 
 from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
-from apis.garden.v1beta1.wire.meter import RawClusterStatus, RawMeter
+from apis.garden.v1beta1.wire.meter import RawMeter, RawMeterEntry
 from apis.meta import metrics
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -184,13 +184,13 @@ class MeterService:
         response = await self._webhook.respond(request)
         return {**_REVIEW, "response": {"uid": request["uid"], **response}}
 
-    def _reduced(self, meter: Object) -> tuple[RawMeter, RawClusterStatus | None]:
+    def _reduced(self, meter: Object) -> tuple[RawMeter, RawMeterEntry | None]:
         """Returns a pair: the Meter without its status, and this cluster's entry from that status."""
         clusters = cast("RawMeter", meter).get("status", {}).get("clusters", [])
         own = (entry for entry in clusters if entry["name"] == self._settings.cluster)
         return reduced_meter(meter), next(own, None)
 
-    def _stored_entry(self, name: str) -> RawClusterStatus | None:
+    def _stored_entry(self, name: str) -> RawMeterEntry | None:
         found = self._meters.values.get(Key("", name))
         return found[1] if found else None
 

@@ -10,7 +10,7 @@ from apis.garden.v1beta1.meter_status import (
     MAX_UNPRICED_MESSAGE,
     field_manager,
 )
-from apis.garden.v1beta1.wire.meter import RawClusterStatus, RawMeter, RawUncountedNamespace
+from apis.garden.v1beta1.wire.meter import RawMeter, RawMeterEntry, RawUncountedNamespace
 from apis.meta.encoding import codec
 from quotaapi.kube.api_client import APPLY, KubeClient
 from quotaapi.meter.keys import METERS
@@ -19,7 +19,7 @@ _MAX_LABEL_BYTES: Final = 64 * 1024
 """The space for the labels of all `uncountedNamespaces`. The server only needs those of namespaces that it lacks."""
 
 
-async def apply_entry(server: KubeClient, meter: RawMeter, entry: RawClusterStatus) -> None:
+async def apply_entry(server: KubeClient, meter: RawMeter, entry: RawMeterEntry) -> None:
     """Creates or replaces a cluster's entry. Raises KubeError."""
     name = meter["metadata"]["name"]
     body = {
@@ -47,7 +47,7 @@ def uncounted_namespaces(
     return listed
 
 
-def shorten_for_shoot(entry: RawClusterStatus) -> None:
+def shorten_for_shoot(entry: RawMeterEntry) -> None:
     """Drops details from a Shoot's entry until it is within the server's limit."""
     for condition in entry["conditions"]:
         condition["message"] = condition["message"][:MAX_UNPRICED_MESSAGE]

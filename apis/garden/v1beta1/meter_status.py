@@ -109,7 +109,7 @@ _UNCOUNTED = Struct(
     required=("name",),
 )
 
-_CLUSTER = Struct(
+ENTRY = Struct(
     doc="The status reported by the meter in one cluster.",
     fields={
         "name": String(
@@ -182,7 +182,7 @@ STATUS = Struct(
     fields={
         "clusters": ListOf(
             doc="One entry for each cluster in which a meter runs.",
-            items=_CLUSTER,
+            items=ENTRY,
             semantics=ListType.MAP,
             keys=("name",),
         ),

@@ -10,6 +10,7 @@ from apis.garden.v1beta1.cloudprofile import CLOUD_PROFILE as CLOUD_PROFILE
 from apis.garden.v1beta1.correction import CORRECTION as CORRECTION
 from apis.garden.v1beta1.divisiblequota import DIVISIBLE_QUOTA as DIVISIBLE_QUOTA
 from apis.garden.v1beta1.meter import METER as METER
+from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER as METERED_CLUSTER
 from apis.garden.v1beta1.quota import QUOTA as QUOTA
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM as QUOTA_CLAIM
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST as QUOTA_REQUEST
@@ -33,6 +34,7 @@ RESOURCES: tuple[Resource, ...] = (
     CORRECTION,
     CROSS_SECRET_BINDING,
     DIVISIBLE_QUOTA,
+    METERED_CLUSTER,
     METER,
     PRIVATE_SECRET_BINDING,
     QUOTA,

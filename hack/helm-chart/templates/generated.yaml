@@ -180,6 +180,8 @@ rules:
   - corrections
   - corrections/status
   - crosssecretbindings
+  - meteredclusters
+  - meteredclusters/status
   - meters
   - meters/status
   - privatesecretbindings

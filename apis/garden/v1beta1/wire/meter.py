@@ -74,7 +74,7 @@ class RawUncountedNamespace(TypedDict, total=False):
     labels: dict[str, str]
 
 
-class RawClusterStatus(TypedDict, total=False):
+class RawMeterEntry(TypedDict, total=False):
     name: Required[str]
     shoot: RawClusterShoot
     observedGeneration: int
@@ -91,7 +91,7 @@ class RawClusterStatus(TypedDict, total=False):
 
 
 class RawMeterStatus(TypedDict, total=False):
-    clusters: list[RawClusterStatus]
+    clusters: list[RawMeterEntry]
     conditions: list[RawCondition]
     observedGeneration: int
 

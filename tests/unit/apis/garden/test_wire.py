@@ -9,6 +9,7 @@ from apis.garden.v1beta1.register import BY_KIND
 from apis.garden.v1beta1.wire.bill import RawBill
 from apis.garden.v1beta1.wire.common import RawMetadata, RawObject
 from apis.garden.v1beta1.wire.meter import RawMeter
+from apis.garden.v1beta1.wire.meteredcluster import RawMeteredCluster
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
@@ -30,6 +31,7 @@ KINDS: dict[str, Any] = {
     "AppliedQuota": RawAppliedQuota,
     "Bill": RawBill,
     "Meter": RawMeter,
+    "MeteredCluster": RawMeteredCluster,
     "Quota": RawQuota,
     "QuotaClaim": RawQuotaClaim,
     "QuotaRequest": RawQuotaRequest,

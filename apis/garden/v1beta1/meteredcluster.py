@@ -1,0 +1,148 @@
+"""The MeteredCluster kind, which represents one cluster in which a meter runs.
+
+An administrator writes the spec, and the cluster's meter writes the status. Because each cluster has an object of
+its own, RBAC can limit a meter to its cluster by name, and nothing that it writes grows with the size of the fleet.
+
+The server derives the `Ready` condition from `status.meters` on every write. It also adds a finalizer, so that a
+deleted cluster's claims are released even if the leader changes halfway. The absence of an object never releases
+anything, because a restore can bring back the claims first.
+"""
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+from apis.garden.v1beta1.meter import DENY, WARN
+from apis.garden.v1beta1.meter_status import ENTRY, ready_condition
+from apis.group import GARDEN_V1BETA1, GROUP
+from apis.meta import field_errors
+from apis.meta.columns import AGE, text_cell
+from apis.meta.field_errors import FieldError, bounded
+from apis.meta.resource import Column, Resource
+from apis.meta.schema.common_fields import conditions, namespace_name, object_name
+from apis.meta.schema.schema import Schema
+from apis.meta.schema.structural import Integer, ListOf, ListType, MapOf, QuantityText, String, Struct
+from apis.meta.unstructured import at, list_at, text_at
+from apis.meta.values import Object
+
+DEFAULT_NAME: Final = "local"
+"""The name of the hub's own cluster, unless an administrator chooses another one."""
+
+CHARGE: Final = "charge"
+"""The RBAC verb on a MeteredCluster that allows writing the cluster's claims."""
+
+RETIREMENT_FINALIZER: Final = f"quota.{GROUP}/release-claims"
+
+MAX_METERS: Final = 256
+MAX_ALLOCATABLE: Final = 64
+
+_SPEC = Struct(
+    doc="How the cluster is metered.",
+    fields={
+        "action": String(
+            doc="The strictest action that a Meter can have in this cluster. With `Warn`, API requests that would "
+            "exceed a quota are admitted with a warning, whatever the Meters say. Use it while you roll out quotas.",
+            enum=(DENY, WARN),
+            default=DENY,
+        ),
+        "shootRef": Struct(
+            doc="The Gardener Shoot that represents this cluster, if any. All objects in the cluster then count "
+            "against the quotas of that Shoot, and nothing is metered while the Shoot is missing. Cannot be updated.",
+            fields={
+                "namespace": namespace_name("The namespace of the Shoot."),
+                "name": object_name("The name of the Shoot."),
+            },
+            required=("namespace", "name"),
+            atomic=True,
+        ),
+    },
+)
+
+_STATUS = Struct(
+    doc="The state of metering, as reported by the cluster's meter.",
+    fields={
+        "conditions": conditions(
+            "`Ready` is True if all entries in `meters` are ready. It is Unknown if there are none, or if the "
+            "meter's heartbeats have stopped. The server sets it."
+        ),
+        "observedGeneration": Integer(doc="The most recent metadata.generation that the meter has seen.", minimum=0),
+        "clusterUID": String(
+            doc="The uid of the namespace kube-system in the cluster that this name belongs to. The first meter sets "
+            "it, and the meters of other clusters then write nothing. An administrator can change it to hand the "
+            "name over.",
+            max_length=63,
+        ),
+        "version": String(doc="The version of the meter.", max_length=63),
+        "meters": ListOf(
+            doc="One entry for each Meter. The server expects heartbeats until uninstalling the meter removes them.",
+            items=ENTRY,
+            semantics=ListType.MAP,
+            keys=("name",),
+            max_items=MAX_METERS,
+        ),
+        "allocatable": MapOf(
+            doc="The sum of the nodes' allocatable resources. It is updated at most once a minute.",
+            values=QuantityText(doc="The amount of one resource, such as `cpu`.", minimum="0"),
+            max_properties=MAX_ALLOCATABLE,
+        ),
+    },
+)
+
+
+def entries_of(cluster: object) -> list[Any]:
+    return list_at(cluster, "status", "meters")
+
+
+def shoot_of_cluster(cluster: object) -> tuple[str, str] | None:
+    """Returns the namespace and name of a MeteredCluster's Shoot, or None if it has none."""
+    ref = at(cluster, "spec", "shootRef")
+    return None if ref is None else (text_at(ref, "namespace"), text_at(ref, "name"))
+
+
+def is_retiring(cluster: object) -> bool:
+    """Reports whether a MeteredCluster has been deleted, and only remains until its claims are released."""
+    return bool(text_at(cluster, "metadata", "deletionTimestamp"))
+
+
+def _defaults(cluster: Object) -> None:
+    cluster.setdefault("spec", {"action": DENY})
+
+
+def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
+    if old is not None and shoot_of_cluster(new) != shoot_of_cluster(old):
+        why = "cannot be updated, because the cluster's claims depend on it: delete the object and create it again"
+        yield field_errors.forbidden("spec.shootRef", why)
+
+
+METERED_CLUSTER = Resource(
+    GARDEN_V1BETA1,
+    kind="MeteredCluster",
+    plural="meteredclusters",
+    singular="meteredcluster",
+    namespaced=False,
+    schema=Schema(
+        Struct(
+            doc="A MeteredCluster represents a cluster in which `quotaapi meter` runs. Its name is the cluster's name "
+            "in claims and on the bill. Deleting it releases the cluster's claims, and keeps its past spending.",
+            fields={"spec": _SPEC, "status": _STATUS},
+        )
+    ),
+    columns=(
+        Column(
+            "Ready",
+            lambda cluster, _header: ready_condition(cluster.get("status")).get("status"),
+            description="Whether all Meters are ready in the cluster.",
+        ),
+        Column("Action", text_cell("spec", "action"), description="The strictest action of a Meter in the cluster."),
+        Column("Version", text_cell("status", "version"), description="The version of the cluster's meter."),
+        Column(
+            "Message",
+            lambda cluster, _header: ready_condition(cluster.get("status")).get("message"),
+            priority=1,
+            description="The message of the Ready condition.",
+        ),
+        AGE,
+    ),
+    has_status=True,
+    defaults=_defaults,
+    rules=bounded(_rules),
+)
