@@ -21,9 +21,16 @@ class UserInfo:
 ANONYMOUS = UserInfo("system:anonymous", ("system:unauthenticated",))
 
 
-def tenant_of(user: UserInfo) -> str:
-    """Returns the user's tenant. A namespace's service accounts are one tenant, because `edit` can create more."""
-    if user.name.startswith(_SERVICE_ACCOUNT):
+def is_service_account(user: UserInfo) -> bool:
+    return user.name.startswith(_SERVICE_ACCOUNT)
+
+
+def tenant_of(user: UserInfo, *, is_separate: bool = False) -> str:
+    """Returns the user's tenant. A namespace's service accounts are one tenant, because `edit` can create more.
+
+    `is_separate` says that an administrator has made this account a tenant of its own.
+    """
+    if is_service_account(user) and not is_separate:
         namespace = user.name.removeprefix(_SERVICE_ACCOUNT).partition(":")[0]
         return f'the service accounts of namespace "{namespace}"'
     return f'user "{user.name}"'

@@ -416,6 +416,14 @@ rules:
   - list
   - watch
 - apiGroups:
+  - ''
+  resources:
+  - namespaces
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - garden.sapcloud.io
   resources:
   - appliedquotas

@@ -24,6 +24,7 @@ creates all objects of a kind at once, and gives up after ten refusals.
 """
 
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Final
 
@@ -31,6 +32,7 @@ from aiohttp import web
 
 from apis.meta import errors
 from apis.meta.request_cost import TICKET, Ticket
+from apis.meta.user import is_service_account
 from apis.meta.values import GroupVersion
 from quotaapi.apiserver.auth.interface import MASTERS, Authorizer, Identify
 from quotaapi.apiserver.endpoints.request.body import decoding_weight
@@ -95,11 +97,14 @@ def with_request_limits(
         group=served.group,
         version=served.version,
     )
+    separation = replace(exemption, verb=limits.SEPARATING_VERB)
 
     async def limited(exchange: Exchange) -> web.StreamResponse:
         ticket: Ticket
-        if not (await authorizer.authorize(exchange.user, exemption)).allowed:
-            ticket = TenantTicket(tenants, exchange.user)
+        user = exchange.user
+        if not (await authorizer.authorize(user, exemption)).allowed:
+            is_separate = is_service_account(user) and (await authorizer.authorize(user, separation)).allowed
+            ticket = TenantTicket(tenants, user, is_separate=is_separate)
         elif exchange.info.long_running:
             return await inner(exchange)
         else:

@@ -20,6 +20,9 @@ EXEMPTING_VERB: Final = "bypass"
 EXEMPTING_RESOURCE: Final = "tenantlimits"
 """This resource only exists in RBAC rules."""
 
+SEPARATING_VERB: Final = "own"
+"""With this verb on that resource, a service account has its own limits, and doesn't share those of its namespace."""
+
 MAX_BODY_BYTES: Final = 256 * _KIB
 """Twice the size of the largest object that a tenant may store."""
 
@@ -71,10 +74,10 @@ class Tenants:
 class TenantTicket(Ticket):
     """Everything that one request of a tenant occupies. The methods that take something raise 429 errors."""
 
-    def __init__(self, tenants: Tenants, user: UserInfo) -> None:
+    def __init__(self, tenants: Tenants, user: UserInfo, *, is_separate: bool = False) -> None:
         super().__init__(self._free_all)
         self.tenants = tenants
-        self._tenant = tenant_of(user)
+        self._tenant = tenant_of(user, is_separate=is_separate)
         self._seats: tuple[FairQueue, int] | None = None
         self._taken: list[tuple[Pool, int]] = []
 

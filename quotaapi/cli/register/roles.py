@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from admission.policy.registration.configuration_source import PLURALS
 from apis.garden.v1beta1.quota import DIVIDE
+from apis.garden.v1beta1.quotaclaim import CHARGE
 from apis.garden.v1beta1.register import (
     API_GROUP,
     APPLIED_QUOTA,
@@ -26,7 +27,7 @@ from apis.group import GROUP
 from apis.meta.resource import Resource, Writers
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
-from quotaapi.apiserver.tenants.limits import EXEMPTING_RESOURCE, EXEMPTING_VERB
+from quotaapi.apiserver.tenants.limits import EXEMPTING_RESOURCE, EXEMPTING_VERB, SEPARATING_VERB
 from quotaapi.kube.kube_api import BATCH
 
 _RBAC = "rbac.authorization.k8s.io"
@@ -97,6 +98,37 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
         _role(f"{name}:operator", (_rule(("*",), ("*",)),)),
         _role(f"{name}:exempt", (exemption,)),
         _binding(f"{name}:exempt-controllers", f"{name}:exempt", *_CLUSTER_CONTROLLERS),
+    )
+
+
+def cluster_roles(
+    cluster: str, subject: Mapping[str, str], *, namespaces: Sequence[str] = (), shoot: tuple[str, str] | None = None
+) -> Sequence[Object]:
+    """Returns the roles and bindings that let an RBAC `subject` act as one cluster's meter.
+
+    The cluster may charge `namespaces`, or all of them if none are given. If it is a Shoot, `shoot` is that Shoot's
+    namespace and name. Its meter then has no access to other namespaces, and stays within the tenant limits.
+    """
+    identity = f"quotaapi:cluster:{cluster}"
+    charge = f"{identity}:{CHARGE}"
+    own = {"resourceNames": [cluster]}
+    identity_rules = [
+        _rule(("meteredclusters",), _READ) | own,
+        _rule(("meteredclusters/status",), _REPORT) | own,
+        _rule(("meteredclusters/heartbeat",), ("update",)) | own,
+    ]
+    charge_rules = [_rule(("meteredclusters",), (CHARGE,)) | own]
+    if shoot:
+        namespaces = [shoot[0]]
+        # These resources are cluster-scoped, so the RoleBinding to `quotaapi:meter` doesn't cover them.
+        identity_rules += [_rule((METER.plural,), _READ), _rule((EXEMPTING_RESOURCE,), (SEPARATING_VERB,))]
+        charge_rules.append(_rule((SHOOT.plural,), _READ) | {"resourceNames": [shoot[1]]})
+    return (
+        _role(identity, identity_rules),
+        _role(charge, charge_rules),
+        _binding(identity, identity, subject),
+        _binding(f"{identity}:meter", "quotaapi:meter", subject, namespace=shoot[0] if shoot else ""),
+        *(_binding(charge, charge, subject, namespace=namespace) for namespace in namespaces or [""]),
     )
 
 
@@ -195,6 +227,8 @@ def _meter_rules() -> Sequence[Object]:
     claims = QUOTA_CLAIM.plural
     return (
         _rule((QUOTA.plural, SHOOT.plural), _READ),
+        # Quotas select the hub's namespaces, so a member needs their labels.
+        {"apiGroups": [""], "resources": ["namespaces"], "verbs": list(_READ)},
         _rule((APPLIED_QUOTA.plural,), ("get", "list")),
         # To find the namespaces in which a budget with `whenSpent: Evict` is spent.
         _rule((f"{QUOTA.plural}/{SUBRESOURCE}",), ("get",)),
@@ -228,11 +262,11 @@ def _role(name: str, rules: Sequence[Object], *, aggregated_to: str = "") -> Obj
     }
 
 
-def _binding(name: str, role: str, *subjects: Mapping[str, str]) -> Object:
+def _binding(name: str, role: str, *subjects: Mapping[str, str], namespace: str = "") -> Object:
     return {
         "apiVersion": f"{_RBAC}/v1",
-        "kind": "ClusterRoleBinding",
-        "metadata": {"name": name},
+        "kind": "RoleBinding" if namespace else "ClusterRoleBinding",
+        "metadata": {"name": name, "namespace": namespace} if namespace else {"name": name},
         "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": role},
         "subjects": [dict(subject) for subject in subjects],
     }
