@@ -18,6 +18,7 @@ from aiohttp.abc import AbstractStreamWriter
 from aiohttp.http import RawRequestMessage
 
 from apis.meta import errors
+from apis.meta.connections import enable_keepalive
 from apis.meta.encoding import codec
 from quotaapi.https.unauthenticated import UnauthenticatedConnections
 
@@ -78,7 +79,8 @@ class ServerConnection(web.RequestHandler):
     A client is too slow if it:
 
     * sends nothing at all, or doesn't finish sending a request's headers within HEADER_SECONDS;
-    * doesn't read its responses, so that the buffers stay full for UNREAD_SECONDS.
+    * doesn't read its responses, so that the buffers stay full for UNREAD_SECONDS;
+    * acknowledges neither data nor keepalive probes for that long, for example because its node has died.
 
     Data that isn't valid HTTP gets a Status object in response, like any other error.
     """
@@ -109,6 +111,8 @@ class ServerConnection(web.RequestHandler):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
+        if sock := transport.get_extra_info("socket"):
+            enable_keepalive(sock, unacknowledged_seconds=UNREAD_SECONDS)
         # The cast is needed because uvloop's transports don't inherit from asyncio's.
         outgoing = cast("asyncio.WriteTransport", transport)
         outgoing.set_write_buffer_limits(high=WRITE_BUFFER_BYTES)

@@ -21,19 +21,21 @@ from pathlib import Path
 from typing import Any, Final
 
 import aiohttp
-from kubernetes.aio.client import ApiClient
 
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.kube.client_config import describe, load_client, new_configuration
+from quotaapi.kube.client_config import PooledClient, describe, load_client, new_configuration
 from quotaapi.kube.errors import KubeUnavailable, error_of
-from quotaapi.kube.kube_api import TIMEOUT_SECONDS, ClusterAccessError, KubeResponse
+from quotaapi.kube.kube_api import ClusterAccessError, KubeResponse
 from quotaapi.kube.kubeconfig import NO_OVERRIDES, Kubeconfig, Overrides
 
 _log = logging.getLogger(__name__)
 
 CONNECT_SECONDS: Final = 3.0
+WATCH_GRACE_SECONDS: Final = 10.0
+"""How late a watch may start or end before its connection counts as silent."""
+
 MAX_OBJECT_BYTES: Final = 20 * 1024 * 1024
 """The maximum size of one object as JSON.
 
@@ -90,7 +92,7 @@ class KubeClient:
         self,
         kubeconfig: Kubeconfig | None,
         overrides: Overrides,
-        client: ApiClient,
+        client: PooledClient,
         monotonic: Callable[[], float],
         namespace: str = "default",
     ) -> None:
@@ -130,9 +132,7 @@ class KubeClient:
         configuration = new_configuration(connections=0)
         configuration.host = server
         configuration.ssl_ca_cert = str(ca_file)
-        client = ApiClient(configuration)
-        client.user_agent = "quotaapi"
-        return cls(None, NO_OVERRIDES, client, monotonic)
+        return cls(None, NO_OVERRIDES, PooledClient(configuration), monotonic)
 
     def with_token(self, token: str) -> "KubeClient":
         """Returns a copy of this anonymous client. The copy authenticates with a bearer token.
@@ -149,7 +149,7 @@ class KubeClient:
         return str(self._client.configuration.host)
 
     async def close(self) -> None:
-        await _close(self._client)
+        await self._client.close()
 
     @property
     def timeout_seconds(self) -> float:
@@ -181,8 +181,9 @@ class KubeClient:
             headers["Accept-Encoding"] = "identity"  # Compressed data can expand to megabytes.
         request = _KubeRequest(method, path, headers, timeout_seconds, query or {}, body, max_bytes, on_line)
         try:
-            async with asyncio.timeout(timeout_seconds):
-                response = await self._request_twice(request)
+            with self._client.pool.discarding_on_timeout():
+                async with asyncio.timeout(timeout_seconds):
+                    response = await self._request_twice(request)
         except TimeoutError as error:
             message = f"no response within {timeout_seconds:g} s"
             if isinstance(error, aiohttp.ConnectionTimeoutError):
@@ -197,12 +198,13 @@ class KubeClient:
     ) -> AsyncGenerator[Object, None]:
         """Opens a watch and yields its events. kube-apiserver ends the watch after about `seconds`.
 
-        Raises KubeError if the watch fails or the connection stops delivering data.
+        Raises KubeError if the watch fails, or if it starts or ends more than WATCH_GRACE_SECONDS late.
         """
         parameters = {**query, "watch": "true", "timeoutSeconds": str(seconds)}
-        request = _KubeRequest("GET", path, {"Accept": accept}, seconds + TIMEOUT_SECONDS, parameters)
+        request = _KubeRequest("GET", path, {"Accept": accept}, seconds + WATCH_GRACE_SECONDS, parameters)
         try:
-            response = await self._send(request)
+            async with asyncio.timeout(WATCH_GRACE_SECONDS):
+                response = await self._send(request)
             try:
                 if response.status != 200:
                     raise error_of(KubeResponse(response.status, _body(await response.read())))
@@ -213,6 +215,7 @@ class KubeClient:
             finally:
                 response.close()
         except TimeoutError:
+            self._client.pool.discard_idle()
             raise KubeUnavailable("the watch stopped responding") from None
         except (aiohttp.ClientError, OSError) as error:
             raise KubeUnavailable(describe(error)) from error
@@ -292,7 +295,7 @@ class KubeClient:
                 return False
             old = self._client
             self._client = fresh
-            await _close(old)
+            await old.close()
             return True
 
 
@@ -310,10 +313,6 @@ async def _read_lines(response: aiohttp.ClientResponse, on_line: Callable[[Any],
     except (aiohttp.ClientError, OSError) as error:
         # Don't retry the request, because the caller may already have acted on part of the response.
         raise KubeUnavailable(describe(error), response_lost=True) from error
-
-
-async def _close(client: ApiClient) -> None:
-    await client.close()  # type: ignore[no-untyped-call]
 
 
 class _Lines:

@@ -12,6 +12,7 @@ from kubernetes.aio.client import ApiClient, Configuration
 from kubernetes.aio.config import ConfigException, load_incluster_config
 from kubernetes.aio.config.kube_config import KubeConfigLoader
 
+from apis.meta.connections import ConnectionPool
 from quotaapi.kube.credentials import credentials
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.kubeconfig import (
@@ -28,7 +29,21 @@ CONNECTIONS: Final = 100
 _POD_NAMESPACE: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
 
 
-async def load_client(kubeconfig: Kubeconfig | None, overrides: Overrides) -> tuple[ApiClient, str]:
+class PooledClient(ApiClient):
+    """The library's client, with its connections in `pool`. `configuration` must come from `new_configuration`."""
+
+    def __init__(self, configuration: Configuration) -> None:
+        super().__init__(configuration)
+        self.user_agent = "quotaapi"
+        self.pool = ConnectionPool(limit=self.rest_client.maxsize, ssl=self.rest_client.ssl_context)
+        self.rest_client.configuration.client_session_kwargs["connector"] = self.pool
+
+    async def close(self) -> None:
+        await super().close()  # type: ignore[no-untyped-call]
+        await self.pool.close(abort_ssl=True)  # A silent peer would never confirm the end of TLS.
+
+
+async def load_client(kubeconfig: Kubeconfig | None, overrides: Overrides) -> tuple[PooledClient, str]:
     """Returns a client and its default namespace. Raises ClusterAccessError.
 
     If `kubeconfig` is None, the pod's service account is used, without overrides and without a proxy.
@@ -42,9 +57,7 @@ async def load_client(kubeconfig: Kubeconfig | None, overrides: Overrides) -> tu
             context = load_context(kubeconfig, overrides)
             configuration = await _configuration(context)
             namespace = context.namespace
-        client = ApiClient(configuration)
-    client.user_agent = "quotaapi"
-    return client, namespace
+        return PooledClient(configuration), namespace
 
 
 def _pod_namespace() -> str:

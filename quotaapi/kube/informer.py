@@ -30,7 +30,12 @@ _log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-WATCH_SECONDS: Final = 300
+WATCH_SECONDS: Final = 45
+"""How long each watch lasts. The next one resumes from its last bookmark, without a list.
+
+Behind a proxy, only the end of a watch tells a quiet collection from a dead connection. A dead one is abandoned after
+55 seconds, which leaves 35 seconds to list the collection before the copy is 90 seconds old.
+"""
 PAUSE_SECONDS: Final = 1.0
 """The minimum pause between two lists, which prevents a busy loop if watches end immediately."""
 LONGEST_PAUSE_SECONDS: Final = 10.0

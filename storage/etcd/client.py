@@ -9,7 +9,7 @@ import io
 import ssl
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -17,6 +17,7 @@ from typing import TypeVar
 
 import aiohttp
 
+from apis.meta.connections import ConnectionPool
 from apis.meta.storage.transaction import Unavailable
 from storage.etcd import wire
 from storage.etcd.errors import (
@@ -259,8 +260,11 @@ class Client:
         error.
         """
         self._calls += 1
+        pool = self._session.connector
         try:
-            yield
+            # The connections of a Unix socket can't fall silent.
+            with pool.discarding_on_timeout() if isinstance(pool, ConnectionPool) else nullcontext():
+                yield
         except (aiohttp.ClientError, OSError) as error:
             self._avoid(endpoint)
             raise connection_error(endpoint.url, error) from error

@@ -16,6 +16,8 @@ import aiohttp
 from aiohttp.abc import AbstractResolver
 from etcd3 import AioClient
 
+from apis.meta.connections import ConnectionPool
+
 UNIX: Final = "unix://"
 _CONNECTIONS: Final = 64
 _MAX_PATH_BYTES: Final = 103
@@ -68,7 +70,7 @@ class Gateway(AioClient):  # type: ignore[misc]  # etcd3-py is untyped
 def new_connector(socket_path: str, tls: ssl.SSLContext | None, resolver: AbstractResolver) -> aiohttp.BaseConnector:
     if socket_path:
         return aiohttp.UnixConnector(socket_path, limit=_CONNECTIONS)
-    return aiohttp.TCPConnector(ssl=tls if tls is not None else True, limit=_CONNECTIONS, resolver=resolver)
+    return ConnectionPool(ssl=tls if tls is not None else True, limit=_CONNECTIONS, resolver=resolver)
 
 
 def normal_url(url: str, has_tls: bool) -> str:

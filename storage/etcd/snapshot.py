@@ -1,5 +1,6 @@
 """Saves and restores snapshots of an entire etcd, in the format of `etcdctl snapshot save`."""
 
+import asyncio
 import base64
 import hashlib
 import os
@@ -17,6 +18,7 @@ from storage.etcd.embedded import data_directory, membership_arguments
 from storage.etcd.releases import find_binary
 
 _RESTORE_SECONDS = 600.0
+SILENCE_SECONDS = 60.0
 
 
 class SnapshotError(Exception):
@@ -67,7 +69,11 @@ async def _receive(stream: Stream, file: IO[bytes]) -> None:
     digest = hashlib.sha256()
     remaining = -1
     while True:
-        message = await stream.next()
+        try:
+            async with asyncio.timeout(SILENCE_SECONDS):
+                message = await stream.next()
+        except TimeoutError:
+            raise SnapshotError(f"etcd has sent nothing for {SILENCE_SECONDS:g} s; try again") from None
         blob = base64.b64decode(message.get("blob", ""))
         file.write(blob)
         if remaining == 0:

@@ -13,7 +13,7 @@ import asyncio
 import ssl
 from base64 import b64decode
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -137,13 +137,17 @@ class FakeKubeApiserver:
         response = web.StreamResponse(headers={"Content-Type": "application/json"})
         await response.prepare(request)
         position = int(request.query["resourceVersion"])
-        while True:
-            while position == len(self._events):
-                await self._changed.wait()
-            key, event, obj = self._events[position]
-            position += 1
-            if selection.covers(key):
-                await response.write(encode({"type": event, "object": obj}) + b"\n")
+        ends_at = asyncio.get_running_loop().time() + int(request.query["timeoutSeconds"])
+        with suppress(TimeoutError):
+            while True:
+                async with asyncio.timeout_at(ends_at):
+                    while position == len(self._events):
+                        await self._changed.wait()
+                key, event, obj = self._events[position]
+                position += 1
+                if selection.covers(key):
+                    await response.write(encode({"type": event, "object": obj}) + b"\n")
+        return response
 
     async def _write(self, request: web.BaseRequest, key: Key, subresource: str) -> web.Response:
         if request.method == "DELETE":

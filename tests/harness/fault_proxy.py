@@ -45,6 +45,7 @@ class _Link:
         self.head = b""
         self.ended = asyncio.Event()
         self.loses_answer = False
+        self.is_silent = False
         self.held: list[bytes] | None = None
 
     def cut(self) -> None:
@@ -123,6 +124,11 @@ class FaultProxy:
         """Stops forwarding data, but keeps the connections open."""
         self._flowing.clear()
 
+    def silence(self) -> None:
+        """Keeps the current connections open, but drops all their data from now on. New connections work."""
+        for link in self._links:
+            link.is_silent = True
+
     def flow(self) -> None:
         self._flowing.set()
 
@@ -194,6 +200,8 @@ class FaultProxy:
             if self._is_blocked(link.head):
                 break
             await self._flowing.wait()
+            if link.is_silent:
+                continue
             if self._double_writes and _ETCD_WRITE.match(chunk):
                 link.client.write(await self._send_twice(chunk))
                 continue
@@ -224,6 +232,8 @@ class FaultProxy:
     async def _answers(self, link: _Link, reader: asyncio.StreamReader) -> None:
         while chunk := await reader.read(_CHUNK):
             await self._flowing.wait()
+            if link.is_silent:
+                continue
             if link.loses_answer:
                 self.lost.set()
                 break
@@ -232,7 +242,8 @@ class FaultProxy:
             await link.client.drain()
             if len(surviving) < len(chunk):
                 break
-        link.cut()
+        if not link.is_silent:
+            link.cut()
 
     async def _with_faults(self, chunk: bytes) -> bytes:
         """Applies random faults to a chunk, including delays, and returns the bytes that should reach the client."""

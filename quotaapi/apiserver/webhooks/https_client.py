@@ -8,6 +8,7 @@ from typing import Final
 
 import aiohttp
 
+from apis.meta.connections import ConnectionPool
 from apis.meta.field_errors import go_quote
 from quotaapi.apiserver.webhooks.configured import ConfiguredWebhook
 from quotaapi.apiserver.webhooks.review import CallError
@@ -33,10 +34,11 @@ class WebhookClient:
     """
 
     def __init__(self) -> None:
+        # One unresponsive webhook could use up a shared connection limit, so WebhookCaller limits each
+        # webhook separately.
+        self._pool = ConnectionPool(limit=0)
         self._session = aiohttp.ClientSession(
-            # One unresponsive webhook could use up a shared connection limit, so WebhookCaller limits each
-            # webhook separately.
-            connector=aiohttp.TCPConnector(limit=0),
+            connector=self._pool,
             headers=_HEADERS,
             cookie_jar=aiohttp.DummyCookieJar(),
             auto_decompress=False,
@@ -52,14 +54,15 @@ class WebhookClient:
         failed = f"failed to call webhook: Post {go_quote(url)}"
         body = bytearray()
         try:
-            async with (
-                asyncio.timeout(webhook.timeout_seconds),
-                self._session.post(url, data=review, ssl=tls, allow_redirects=False) as response,
-            ):
-                async for chunk in response.content.iter_any():
-                    body += chunk
-                    if len(body) > MAX_RESPONSE_BYTES:
-                        raise CallError(f"{failed}: the response exceeds {MAX_RESPONSE_BYTES} bytes")
+            with self._pool.discarding_on_timeout():
+                async with (
+                    asyncio.timeout(webhook.timeout_seconds),
+                    self._session.post(url, data=review, ssl=tls, allow_redirects=False) as response,
+                ):
+                    async for chunk in response.content.iter_any():
+                        body += chunk
+                        if len(body) > MAX_RESPONSE_BYTES:
+                            raise CallError(f"{failed}: the response exceeds {MAX_RESPONSE_BYTES} bytes")
         except TimeoutError:
             raise CallError(f"{failed}: context deadline exceeded") from None
         except (aiohttp.ClientError, OSError, ValueError) as error:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from threading import Thread
-from typing import Final
+from typing import Any, Final
 
 from opentelemetry.exporter.otlp.proto.grpc.trace_exporter import OTLPSpanExporter
 from opentelemetry.sdk.resources import Resource
@@ -34,7 +34,9 @@ class Spans:
         # A request that is part of a recorded trace is recorded, too.
         sampler = ParentBased(TraceIdRatioBased(configuration.ratio))
         self._provider = TracerProvider(sampler, resource, shutdown_on_exit=False)
-        exporter = OTLPSpanExporter(configuration.endpoint, insecure=True)
+        # Without pings, gRPC keeps using a connection that has fallen silent. The library's type omits numbers.
+        pings: Any = (("grpc.keepalive_time_ms", 30_000),)
+        exporter = OTLPSpanExporter(configuration.endpoint, insecure=True, channel_options=pings)
         self._provider.add_span_processor(BatchSpanProcessor(exporter))
         self._tracer = self._provider.get_tracer("quotaapi")
         self._propagator = TraceContextTextMapPropagator()
