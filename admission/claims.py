@@ -54,7 +54,7 @@ from admission.quota.charged_kind import Cost, Read
 from admission.quota.line_items import encode_items
 from admission.quota.usage import Usage, adjustments, decode, encode
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.claim_increase import increased_metrics
+from apis.garden.v1beta1.claim_increase import increased_metrics, is_for_service
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.quotaclaim import (
     QUOTA_CLAIM,
@@ -119,7 +119,8 @@ class ClaimKind:
             parts = parts_in(line_items_of(claim))
             items = encode_items(items_of(billed_cluster(claim), parts, spends.get(COST, ZERO)))
         is_fact = bool(attributes.subresource) or FOR_OBSERVATION in attributes.relied_on
-        return Cost(Header(charge=encode(charge), items=items or None), {}, is_fact)
+        header = Header(charge=encode(charge), items=items or None)
+        return Cost(header, {}, is_fact, for_service=is_for_service(claim, attributes.old))
 
     def prolonged(self, attributes: Attributes, claim: Object, charge: Usage) -> Usage:
         # Postponing the expiration doesn't count, because quotas don't limit the lifetime of a claim.

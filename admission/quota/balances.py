@@ -26,6 +26,7 @@ from admission.quota.usage import QuotaLimit, Usage, add
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import BindingView, QuotaBudget, QuotaLifetime, QuotaView
 from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key, retired_spending_key
+from apis.garden.v1beta1.budget import WhenSpent
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal_causes import Shortage, refusal_message
@@ -42,13 +43,15 @@ class QuotaAccount:
     """A quota, together with its usage and spending, as they apply to one namespace.
 
     `usage` is the ledger for this namespace. `total` is the ledger for all namespaces together. It is None for a
-    quota with `scope: project`, which limits each namespace separately.
+    quota with `scope: project`, which limits each namespace separately. `for_service` is true while the account
+    checks a request that keeps a service running.
     """
 
     quota: QuotaView
     usage: UsageLedger
     total: QuotaLedger | None
     currency: str
+    for_service: bool = False
 
     @property
     def ledgers(self) -> tuple[QuotaLedger | UsageLedger, ...]:
@@ -124,11 +127,35 @@ class QuotaAccount:
         quota = (self.quota.namespace, self.quota.name)
         next_steps = self.quota.next_steps
         found: list[Shortage] = [*exceeded(quota, self.limits, self.used, asked, next_steps, self.currency)]
-        if (budget := self.budget) is not None:
-            kept = asked | (prolonged or {})
-            found += spent_budgets(quota, budget, self.spending, kept, next_steps, self.currency)
-            found += too_fast(quota, budget, asked, self.currency)
-        return found
+        return found if self._waives_budget else found + self._budget_shortages(asked, prolonged)
+
+    def _budget_shortages(self, asked: Usage, prolonged: Usage | None) -> list[Shortage]:
+        if (budget := self.budget) is None:
+            return []
+        quota = (self.quota.namespace, self.quota.name)
+        kept = asked | (prolonged or {})
+        return [
+            *spent_budgets(quota, budget, self.spending, kept, self.quota.next_steps, self.currency),
+            *too_fast(quota, budget, asked, self.currency),
+        ]
+
+    @property
+    def _waives_budget(self) -> bool:
+        budget = self.quota.budget
+        if budget is None or not self.for_service:
+            return False
+        # A quota with the action Warn reports what it would refuse with the action Deny.
+        when_spent = budget.declared_when_spent if self.quota.action is Action.WARN else budget.when_spent
+        return when_spent is WhenSpent.DENY
+
+    def service_warning(self, asked: Usage, prolonged: Usage) -> str | None:
+        """Returns a warning if the budget would refuse this usage to anything but a running service."""
+        if not self._waives_budget or not (waived := self._budget_shortages(asked, prolonged)):
+            return None
+        return (
+            f"quota {self.quota.namespace}/{self.quota.name}: {'; '.join(map(str, waived))}; "
+            "this is admitted and billed because it belongs to a running service, which only limits can refuse"
+        )
 
     def warn(self, asked: Usage, tolerated: Iterable[Shortage] = ()) -> str | None:
         """Returns the quota's warning for an admitted request, or None if there is nothing to warn about.

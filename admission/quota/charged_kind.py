@@ -24,6 +24,7 @@ All methods are pure, and may be called many times for one request.
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import field
 from typing import Protocol
 
 from admission.attributes import Attributes
@@ -47,12 +48,14 @@ class Cost:
 
     The increase in the charge must fit into each quota. `must_fit` is usually empty, but can require more
     remaining quota than that increase, for example when a Shoot is updated after its prices have risen. If
-    `exempt` is set, the object is charged without being checked against the quotas.
+    `exempt` is set, the object is charged without being checked against the quotas. If `for_service` is set, the
+    request keeps a service running, so a budget with `whenSpent: Deny` only warns about it.
     """
 
     header: Header
     must_fit: Usage
     exempt: bool
+    for_service: bool = field(default=False, kw_only=True)
 
 
 class ChargedKind(Protocol):

@@ -241,7 +241,10 @@ def when_spent_text(quota: RawAnyQuota) -> str:
         return "Once the budget is spent, new workloads get a warning, but nothing is refused."
     match when_spent_of(quota):
         case WhenSpent.DENY:
-            return "Once the budget is spent, new workloads are refused, and running ones keep spending."
+            return (
+                "Once the budget is spent, new workloads are refused, and running ones keep spending. "
+                "Running services can still grow up to the limits."
+            )
         case WhenSpent.EXPIRE:
             return "Once the budget is spent, the clusters that spend it will be deleted."
         case WhenSpent.EVICT:

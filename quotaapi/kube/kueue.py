@@ -3,6 +3,9 @@
 from typing import Final
 from urllib.parse import quote
 
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
+
 API_VERSION: Final = "kueue.x-k8s.io/v1beta2"
 
 DEACTIVATED_LABEL: Final = "quota.garden.sapcloud.io/deactivated"
@@ -16,6 +19,16 @@ EVICTED_FOR_ANNOTATION: Final = "quota.garden.sapcloud.io/evicted-for"
 
 WEBHOOK_NAME: Final = "quotaapi-kueue"
 """The name of the chart's MutatingWebhookConfiguration for Workloads, and of its Service and its Secret."""
+
+POD_SET_LABEL: Final = "kueue.x-k8s.io/podset"
+"""The label on the pods that Kueue has started."""
+
+_POD_LABELS: Final = frozenset({POD_SET_LABEL, "kueue.x-k8s.io/managed", "kueue.x-k8s.io/queue-name"})
+
+
+def is_queued(pod: Object) -> bool:
+    """Reports whether Kueue decides when a pod runs, either for the pod itself or for the job that it belongs to."""
+    return not _POD_LABELS.isdisjoint(dict_at(pod, "metadata", "labels"))
 
 
 def workloads_path(namespace: str = "") -> str:

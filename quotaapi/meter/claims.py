@@ -15,7 +15,7 @@ from typing import Any, NoReturn, cast
 
 from admission.meter_pricing.claim_items import line_items_status
 from admission.quota.usage import Usage, encode
-from apis.garden.v1beta1.claim_increase import INCREASE, increase_annotation
+from apis.garden.v1beta1.claim_increase import FOR_SERVICE, INCREASE, increase_annotation
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.refusal_causes import objections_of, refusal_message, shortages_of
@@ -247,7 +247,7 @@ class ClaimStore:
         if claim is not None:
             metadata: Object = {
                 "resourceVersion": claim.resource_version,
-                "annotations": {RESERVATIONS: annotation},
+                "annotations": {RESERVATIONS: annotation, **_service_mark(state)},
             }
             if state.requests and (newest := state.requests[-1]).increased:
                 metadata["annotations"][INCREASE] = increase_annotation(newest.id, newest.increased)
@@ -257,7 +257,7 @@ class ClaimStore:
             return await self._patch(key, {"metadata": metadata, "spec": spec}, query=query)
         metadata = {"name": self._name(key), "labels": LABELS, "finalizers": [METER_FINALIZER]}
         if annotation:
-            metadata["annotations"] = {RESERVATIONS: annotation}
+            metadata["annotations"] = {RESERVATIONS: annotation, **_service_mark(state)}
             newest = state.requests[-1]
             if charged_elsewhere := newest.increased.difference(state.asked):
                 metadata["annotations"][INCREASE] = increase_annotation(newest.id, charged_elsewhere)
@@ -342,6 +342,13 @@ def _meaning(error: Refused) -> Outdated | ClaimRefused:
     why = refusal_message(shortages_of(error.causes), objections_of(error.causes), with_advice=True)
     why = why or f"the quota server refused its QuotaClaim: {error.message}"
     return ClaimRefused(why, error.causes if isinstance(error, Forbidden) else ())
+
+
+def _service_mark(state: ClaimState) -> dict[str, str]:
+    """Returns the annotation `FOR_SERVICE` if the request that is being admitted keeps a service running."""
+    if state.requests and (newest := state.requests[-1]).for_service:
+        return {FOR_SERVICE: newest.id}
+    return {}
 
 
 def _in_spec(state: ClaimState) -> object:

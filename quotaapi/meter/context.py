@@ -18,6 +18,7 @@ from quotaapi.kube.listing import list_all
 from quotaapi.meter.batches import Batcher
 from quotaapi.meter.keys import APPLIED_QUOTAS, CLAIMS, METERS, QUOTAS, ApiResource
 from quotaapi.meter.live_reads import read
+from quotaapi.meter.running_services import RunningServices
 from quotaapi.meter.settings import MeterSettings
 
 _SHOOTS: Final = METERS._replace(plural="shoots")
@@ -78,6 +79,7 @@ class MeterContext:
         self.is_emergency = False
         self.may_evict: bool | None = None
         self.events = EventRecorder(cluster, utc_now, monotonic=time.monotonic)
+        self.running_services = RunningServices(settings.unix_time)
         self._limits_changed = limits_changed
         self._is_limited_stale = False
         namespace, name = settings.shoot or ("", "")

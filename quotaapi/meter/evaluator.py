@@ -13,6 +13,7 @@ from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.keys import ObjectKey, ReferencedResource
 from admission.meter_pricing.references import Lookup
 from admission.quota.usage import Usage
+from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
@@ -26,6 +27,7 @@ from quotaapi.meter.live_reads import read
 from quotaapi.meter.nodes import Nodes
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from quotaapi.meter.rule import Version
+from quotaapi.meter.running_services import Use, interned, owning_pod, service_of
 from quotaapi.meter.slow_start import Workload, workload_of
 
 _log = logging.getLogger(__name__)
@@ -51,6 +53,8 @@ class PricedObject:
     For a pod that is being deleted, `terminating_on` is the name of its node. `node_is_lost` says whether
     that node was missing, or had stopped reporting, when the pod was priced. For a ResourceClaim,
     `reserved_for` contains the uids of the pods that use it.
+
+    `service` is the service that a pod belongs to, and `use` is what the object adds to `RunningServices`.
     """
 
     version: Version
@@ -63,6 +67,8 @@ class PricedObject:
     terminating_on: str
     node_is_lost: bool
     reserved_for: tuple[str, ...]
+    service: Workload | None
+    use: Use | None
 
     @property
     def covering_pod(self) -> str:
@@ -219,6 +225,10 @@ class Evaluator:
         references = tuple((key, _version(lookup(key))) for key in sorted(used))
         attribution = attribution_of(obj, self._labels)
         is_final = not problem and self._pricer.is_final(obj)
+        service = service_of(obj) if self._pricer.name == PODS else None
+        use = self._use(obj, price, service)
+        if service and node_is_lost:  # The pod may have no price any more, but its service still needs to replace it.
+            use = self._evaluate(obj, now_seconds, lookup, node_is_lost=False).use
         return PricedObject(
             version_of(obj),
             workload_of(obj),
@@ -230,7 +240,21 @@ class Evaluator:
             self._pricer.terminating_on(obj),
             node_is_lost,
             self._pricer.reserved_for(obj),
+            service,
+            use,
         )
+
+    def _use(self, obj: Object, price: Price, service: Workload | None) -> Use | None:
+        if not price.running:
+            return None
+        uid = version_of(obj).uid
+        if service:
+            return Use(uid, interned(frozenset(price.usage)), service)
+        if pods := self._pricer.reserved_for(obj):
+            return Use(uid, interned(frozenset({*price.usage, *self._pricer.device_metrics(price)})), pods=pods)
+        if self._pricer.name == VOLUME_CLAIMS and (pod := owning_pod(obj)):
+            return Use(uid, interned(frozenset(price.usage)), pods=(pod,))
+        return None
 
     def _informer(self, resource: ReferencedResource) -> Informer[_Referenced]:
         return Informer(

@@ -134,6 +134,11 @@ class Inventory:
             await self.claims.synced.wait()
             await self.objects.run()
 
+    def retire(self) -> None:
+        """Records that the objects are no longer watched. Their services are remembered, as if the pods had ended."""
+        for found in self.objects.values.values():
+            self.context.running_services.update(found.use, None)
+
     def shared_device_metrics(self, namespace: str, pod: ReadOnlyObject) -> set[str]:
         """Returns the metrics that a pod would spend through ResourceClaims that already exist.
 
@@ -174,6 +179,7 @@ class Inventory:
         if (cached := self.objects.values.get(key)) and cached.version == found.version:
             self.objects.values[key] = found
             self._index_references(key, cached, found)
+            self.context.running_services.update(cached.use, found.use)
 
     def is_taking_over(self, pod: Key) -> bool:
         """Reports whether the ResourceClaim that the scheduler has created for a pod still needs the controller.
@@ -256,6 +262,7 @@ class Inventory:
     def _object_changed(self, key: Key, before: PricedObject | None) -> None:
         found = self.objects.values.get(key)
         self._index_references(key, before, found)
+        self.context.running_services.update(before.use if before else None, found.use if found else None)
         if self.devices:
             self.devices.reference_changed(ObjectKey(POD_RESOURCE, *key))
         if self._is_listed and (last := found or before):

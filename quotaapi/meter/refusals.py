@@ -9,7 +9,7 @@ from typing import Final
 
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
-from apis.garden.v1beta1.refusal_causes import ExceededLimit, Shortage, shortages_of
+from apis.garden.v1beta1.refusal_causes import ExceededLimit, ExhaustedBudget, Shortage, shortages_of
 from apis.meta.clock import utc_now
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
@@ -17,11 +17,12 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
-from quotaapi.kube.keys import Key
+from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter.claims import ClaimRefused
 from quotaapi.meter.comparison import Comparison
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.pricing.built_in import is_gated
+from quotaapi.meter.rule import AdmittedRequest
 from quotaapi.meter.slow_start import Workload
 
 _MAX_EVENT_MESSAGE: Final = 1024
@@ -114,15 +115,21 @@ def _temporary(inventory: Inventory, key: Key, qualifier: str, why: str) -> Stat
     return forbidden(inventory, key, f"exceeded quota {qualifier}: {why}")
 
 
-def explained(inventory: Inventory, key: Key, refusal: ClaimRefused, inventories: Iterable[Inventory]) -> StatusError:
+def explained(
+    inventory: Inventory, obj: Object, request: AdmittedRequest, refusal: ClaimRefused, inventories: Iterable[Inventory]
+) -> StatusError:
     """Converts the server's refusal of a claim into the error for the object's author.
 
     Other pending requests may have reserved the quota that the object needs. If that is the only obstacle,
     the error says so.
     """
+    key = key_of(obj)
+    shortages = shortages_of(refusal.causes)
     why = str(refusal)
+    if request.budget_note and any(isinstance(shortage, ExhaustedBudget) for shortage in shortages):
+        why += f"; {request.budget_note}"
     others = tuple(inventories)
-    pending = [shortage for shortage in shortages_of(refusal.causes) if _is_pending(shortage, inventory, key, others)]
+    pending = [shortage for shortage in shortages if _is_pending(shortage, inventory, key, others)]
     if pending and len(pending) == len(refusal.causes):
         why += (
             "; this would fit without the quota that is reserved for other recent API requests: "

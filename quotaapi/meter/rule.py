@@ -101,6 +101,9 @@ class AdmittedRequest:
     is empty in a request that was read from a claim.
 
     If the scheduler creates a ResourceClaim for a pod, `for_pod` is that pod's uid (see `pricing.extended_resources`).
+
+    `for_service` says whether the request keeps a service running (see `running_services`). If a spent budget refuses
+    a service's request, `budget_note` tells its author why. Neither is read back from a claim.
     """
 
     id: str
@@ -108,6 +111,8 @@ class AdmittedRequest:
     amounts: Usage
     increased: frozenset[str] = field(default=frozenset(), compare=False)
     for_pod: str = ""
+    for_service: bool = field(default=False, compare=False)
+    budget_note: str = field(default="", compare=False)
 
     def created(self, uids: Container[str]) -> bool:
         """Reports whether this request creates an object with one of the `uids`."""

@@ -210,7 +210,7 @@ class MeterService:
         if pods_change and RESOURCE_CLAIMS in self._inventories.keys() - outdated:
             outdated.append(RESOURCE_CLAIMS)
         for name in outdated:
-            del self._inventories[name]
+            self._inventories.pop(name).retire()
             self._running.pop(name)[1].cancel()
         new = meters.keys() - self._inventories.keys()
         for name in sorted(new, key=lambda name: name != PODS):

@@ -33,6 +33,7 @@ from quotaapi.meter.context import MeterContext
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import read
+from quotaapi.meter.new_work import with_service
 from quotaapi.meter.pricing.extended_resources import SCHEDULER
 from quotaapi.meter.scale import replicas_of, scaled
 from quotaapi.meter.slow_start import Shape, Workload, shape_of, workload_of
@@ -151,6 +152,7 @@ class Webhook:
             return ()
         if inventory.fails_closed:
             await self._wait_for_backlogs(inventory, key, admitted.amounts)
+        admitted = await with_service(admitted, request, inventory, self._inventories.get(PODS))
         is_new = old is None and key not in inventory.claims.values
         if is_new and Comparison(inventory).has_pending_creates(key.namespace, settings.max_pending):
             raise refusals.too_many_pending(inventory, key)
@@ -275,7 +277,7 @@ class Webhook:
             try:
                 return await _record(inventory, key, admitted, attribution, dry_run=dry_run)
             except ClaimRefused as error:
-                refusal = refusals.explained(inventory, key, error, self._inventories.values())
+                refusal = refusals.explained(inventory, new, admitted, error, self._inventories.values())
             if inventory.action == WARN and not dry_run:
                 # If this is refused as well, the controller tries again and reports it.
                 with contextlib.suppress(ClaimRefused):

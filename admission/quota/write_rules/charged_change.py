@@ -6,6 +6,7 @@ charge. Removing it releases the stored charge.
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import field, replace
 from functools import partial
 from typing import Final
 
@@ -46,6 +47,7 @@ class Judgement:
 
     `refusal` is a function that builds the error, or None if the request is allowed. The exceeded limits and
     budgets are listed in `refused` if their quota denies requests, and in `tolerated` if it only warns.
+    `prolonged` is the usage that is only checked against budgets.
     """
 
     cost: Cost | None
@@ -55,9 +57,11 @@ class Judgement:
     refusal: Callable[[], StatusError] | None = None
     tolerated: Sequence[Shortage] = ()
     refused: Sequence[Shortage] = ()
+    prolonged: Usage = field(default_factory=dict)
 
     def warnings(self) -> list[str]:
-        texts = (account.warn(self.asked, self.tolerated) for account in self.accounts)
+        texts = [account.service_warning(self.asked, self.prolonged) for account in self.accounts]
+        texts += (account.warn(self.asked, self.tolerated) for account in self.accounts)
         return [text for text in texts if text]
 
 
@@ -146,6 +150,8 @@ class ChargedChange(ObjectChange):
         asked = without_adjustments(added)
         asked |= {metric: max(nanos, added.get(metric, ZERO)) for metric, nanos in cost.must_fit.items()}
         accounts = self.path.accounts(balances)
+        if cost.for_service:
+            accounts = [replace(account, for_service=True) for account in accounts]
         objections = self._kind.objections(self._attributes, obj, cost, accounts)
         own = balances.namespace_ledger(self.path.namespace).used
         refuse = None
@@ -173,7 +179,7 @@ class ChargedChange(ObjectChange):
             refuse = partial(refusal, self._attributes, refused)
         checked = {} if cost.exempt else asked
         tolerated = [found for account in accounts for found in account.tolerate(checked, prolonged)]
-        return Judgement(cost, accounts, asked, added, refuse, tolerated, refused)
+        return Judgement(cost, accounts, asked, added, refuse, tolerated, refused, prolonged)
 
     def _needs_check(self, obj: Object) -> bool:
         return self._old is None or self._kind.needs_check(self._attributes, obj)

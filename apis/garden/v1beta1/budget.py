@@ -63,7 +63,7 @@ def budget_amounts(doc: str) -> MapOf:
 BUDGET: Final = Struct(
     doc="The maximum spending over a period of time. Pods and other metered objects spend while "
     "they run; other claims and Shoots spend for as long as they exist. A spent budget refuses "
-    "new usage of its metric. Whatever is already running keeps spending, so the budget can be "
+    "new work that uses its metric. Whatever is already running keeps spending, so the budget can be "
     "overdrawn. `whenSpent` can stop that.",
     fields={
         "metrics": budget_amounts("The maximum spending in one period, by metric."),
@@ -76,7 +76,8 @@ BUDGET: Final = Struct(
             default=Period.MONTH.value,
         ),
         "whenSpent": String(
-            doc="What happens when the budget is spent. `Deny` only refuses new usage. `Evict` "
+            doc="What happens when the budget is spent. `Deny` refuses new work, but still admits the pods "
+            "of running services, such as Deployments, up to the limits. The other values refuse those too. `Evict` "
             "also gives notice to the running pods that spend the metric, and evicts them after "
             f"`gracePeriod`. To create or update a quota with `Evict`, you need the `{EVICT}` "
             "verb on it, and each metric of the budget needs a limit. `Expire` schedules the "

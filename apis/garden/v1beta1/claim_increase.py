@@ -1,4 +1,4 @@
-"""The annotation that tells the server that a claim has new usage, even though its amounts haven't increased.
+"""Annotations that tell the server that a claim has new usage, and whether that usage keeps a service running.
 
 A claim is named after its object. When a StatefulSet replaces the pod `web-0`, the new pod can therefore find
 the previous pod's claim still in place, with the same amounts. That is correct for limits, because the two
@@ -13,6 +13,13 @@ The meter does the same when a paused object resumes, and when a new pod uses th
 
 If a request sets or changes the annotation, the server checks the budgets for these metrics. It refuses the request if
 one of them is spent.
+
+If the new usage keeps a service running, the meter also sets a second annotation to the request's ID:
+
+    quota.garden.sapcloud.io/for-service: 5f0c9a41d2e7
+
+Budgets with `whenSpent: Deny` then only warn. This too applies only to the request that sets or changes the annotation,
+because the next pod that uses the claim may have nothing to do with that service.
 """
 
 from collections.abc import Iterable
@@ -23,6 +30,7 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 INCREASE: Final = f"quota.{GROUP}/increase"
+FOR_SERVICE: Final = f"quota.{GROUP}/for-service"
 
 
 def increase_annotation(write_id: str, metrics: Iterable[str]) -> str:
@@ -34,7 +42,18 @@ def increased_metrics(claim: Object, old: Object | None) -> set[str]:
     """Returns the metrics in a claim's `INCREASE` annotation. The result is empty if the annotation is the
     same as in `old`.
     """
-    text = text_at(claim, "metadata", "annotations", INCREASE)
-    if not text or text == text_at(old, "metadata", "annotations", INCREASE):
-        return set()
-    return set(text.partition(":")[2].split(","))
+    text = _new_value(INCREASE, claim, old)
+    return set(text.partition(":")[2].split(",")) if text else set()
+
+
+def is_for_service(claim: Object, old: Object | None) -> bool:
+    """Reports whether a meter has declared that this write to a claim keeps a service running.
+
+    The annotation is ignored on a claim without a cluster, because it takes no meter to write such a claim.
+    """
+    return bool(_new_value(FOR_SERVICE, claim, old) and text_at(claim, "spec", "objectRef", "cluster"))
+
+
+def _new_value(annotation: str, claim: Object, old: Object | None) -> str:
+    text = text_at(claim, "metadata", "annotations", annotation)
+    return "" if text == text_at(old, "metadata", "annotations", annotation) else text

@@ -5,14 +5,16 @@ from itertools import chain, islice
 
 from apis.garden.v1beta1.amount_validation import amount_warnings
 from apis.garden.v1beta1.budget import (
+    WhenSpent,
     budget_metrics,
+    declared_when_spent,
     period_of,
     unlimited_budgets,
 )
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.field_errors import MAX_ERRORS
 from apis.meta.types.quantity import nanos_of
-from apis.meta.unstructured import dict_at
+from apis.meta.unstructured import at, dict_at
 from apis.meta.values import Object
 
 _METRICS = "spec.metrics"
@@ -52,11 +54,22 @@ def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:
     A metric is skipped if it already had a budget but no limit in `old`. Otherwise, every update would repeat
     the warning.
     """
-    for name in sorted(unlimited_budgets(new) - unlimited_budgets(old)):
+    known = unlimited_budgets(old)
+    services = ""
+    if _spares_services(new):
+        services = "; even after it is spent, only a limit keeps running services, such as Deployments, from growing"
+        if not _spares_services(old):
+            known = set()
+    for name in sorted(unlimited_budgets(new) - known):
         yield (
             f"{_BUDGET}[{name}]: has no limit in {_METRICS}, so a single workload could spend the "
-            "whole budget in just over a minute, and keep spending at that rate"
+            f"whole budget in just over a minute, and keep spending at that rate{services}"
         )
+
+
+def _spares_services(quota: Object | None) -> bool:
+    """Reports whether a quota applies to the pods of namespaces, and its budget lets their services keep running."""
+    return at(quota, "spec", "namespaceSelector") is not None and declared_when_spent(quota) is WhenSpent.DENY
 
 
 def _limit_warnings(new: Object, old: Object | None) -> Iterable[str]:

@@ -75,7 +75,7 @@ groups:
     annotations:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.workload_namespace }}, namespace {{ . }}{{ end }}:
-        {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent. New usage is refused, unless the quota has the action Warn.
+        {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent. New work is refused, unless the quota has the action Warn.
   - alert: QuotaEvictionScheduled
     # It has no `for`, because the grace period may be as short as five minutes.
     expr: |

@@ -85,7 +85,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: trial, quota: each, workload_namespace: blue, metric: gpu}
       exp_annotations:
-        summary: 'Quota trial/each, namespace blue: 102% of the budget for gpu is spent. New usage is refused, unless the quota has the action Warn.'
+        summary: 'Quota trial/each, namespace blue: 102% of the budget for gpu is spent. New work is refused, unless the quota has the action Warn.'
   - eval_time: 65m
     alertname: QuotaBudgetSpent
     exp_alerts: []

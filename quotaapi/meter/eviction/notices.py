@@ -1,6 +1,6 @@
 """Decides which pods are evicted because a budget is spent, and when. Nothing here does I/O or reads a clock.
 
-Once a budget is spent, new pods are refused, but running pods keep spending. With `whenSpent: Evict`, the
+Once a budget is spent, new work is refused, but running pods keep spending. With `whenSpent: Evict`, the
 meter stops them. An eviction destroys work and can't be undone, whereas a late eviction only costs a little
 money. So whenever something is uncertain, the meter waits.
 

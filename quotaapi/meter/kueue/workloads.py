@@ -23,10 +23,9 @@ from typing import Final
 from apis.meta.unstructured import at, dict_at, find_condition, list_at, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.keys import Key, key_of
-from quotaapi.kube.kueue import DEACTIVATED_LABEL, EVICTED_FOR_ANNOTATION, MESSAGE_ANNOTATION
+from quotaapi.kube.kueue import DEACTIVATED_LABEL, EVICTED_FOR_ANNOTATION, MESSAGE_ANNOTATION, POD_SET_LABEL
 
 _WORKLOAD_ANNOTATION: Final = "kueue.x-k8s.io/workload"
-_POD_SET_LABEL: Final = "kueue.x-k8s.io/podset"
 _REPLACEMENT_ANNOTATION: Final = "kueue.x-k8s.io/workload-slice-replacement-for"
 
 _MAX_NOTIFIED_OWNERS: Final = 8
@@ -148,4 +147,4 @@ def origin_of(pod: Object) -> PodOrigin:
     links = {obj["uid"] for obj in (metadata, *list_at(metadata, "ownerReferences"))}
     if name := text_at(metadata, "annotations", _WORKLOAD_ANNOTATION):
         links.add(name)
-    return PodOrigin(key_of(pod), frozenset(links), _POD_SET_LABEL in dict_at(metadata, "labels"))
+    return PodOrigin(key_of(pod), frozenset(links), POD_SET_LABEL in dict_at(metadata, "labels"))

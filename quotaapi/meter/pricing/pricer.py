@@ -152,6 +152,11 @@ class Pricer:
         if not self._has_cost:
             self.prices = MeterPrices({})
 
+    @property
+    def name(self) -> str:
+        """The name of the Meter."""
+        return self._name
+
     def price(self, obj: Object, now_seconds: float, lookup: Lookup, *, node_is_lost: bool = False) -> Price:
         """Returns an object's price at the Unix time `now_seconds`. Raises Unpriceable.
 

@@ -1,0 +1,208 @@
+"""What the meter counts as a running service. `tests/e2e/test_services.py` drains nodes under real controllers."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+from uuid import uuid4
+
+import pytest
+
+from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
+from apis.meta.types.times import format_rfc3339
+from quotaapi.kube.keys import Key
+from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.running_services import MEMORY_SECONDS
+from tests.builders import a_claim, a_meter, a_pod
+from tests.facts import mentions
+from tests.fakes.kube_apiserver import RESOURCES, Served
+from tests.harness.api import Object
+from tests.integration.meter.eviction.scene import CPU, Scene
+from tests.waiting import until
+
+pytestmark = pytest.mark.usefixtures("verified")
+
+GPU = "requests.nvidia.com/gpu"
+VOLUME = {
+    "spec": {"resources": {"requests": {"storage": "1Gi"}}},
+    "status": {"phase": "Bound", "capacity": {"storage": "1Gi"}},
+}
+DEVICE = {
+    "spec": {"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu.nvidia.com"}}]}},
+    "status": {"allocation": {"devices": {"results": [{"request": "gpu"}]}}},
+}
+
+
+def owned_by(kind: str, name: str, uid: str = "uid") -> Object:
+    return {"ownerReferences": [{"kind": kind, "name": name, "uid": uid, "controller": True}]}
+
+
+@dataclass
+class Shop:
+    """The scene's namespace, whose spent budget has `whenSpent: Deny`."""
+
+    scene: Scene
+
+    def inventory(self, meter: str = PODS) -> Inventory:
+        return self.scene.meter.service.inventories[meter]
+
+    def pod(self, deployment: str = "shop", revision: str = "v1", **spec: object) -> Object:
+        pod = a_pod(f"pod-{uuid4().hex}", self.scene.team, {"cpu": "1"})
+        pod["metadata"] |= owned_by("ReplicaSet", f"{deployment}-{revision}")
+        pod["metadata"]["labels"] = {"pod-template-hash": revision}
+        pod["spec"] |= {"restartPolicy": "Always", **spec}
+        return pod
+
+    async def store(self, obj: Object, meter: str = PODS) -> Object:
+        """Creates an object without asking the meter."""
+        answer = await self.scene.metered.kube.request(
+            "POST", self.inventory(meter).resource.path(self.scene.team), obj
+        )
+        assert answer.status == 201, answer
+        return dict(answer.body)
+
+    async def run(self, pod: Object) -> Object:
+        stored = await self.store(pod | {"status": {"startTime": format_rfc3339(self.scene.meter.clock.now)}})
+        await self.until_cached(stored)
+        return stored
+
+    async def until_cached(self, obj: Object, meter: str = PODS) -> None:
+        await until(lambda: (self.scene.team, obj["metadata"]["name"]) in self.inventory(meter).objects.values)
+
+    async def delete(self, pod: Object) -> None:
+        await self.scene.metered.delete_pod(pod["metadata"]["name"], self.scene.team)
+        await until(lambda: (self.scene.team, pod["metadata"]["name"]) not in self.inventory().objects.values)
+
+    async def refusal(self, obj: Object, meter: str = PODS, old: Object | None = None, *, dry_run: bool = True) -> str:
+        """Returns the message with which a spent budget refuses an object, or "" if it is admitted as a service's."""
+        request = {
+            "uid": "review",
+            "operation": "UPDATE" if old else "CREATE",
+            "resource": dict(zip(("group", "version", "resource"), self.inventory(meter).resource, strict=True)),
+            "object": obj | {"metadata": {"uid": uuid4().hex, **obj["metadata"]}},
+            "oldObject": old,
+            "dryRun": dry_run,
+        }
+        response = (await self.scene.meter.service.review({"request": request}))["response"]
+        if response["allowed"]:
+            assert mentions(response["warnings"][0], "running service")
+            return ""
+        assert {cause["reason"] for cause in response["status"]["details"]["causes"]} == {"BudgetSpent"}
+        return str(response["status"]["message"])
+
+
+@pytest.fixture
+async def shop(scene: Scene) -> Shop:
+    await scene.change_quota(budget={"whenSpent": "Deny"})
+    return Shop(scene)
+
+
+async def test_a_service_can_update_but_new_work_is_refused(shop) -> None:
+    queued = shop.pod("queued")
+    queued["metadata"]["labels"]["kueue.x-k8s.io/managed"] = "true"
+    bare = shop.pod()
+    del bare["metadata"]["ownerReferences"]
+    others = (queued, bare, shop.pod("batch", restartPolicy="OnFailure"))
+    await shop.store(shop.pod("pending"))
+    for pod in (shop.pod(), *others):
+        await shop.run(pod)
+    with_memory = shop.pod()
+    with_memory["spec"]["containers"][0]["resources"]["requests"]["memory"] = "1Gi"
+
+    assert await shop.refusal(shop.pod(revision="v2")) == ""
+    assert mentions(await shop.refusal(with_memory), "Deployment", "requests.memory")
+    assert mentions(await shop.refusal(shop.pod("pending")), "no running pod")
+    for pod in others:
+        assert await shop.refusal(pod)
+
+    await shop.scene.change_quota(budget={"whenSpent": "Evict"})
+    assert mentions(await shop.refusal(shop.pod()), "whenSpent")
+
+
+async def test_a_service_is_remembered_for_half_an_hour_even_if_the_meter_is_edited(scene, shop) -> None:
+    await shop.delete(await shop.run(shop.pod("before")))
+    during = await shop.run(shop.pod("during"))
+    lasting = await shop.run(shop.pod("lasting"))
+    scene.meter.cluster.watches_flow.clear()
+    await scene.metered.delete_pod(during["metadata"]["name"], scene.team)
+    inventory = shop.inventory()
+    await scene.change_meter(labels=["app"])
+    await until(lambda: shop.inventory() is not inventory)
+    scene.meter.cluster.watches_flow.set()
+    await shop.until_cached(lasting)
+
+    async def admitted() -> list[str]:
+        return [name for name in ("before", "during", "lasting") if not await shop.refusal(shop.pod(name))]
+
+    scene.meter.pass_time(MEMORY_SECONDS - 1)
+    assert await admitted() == ["before", "during", "lasting"]
+    scene.meter.pass_time(1)
+    assert await admitted() == ["lasting"]
+
+
+async def test_the_half_hour_starts_when_a_dead_nodes_pod_is_removed(scene, shop) -> None:
+    pod = shop.pod(nodeName="gone")
+    deleted = format_rfc3339(scene.meter.clock.now - timedelta(days=3650))
+    pod["metadata"] |= {"deletionTimestamp": deleted, "deletionGracePeriodSeconds": 30}
+    await shop.run(pod)
+    assert CPU not in shop.inventory().objects.values[Key(scene.team, pod["metadata"]["name"])].price.usage
+
+    scene.meter.pass_time(2 * MEMORY_SECONDS)
+    await shop.delete(pod)
+
+    assert await shop.refusal(shop.pod()) == ""
+    scene.meter.pass_time(MEMORY_SECONDS)
+    assert await shop.refusal(shop.pod())
+
+
+async def test_a_gated_pod_is_judged_when_its_gate_is_removed(scene, shop) -> None:
+    await shop.delete(await shop.run(shop.pod()))
+    gated = await shop.store(shop.pod(schedulingGates=[{"name": "wait"}]))
+    released = gated | {"spec": shop.pod()["spec"]}
+
+    assert await shop.refusal(released, old=gated) == ""
+    scene.meter.pass_time(MEMORY_SECONDS)
+    assert await shop.refusal(released, old=gated)
+
+
+async def test_another_pod_does_not_inherit_the_exception_with_the_claim(shop) -> None:
+    await shop.run(shop.pod())
+    pod = shop.pod()
+    namesake = a_pod(pod["metadata"]["name"], shop.scene.team, {"cpu": "1"})
+
+    assert await shop.refusal(pod, dry_run=False) == ""
+    assert await shop.refusal(namesake, dry_run=False)
+    assert await shop.refusal(pod, dry_run=False) == ""
+
+
+@pytest.mark.parametrize(
+    ("meter", "metric", "amount", "content"),
+    [(VOLUME_CLAIMS, "requests.storage", "1Gi", VOLUME), (RESOURCE_CLAIMS, GPU, "1", DEVICE)],
+)
+async def test_a_new_pod_gets_the_volumes_and_devices_that_its_service_had(
+    shop, monkeypatch, meter, metric, amount, content
+) -> None:
+    scene = shop.scene
+    monkeypatch.setitem(RESOURCES, "resourceclaims", Served("resource.k8s.io/v1", "ResourceClaim"))
+    await scene.change_quota(budget={"metrics": {metric: amount}})
+    await scene.api.have(a_meter(meter), a_claim("spender", {metric: amount}, namespace=scene.team, binding=None))
+    scene.meter.pass_time(3600)
+    await scene.api.delete("QuotaClaim", scene.team, "spender")
+    await until(lambda: meter in scene.meter.service.inventories and metric in scene.meter.service.context.limited)
+
+    def made_for(pod: Object) -> Object:
+        name = pod["metadata"]["name"]
+        owner = owned_by("Pod", name, pod["metadata"]["uid"])
+        return {"metadata": {"name": name, "namespace": scene.team, **owner}, "spec": content["spec"]}
+
+    old = await shop.run(shop.pod())
+    user = {"name": old["metadata"]["name"], "uid": old["metadata"]["uid"]}
+    status = content["status"] | ({"reservedFor": [user]} if meter == RESOURCE_CLAIMS else {})
+    await shop.until_cached(await shop.store(made_for(old) | {"status": status}, meter), meter)
+    await shop.delete(old)
+    without = await shop.run(shop.pod("without"))
+    scene.meter.cluster.watches_flow.clear()
+    new = await shop.store(shop.pod())
+
+    assert await shop.refusal(made_for(new), meter) == ""
+    assert mentions(await shop.refusal(made_for(without), meter), "has not used", metric)
+    assert await shop.refusal(made_for(old), meter)
+    assert await shop.refusal(made_for(new) | {"metadata": {"name": "data", "namespace": scene.team}}, meter)
