@@ -1,0 +1,169 @@
+"""A cluster upgrade under a spent budget, with real controllers and `kubectl drain`, and two replicas of the meter.
+
+The test plays the scheduler and the kubelets. `tests/node` does the same with real workers.
+"""
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncIterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+import pytest
+
+from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import at, find_condition, list_at
+from apis.meta.values import Object
+from tests.builders import a_core, a_meter, a_pod
+from tests.e2e.batch_team import BatchTeam
+from tests.e2e.cluster import RealCluster
+from tests.e2e.metering import Metering, pods_in
+from tests.fakes.kueue import MERGE
+from tests.harness.api import Api
+from tests.harness.etcd import assert_exact, current_revision
+from tests.waiting import until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
+
+CPU = "requests.cpu"
+FULL_SIZE = {"web": 2, "guarded": 3, "db": 1, "agent": 2}
+
+
+@dataclass
+class Site:
+    """A team with nodes of its own."""
+
+    cluster: RealCluster
+    team: BatchTeam
+
+    def workload(self, kind: str, name: str, **spec: object) -> Object:
+        labels = {"app": name}
+        pod = a_pod(name, "", {"cpu": "1"})["spec"]
+        # The nodes send no heartbeats, so they get taints.
+        pod |= {"nodeSelector": {"team": self.team.name}, "tolerations": [{"operator": "Exists"}]}
+        spec |= {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
+        return a_core(kind, name, self.team.name, spec=spec) | {"apiVersion": "apps/v1"}
+
+    async def kubectl(self, *arguments: str) -> None:
+        await asyncio.to_thread(self.cluster.kubectl, *arguments, "-n", self.team.name)
+
+    async def deploy(self, kind: str, name: str, **spec: object) -> None:
+        path = f"/apis/apps/v1/namespaces/{self.team.name}/{kind.lower()}s"
+        await self.team.post(path, self.workload(kind, name, **spec))
+
+    async def add_node(self, name: str) -> None:
+        await self.team.post("/api/v1/nodes", {"metadata": {"name": name, "labels": {"team": self.team.name}}})
+
+    async def limit(self, cpus: int) -> None:
+        await self.team.patch(f"namespaces/{self.team.name}/quotas/quota", {"spec": {"metrics": {CPU: str(cpus)}}})
+
+    async def until_running(self, sizes: Mapping[str, int]) -> list[Object]:
+        """Waits until each app has this number of pods, and all pods are running. Returns the pods."""
+        pods: list[Object] = []
+
+        def found() -> Counter[str]:
+            return Counter(at(pod, "metadata", "labels", "app") if _is_ready(pod) else "not ready" for pod in pods)
+
+        async def is_met() -> bool:
+            pods[:] = await self.team.items(pods_in(self.team.name))
+            return found() == sizes
+
+        with suppress(TimeoutError):
+            await until(is_met, seconds=120)
+        assert found() == sizes
+        return pods
+
+    async def until_refused(self, owner: str, fact: str) -> None:
+        async def has_event() -> bool:
+            events = await self.team.events("FailedCreate")
+            return any(
+                event["involvedObject"]["name"].startswith(owner) and fact in event["message"] for event in events
+            )
+
+        await until(has_event)
+
+    async def run_pods(self) -> None:
+        """Takes each pod one step further, as the scheduler and the kubelets would."""
+        api = self.team.api
+        for pod in await self.team.items(pods_in(self.team.name)):
+            metadata = pod["metadata"]
+            path = f"{pods_in(self.team.name)}/{metadata['name']}"
+            if "deletionTimestamp" in metadata:
+                await api.request("DELETE", path, {"gracePeriodSeconds": 0, "preconditions": {"uid": metadata["uid"]}})
+            elif "nodeName" not in pod["spec"]:
+                binding = {"metadata": {"name": metadata["name"]}, "target": {"name": await self._node_for(pod)}}
+                await api.request("POST", f"{path}/binding", binding)
+            elif not _is_ready(pod):
+                ready = {"type": "Ready", "status": "True"}
+                status = {"phase": "Running", "startTime": format_rfc3339(datetime.now(UTC)), "conditions": [ready]}
+                await api.request("PATCH", f"{path}/status", {"status": status}, headers=MERGE)
+
+    async def _node_for(self, pod: Object) -> str:
+        required = at(pod, "spec", "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
+        if terms := list_at(required, "nodeSelectorTerms"):  # A DaemonSet's pod names its node.
+            return str(terms[0]["matchFields"][0]["values"][0])
+        query = f"labelSelector=team={self.team.name}&fieldSelector=spec.unschedulable=false"
+        return str((await self.team.items(f"/api/v1/nodes?{query}"))[0]["metadata"]["name"])
+
+
+def _is_ready(pod: Object) -> bool:
+    return at(find_condition(pod["status"], "Ready"), "status") == "True" and "deletionTimestamp" not in pod["metadata"]
+
+
+@pytest.fixture
+async def site(cluster: RealCluster, api: Api, metering: Metering) -> AsyncIterator[Site]:
+    site = Site(cluster, BatchTeam(api, "services"))
+    await site.team.create()
+    async with asyncio.TaskGroup() as tasks:
+        kubelets = tasks.create_task(until(site.run_pods, seconds=600))
+        yield site
+        kubelets.cancel()
+    await site.kubectl("delete", "namespace", site.team.name, "--wait=false")
+    await site.kubectl("delete", "nodes", "-l", f"team={site.team.name}")
+    await api.request("DELETE", pods_in(site.team.name), {"gracePeriodSeconds": 0})
+
+
+async def test_services_survive_an_upgrade_under_a_spent_budget(site, metering, environment) -> None:
+    team = site.team
+    first_revision = current_revision(environment.etcd_url)
+    for node in ("old-1", "old-2"):
+        await site.add_node(node)
+    await site.deploy("Deployment", "web", replicas=2)
+    await site.deploy("Deployment", "guarded", replicas=3)
+    await site.deploy("StatefulSet", "db", replicas=1)
+    await site.deploy("DaemonSet", "agent")
+    await site.kubectl("create", "poddisruptionbudget", "guarded", "--selector=app=guarded", "--min-available=2")
+    await site.until_running(FULL_SIZE)
+    await team.spend_budget(CPU, period="Once")
+    await site.limit(9)
+    # The meters start after the services, as they do when their own node has been drained.
+    await asyncio.to_thread(metering.start, replicas=2)
+    await asyncio.to_thread(metering.enforce, a_meter(namespaceSelector={"matchLabels": {"team": team.name}}))
+    await team.submit("batch", gpus=0, is_queued=False)
+    await site.deploy("Deployment", "fresh", replicas=1)
+    await site.until_refused("batch", "budget")
+    await site.until_refused("fresh", "no running pod")
+
+    # The DaemonSet's third pod fills the limit, so each drained pod has to wait for its predecessor's quota.
+    await site.add_node("new")
+    upgraded = FULL_SIZE | {"agent": 3}
+    await site.until_running(upgraded)
+    for node in ("old-1", "old-2"):
+        await site.kubectl("drain", node, "--ignore-daemonsets")
+    pods = await site.until_running(upgraded)
+    assert Counter(pod["spec"]["nodeName"] for pod in pods) == {"new": 7, "old-1": 1, "old-2": 1}
+
+    await site.limit(11)
+    await site.kubectl("set", "image", "deployment/web", "main=newer")
+    await site.kubectl("rollout", "status", "deployment/web")
+    await site.kubectl("scale", "deployment/web", "--replicas=5")
+    await site.until_refused("web", f"used: {CPU}=11")
+    await site.until_running(upgraded | {"web": 4})
+
+    async def all_are_billed() -> bool:
+        (applied,) = await team.api.items("AppliedQuota", team.name)
+        return bool(applied["status"]["budget"]["metrics"][CPU]["running"] == "11")
+
+    await until(all_are_billed)
+    assert_exact(environment.etcd_url, "--from-revision", str(first_revision))
