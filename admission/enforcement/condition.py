@@ -28,6 +28,7 @@ refused claims.
 from collections.abc import Iterator, Mapping, Sequence
 
 from admission.enforcement.meter_checks import (
+    fail_open_namespaces,
     ignored_namespaces,
     meter_problems,
     uncounted_objects,
@@ -76,6 +77,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
         found += uncounted_objects(quota, meter, namespaces or {}, metering)
         found += unselected_namespaces(meter, namespaces) if meter.uses_selector else ()
     found += ignored_namespaces(quota, meters, namespaces or {})
+    found += fail_open_namespaces(meters, namespaces or {})
     found += _eviction_problems(quota, meters, namespaces, metering)
     found += _action_problems(quota)
     # A deliberate Warn comes last, so that the reason names any fault that would remain after switching to Deny.

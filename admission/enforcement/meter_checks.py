@@ -9,7 +9,7 @@ from apis.garden.v1beta1.common import (
     METER_ONLY_WARNS,
     some_names,
 )
-from apis.garden.v1beta1.meter import DENY, IGNORE, OBSERVE
+from apis.garden.v1beta1.meter import DENY, FAILURE_POLICY_LABEL, IGNORE, OBSERVE
 from apis.garden.v1beta1.meter_status import (
     EMERGENCY_ANNOTATION,
     EMERGENCY_SWITCH,
@@ -17,7 +17,7 @@ from apis.garden.v1beta1.meter_status import (
 )
 from apis.garden.v1beta1.quota import QUOTA, Scope, selector_of
 from apis.meta.encoding import codec
-from apis.meta.unstructured import dict_at
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
 
@@ -104,6 +104,17 @@ def unselected_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | 
             command = f"kubectl label --overwrite namespace {words}"
         message = f"the Meter {meter.name} does not select {some_names(left_out)}: run `{command}`"
         yield Verdict("False", "NamespacesNotMetered", message)
+
+
+def fail_open_namespaces(meters: Sequence[MeterState], namespaces: Mapping[str, Object]) -> Iterator[Verdict]:
+    """Yields a verdict if some of a quota's namespaces can exceed its limits during an outage."""
+    names = sorted(
+        name
+        for name, namespace in namespaces.items()
+        if text_at(namespace, "metadata", "labels", FAILURE_POLICY_LABEL) == IGNORE
+    )
+    if names and any(meter.uses_selector for meter in meters):
+        yield Verdict("True", "FailsOpen", f"all API requests in {some_names(names)} are admitted during an outage")
 
 
 def ignored_namespaces(

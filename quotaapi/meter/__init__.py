@@ -4,6 +4,7 @@ Start with `rule`, which explains the design. The other modules are:
 
     service, runner    start and stop the tasks for each Meter
     webhook            reserves quota before an object is stored, with help from `scale` and `refusals`
+    failure_policy     decides which requests are admitted during an outage, and detects outages
     slow_start         limits the number of pending creates per workload
     running_services   remembers the services whose pods a spent budget still admits
     backlog            tracks existing objects that don't have a claim yet

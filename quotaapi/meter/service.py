@@ -16,6 +16,7 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
 from quotaapi.meter.context import MeterContext, reduced_meter
+from quotaapi.meter.failure_policy import NamespaceLabel, open_namespaces
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
 from quotaapi.meter.runner import MeterRunner
@@ -41,6 +42,7 @@ class MeteredResource:
     harmless, and takes effect as soon as they are installed. `scope` is the scope of that rule. `action` is
     always `Observe` if the process runs with --observe or the emergency switch is on. `update_condition` is a
     CEL expression that matches the updates that may change a price. It is empty if no update can.
+    `open_namespaces` selects the namespaces that fail open even if `fails_closed` is true.
     """
 
     name: str
@@ -52,6 +54,7 @@ class MeteredResource:
     scope: str
     action: str
     fails_closed: bool
+    open_namespaces: NamespaceLabel | None
     namespace_selector: ReadOnlyObject
     update_condition: str
 
@@ -102,6 +105,7 @@ class MeterService:
                 "*" if shoot else "Namespaced",
                 inventory.action,
                 inventory.fails_closed,
+                open_namespaces(name, is_shoot=bool(shoot)),
                 # Ignore the selector in a Shoot, because the tenant controls the labels of its namespaces.
                 {} if shoot else inventory.meter["spec"]["namespaceSelector"],
                 update_condition(name, inventory.meter["spec"]),
@@ -157,6 +161,7 @@ class MeterService:
             tasks.create_task(self._context.review_batcher.run())
             tasks.create_task(self._context.controller_batcher.run())
             tasks.create_task(self._context.events.run())
+            tasks.create_task(self._webhook.detector.run())
             informers = (self._meters, *self._context.informers)
             for informer in informers:
                 tasks.create_task(informer.run())

@@ -31,6 +31,7 @@ from quotaapi.meter.claims import ClaimRefused, Outdated
 from quotaapi.meter.comparison import Comparison
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.evaluator import version_of
+from quotaapi.meter.failure_policy import OutageDetector, open_namespaces
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.new_work import with_service
@@ -74,20 +75,22 @@ class Webhook:
         self._context = context
         self._inventories = inventories
         self._locks: WeakValueDictionary[tuple[str, Key | tuple[Workload, Shape]], asyncio.Lock] = WeakValueDictionary()
+        self.detector = OutageDetector(lambda: context.read_meter(PODS))
 
     async def respond(self, request: Object) -> Object:
         """Returns the `response` field of the AdmissionReview. The caller adds the uid."""
         resource = request["resource"]
         name = meter_name(resource.get("group", ""), resource["resource"])
+        namespace = text_at(request, "object", "metadata", "namespace")
         inventory = self._inventories.get(name)
         if inventory is None or inventory.action == OBSERVE:
-            return await self._respond_for_unknown(name)
+            return await self._respond_for_unknown(name, namespace)
         with _REVIEW_SECONDS.labels(name).time():
             try:
                 response = _admitted(await self._judge_in_time(inventory, request))
                 result = "admitted"
             except StatusError as error:
-                response, result = _after_refusal(inventory, error)
+                response, result = _after_refusal(inventory, error, self._why_open(inventory, namespace))
         _REVIEWS.labels(name, result).inc()
         if result == "refused" and (event := refusals.gate_event(name, request, response)):
             self._context.events.offer(event)
@@ -95,13 +98,25 @@ class Webhook:
             response.setdefault("warnings", []).extend(await _quote(inventory, request["object"]))
         return response
 
-    async def _respond_for_unknown(self, name: str) -> Object:
+    def _why_open(self, inventory: Inventory, namespace: str) -> str:
+        """Returns the reason why a request is admitted if it can't be checked, or an empty string if it isn't."""
+        if inventory.action == WARN:
+            return "the Meter's action is Warn"
+        if not inventory.fails_closed:
+            return "the Meter's failurePolicy is Ignore"
+        return "the namespace's failure policy is Ignore" if self._is_open(inventory.name, namespace) else ""
+
+    def _is_open(self, meter: str, namespace: str) -> bool:
+        label = open_namespaces(meter, is_shoot=bool(self._context.settings.shoot))
+        return label is not None and label.selects(namespace, self._context.labels(namespace))
+
+    async def _respond_for_unknown(self, name: str, namespace: str) -> Object:
         """Answers a request for a Meter that this replica doesn't enforce.
 
         This happens if either the webhook configuration or this replica is out of date. Raises ValueError if
         the Meter can't be read.
         """
-        if self._context.only_observes:
+        if self._context.only_observes or self._is_open(name, namespace):
             return _admitted([])
         try:
             async with asyncio.timeout(DEADLINE_SECONDS):
@@ -118,8 +133,10 @@ class Webhook:
             async with asyncio.timeout(DEADLINE_SECONDS):
                 return await self._judge(inventory, request)
         except TimeoutError:
+            self.detector.suspect()
             raise refusals.unavailable(f"no response within {DEADLINE_SECONDS:g} s") from None
         except KubeError as error:
+            self.detector.suspect()
             raise refusals.unavailable(error) from None
 
     async def _judge(self, inventory: Inventory, request: Object) -> Sequence[str]:
@@ -150,8 +167,10 @@ class Webhook:
         admitted = await self._admitted_request(inventory, new, old, user, shrinks=shrinks)
         if admitted is None:
             return ()
-        if inventory.fails_closed:
+        if not self._why_open(inventory, key.namespace):
             await self._wait_for_backlogs(inventory, key, admitted.amounts)
+        elif self.detector.outage:
+            raise refusals.unavailable(self.detector.outage)
         admitted = await with_service(admitted, request, inventory, self._inventories.get(PODS))
         is_new = old is None and key not in inventory.claims.values
         if is_new and Comparison(inventory).has_pending_creates(key.namespace, settings.max_pending):
@@ -352,18 +371,15 @@ def _is_harmless(new: Object, old: Object) -> bool:
     return changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata")
 
 
-def _after_refusal(inventory: Inventory, error: StatusError) -> tuple[Object, str]:
+def _after_refusal(inventory: Inventory, error: StatusError, why_open: str) -> tuple[Object, str]:
     """Turns a refusal into the webhook's response.
 
-    Depending on the Meter's action and failurePolicy, the response may still admit the request with a
-    warning. Returns the response, and the `result` label for the Prometheus counter of reviews.
+    The response still admits the request, with a warning, if the action is `Warn`, or during an outage if `why_open`
+    gives a reason. Returns the response, and the `result` label for the Prometheus counter of reviews.
     """
     is_outage = error.code >= 500
-    if inventory.action == WARN:
-        warning = f"admitted only because the Meter's action is Warn: {error}"
-        return _admitted([warning]), "error" if is_outage else "warned"
-    if is_outage and not inventory.fails_closed:
-        return _admitted([f"admitted only because the Meter's failurePolicy is Ignore: {error}"]), "error"
+    if inventory.action == WARN or (is_outage and why_open):
+        return _admitted([f"admitted only because {why_open}: {error}"]), "error" if is_outage else "warned"
     return _refused(error), "error" if is_outage else "refused"
 
 

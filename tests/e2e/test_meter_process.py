@@ -49,7 +49,7 @@ def test_a_pod_that_calls_the_webhook_itself_reserves_nothing(cluster, metering)
         "object": pod,
     }
     review = encode({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": request})
-    real, _, probe = (
+    real, *_, probe = (
         urlsplit(webhook["clientConfig"]["url"]).path for webhook in cluster.get(WEBHOOKS, NAME)["webhooks"]
     )
     guesses = ("/", "/review", "/review/", real[:-1], real + "0", real.partition("-")[0])

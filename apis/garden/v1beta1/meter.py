@@ -55,6 +55,9 @@ OBSERVE: Final = "Observe"
 FAIL: Final = "Fail"
 IGNORE: Final = "Ignore"
 
+FAILURE_POLICY_LABEL: Final = "quota.garden.sapcloud.io/failure-policy"
+"""In a namespace that has this label with the value `Ignore`, every Meter acts as if that were its `failurePolicy`."""
+
 _MAX_GPU_WEIGHTS: Final = 64
 _SHOWN_METRICS: Final = 2
 
@@ -98,7 +101,8 @@ _SPEC = Struct(
             doc="With the action `Deny`, what happens to an API request that cannot be checked, "
             "because the meter or the quota server is unreachable or slow, or because existing "
             "objects are still being counted. `Fail` refuses the request. `Ignore` admits it and "
-            "counts it later, even if that exceeds the limits.",
+            "counts it later, even if that exceeds the limits. To choose `Ignore` for one namespace, "
+            f"label it with `{FAILURE_POLICY_LABEL}={IGNORE}`.",
             enum=(FAIL, IGNORE),
             default=FAIL,
         ),

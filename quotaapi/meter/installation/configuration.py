@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
-from apis.garden.v1beta1.meter import OBSERVE
+from apis.garden.v1beta1.meter import FAIL, IGNORE, OBSERVE
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -137,7 +137,23 @@ def probe_in(stored: Sequence[Object]) -> tuple[str, str]:
 
 
 def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[Object]:
-    """Returns a Meter's webhooks.
+    """Returns a Meter's webhooks. A webhook has only one failure policy, so namespaces that fail open get their own."""
+    included: Object = {"key": _NAME_LABEL, "operator": "NotIn", "values": sorted(installation.exempt)}
+    label = resource.open_namespaces
+    if not resource.fails_closed or label is None:
+        return _webhooks_with_policy(resource, FAIL if resource.fails_closed else IGNORE, _DOMAIN, [included])
+    labelled: Object = {"key": label.key, "operator": "In", "values": [label.value]}
+    unlabelled = labelled | {"operator": "NotIn"}
+    return [
+        *_webhooks_with_policy(resource, FAIL, _DOMAIN, [included, unlabelled]),
+        *_webhooks_with_policy(resource, IGNORE, f"fail-open-{_DOMAIN}", [included, labelled]),
+    ]
+
+
+def _webhooks_with_policy(
+    resource: MeteredResource, policy: str, domain: str, expressions: Sequence[Object]
+) -> list[Object]:
+    """Returns the webhooks for those of a Meter's namespaces that also match the selector `expressions`.
 
     The first webhook handles create requests. If an update can change the price, a second
     webhook handles updates.
@@ -151,19 +167,18 @@ def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[
         *(f"{resource.plural}/{subresource}" for subresource in resource.subresources),
     ]
     selector = dict(resource.namespace_selector)
-    exempt = {"key": _NAME_LABEL, "operator": "NotIn", "values": sorted(installation.exempt)}
     selector["matchExpressions"] = [
         *map(_without_empty, selector.get("matchExpressions") or ()),
-        exempt,
+        *expressions,
     ]
     creates, updates = (
         _webhook(
-            _webhook_name(resource.name, domain),
+            _webhook_name(resource.name, prefix + domain),
             _rule([operation], resource.group, resource.version, paths, resource.scope),
-            failurePolicy="Fail" if resource.fails_closed else "Ignore",
+            failurePolicy=policy,
             namespaceSelector=_without_empty(selector),
         )
-        for operation, domain in (("CREATE", _DOMAIN), ("UPDATE", f"update-{_DOMAIN}"))
+        for operation, prefix in (("CREATE", ""), ("UPDATE", "update-"))
     )
     if not resource.update_condition:
         return [creates]
