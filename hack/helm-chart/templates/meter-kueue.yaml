@@ -35,6 +35,9 @@ kind: MutatingWebhookConfiguration
 metadata:
   name: quotaapi-kueue
   {{- include "quotaapi.labels" (list $) | nindent 2 }}
+  annotations:
+    # Otherwise AKS edits the webhook's selector, which conflicts with Helm and GitOps tools.
+    admissions.enforcer/disabled: "true"
 webhooks:
 - name: kueue.quota.garden.sapcloud.io
   rules:

@@ -33,6 +33,7 @@ from quotaapi.meter.installation.configuration import (
 )
 from quotaapi.meter.installation.credentials import TOKEN_RENEWAL_SECONDS, WebhookSecret
 from quotaapi.meter.installation.endpoints import ServingCertificate
+from quotaapi.meter.installation.repairs import FIELD_MANAGER, OPT_OUTS, Repairs
 from quotaapi.meter.service import MeterService
 
 _log = logging.getLogger(__name__)
@@ -45,17 +46,14 @@ A successful probe isn't enough, because it only reaches one of them.
 """
 
 _PAUSE_SECONDS: Final = 0.2
-"""The pause before each reconciliation.
-
-During a rolling update, replicas may keep overwriting each other's configuration. The pause limits how often.
-"""
+"""The pause before each reconciliation, which lets all replicas see a change of the Meters first."""
 
 _FAULT_LENGTH: Final = 500
 
 _TOLERATED_FAILURES: Final = 1
 """The number of consecutive failures to ignore, because a probe may be sent to a replica that has just crashed."""
 
-_MANAGER: Final = {"fieldManager": "quotaapi-meter"}
+_MANAGER: Final = {"fieldManager": FIELD_MANAGER}
 
 
 class WebhookReconciler:
@@ -84,6 +82,7 @@ class WebhookReconciler:
         """The webhooks that a probe has confirmed to be active in kube-apiserver."""
         self._fault = ""
         self._failures = 0
+        self._repairs = Repairs()
         self._loop: ControllerLoop[str] = ControllerLoop(
             "meter-webhook", self._reconcile, expected=(InstallationError,), longest_retry_seconds=5
         )
@@ -154,10 +153,12 @@ class WebhookReconciler:
         if not self._service.is_current:
             return _CHECK_SECONDS  # An empty list of Meters would remove the webhook.
         webhooks = configuration.meter_webhooks(self._service.resources, self._installation)
-        await self._sync_configuration(stored, webhooks, owners)
+        dispute = await self._sync_configuration(stored, webhooks, owners)
         if (left := self._settled_at - time.monotonic()) > 0:
             return left
         self._certificate.serve(self._credentials.certificate)
+        if dispute:
+            raise InstallationError(dispute)
         if webhooks:
             await probe(self._client, self._installation.secret_path, self._fingerprint)
         if webhooks.keys() != self._proven.keys():
@@ -190,12 +191,13 @@ class WebhookReconciler:
 
     async def _sync_configuration(
         self, stored: Object | None, webhooks: Mapping[str, list[Object]], owners: Sequence[Object]
-    ) -> None:
+    ) -> str:
+        """Writes the configuration if it differs. Returns the reason if that has to wait, or else an empty string."""
         path = self._installation.configuration_path
         if not webhooks:
             if stored:
                 await remove(self._client, path)
-            return
+            return ""
         token = self._installed_token
         self._forget_damaged((stored or {}).get("webhooks") or [], token)
         if not self._credentials.is_token(token, self._clock(), TOKEN_RENEWAL_SECONDS):
@@ -208,12 +210,17 @@ class WebhookReconciler:
             self._credentials.certificate.ca_bundle,
         )
         desired = self._marked(stored, owners) | {"webhooks": configuration.webhooks(*content, token)}
-        if desired != stored:
-            await self._client.request("PUT", path, desired, query=_MANAGER)
+        desired["metadata"]["annotations"].update(OPT_OUTS)
         fingerprint = configuration.fingerprint(*content)
+        if desired != stored:
+            is_repair = fingerprint == self._fingerprint
+            if is_repair and (dispute := self._repairs.begin(stored, time.monotonic())):
+                return dispute
+            await self._client.request("PUT", path, desired, query=_MANAGER)
         if desired != stored or fingerprint != self._fingerprint:
             self._fingerprint = fingerprint
             self._settled_at = time.monotonic() + _SETTLE_SECONDS
+        return ""
 
     def _forget_damaged(self, found: Sequence[Object], token: str) -> None:
         """Stops reporting webhooks as active if someone has changed or removed them."""
