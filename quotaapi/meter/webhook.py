@@ -167,10 +167,7 @@ class Webhook:
         admitted = await self._admitted_request(inventory, new, old, user, shrinks=shrinks)
         if admitted is None:
             return ()
-        if not self._why_open(inventory, key.namespace):
-            await self._wait_for_backlogs(inventory, key, admitted.amounts)
-        elif self.detector.outage:
-            raise refusals.unavailable(self.detector.outage)
+        await self._apply_failure_policy(inventory, key, admitted.amounts)
         admitted = await with_service(admitted, request, inventory, self._inventories.get(PODS))
         is_new = old is None and key not in inventory.claims.values
         if is_new and Comparison(inventory).has_pending_creates(key.namespace, settings.max_pending):
@@ -180,6 +177,13 @@ class Webhook:
             return await self._reserve(inventory, key, admitted, new, dry_run=dry_run)
         async with self._slow_start(inventory, key, workload, shape_of(new, admitted.amounts)):
             return await self._reserve(inventory, key, admitted, new, dry_run=False)
+
+    async def _apply_failure_policy(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
+        """Waits for backlogs if a request fails closed. If it fails open, raises StatusError during an outage."""
+        if not self._why_open(inventory, key.namespace):
+            await self._wait_for_backlogs(inventory, key, amounts)
+        elif self.detector.outage:
+            raise refusals.unavailable(self.detector.outage)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
         """Waits until the existing objects have been charged to the quotas that this request needs.

@@ -81,12 +81,13 @@ async def test_only_the_labelled_namespace_is_admitted_during_outages(cluster, s
     with paused(server_etcd.pid):
         assert await create_in_both("without-etcd") == [201, 503]
         await until(lambda: "requests that fail open are not checked" in meter.log())
-        waiting = asyncio.create_task(create(api, training, "waits"))
-        for name in ("quick-1", "quick-2"):
-            answer = await create(api, shop, name)
-            assert (answer.status, len(answer.warnings)) == (201, 1)
-        assert not waiting.done()
-        assert (await waiting).status == 503
+        async with asyncio.TaskGroup() as tasks:
+            waiting = tasks.create_task(create(api, training, "waits"))
+            for name in ("quick-1", "quick-2"):
+                answer = await create(api, shop, name)
+                assert (answer.status, len(answer.warnings)) == (201, 1)
+            assert not waiting.done()
+        assert waiting.result().status == 503
     await shop.until_used(api, {"pods": "4"})
 
     with paused(meter.pid):

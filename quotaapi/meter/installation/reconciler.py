@@ -209,7 +209,8 @@ class WebhookReconciler:
             self._installation,
             self._credentials.certificate.ca_bundle,
         )
-        desired = self._marked(stored, owners) | {"webhooks": configuration.webhooks(*content, token)}
+        desired = self._marked(stored, owners)
+        desired["webhooks"] = configuration.webhooks(*content, token)
         desired["metadata"]["annotations"].update(OPT_OUTS)
         fingerprint = configuration.fingerprint(*content)
         if desired != stored:

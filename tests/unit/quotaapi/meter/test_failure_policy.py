@@ -25,10 +25,10 @@ async def detector(codes: list[int]) -> AsyncIterator[OutageDetector]:
             raise error_of(KubeResponse(codes.pop(), {"message": "no"}))
 
     running = OutageDetector(probe)
-    task = asyncio.create_task(running.run())
-    yield running
-    task.cancel()
-    await asyncio.wait([task])
+    async with asyncio.TaskGroup() as tasks:
+        task = tasks.create_task(running.run())
+        yield running
+        task.cancel()
 
 
 async def test_an_outage_ends_without_another_review(detector: OutageDetector, codes: list[int]) -> None:
