@@ -6,7 +6,8 @@ from urllib.parse import quote
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 
-API_VERSION: Final = "kueue.x-k8s.io/v1beta2"
+GROUP: Final = "kueue.x-k8s.io"
+API_VERSION: Final = f"{GROUP}/v1beta2"
 
 DEACTIVATED_LABEL: Final = "quota.garden.sapcloud.io/deactivated"
 """The label of a Workload that the meter has deactivated, and will reactivate."""

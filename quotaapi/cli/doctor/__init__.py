@@ -7,6 +7,7 @@ which the components depend on each other, and a check that depends on a broken 
     state            reads the cluster; everything else only looks at the result
     findings         defines what a check returns
     pods             explains why a pod isn't ready
+    node_checks      dead nodes, and replicas that share a node
     storage_checks   etcd, the store's ID and backups
     serving_checks   the servers, the API, the meter, its webhook and the Jobs
     setting_checks   Meters, prices, quotas and policies

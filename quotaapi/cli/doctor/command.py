@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
-from quotaapi.cli.doctor import serving_checks, setting_checks, storage_checks
+from quotaapi.cli.doctor import node_checks, serving_checks, setting_checks, storage_checks
 from quotaapi.cli.doctor.findings import NEEDS_API, Finding, Severity
 from quotaapi.cli.doctor.state import ClusterState, read_state
 from quotaapi.cli.parser import CommandParser
@@ -31,6 +31,7 @@ def _with_api(check: _Check) -> _Check:
 
 CHECKS: Final[Mapping[str, _Check]] = {
     "Installation": serving_checks.check_installation,
+    "Nodes": node_checks.check_nodes,
     "etcd": storage_checks.check_etcd,
     "Data": storage_checks.check_store,
     "Servers": serving_checks.check_servers,
@@ -41,6 +42,7 @@ CHECKS: Final[Mapping[str, _Check]] = {
     "Prices": _with_api(setting_checks.check_prices),
     "Backups": storage_checks.check_backups,
     "Jobs": serving_checks.check_jobs,
+    "Spreading": node_checks.check_spreading,
     "Meters": _with_api(setting_checks.check_meters),
     "Excluded namespaces": _with_api(setting_checks.check_exclusions),
     "Access to the meter": setting_checks.check_clients,

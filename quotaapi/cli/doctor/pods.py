@@ -26,8 +26,17 @@ _GENERATED_SECRETS: Final = (ETCD, f"{NAME}-serving")
 _QUOTED_CHARACTERS: Final = 600
 
 
-def is_ready(pod: Object) -> bool:
-    return text_at(find_condition(pod.get("status"), "Ready"), "status") == "True"
+def readiness(obj: Object) -> str:
+    """Returns the status of the `Ready` condition of a pod or a node."""
+    return text_at(find_condition(obj.get("status"), "Ready"), "status")
+
+
+def is_ready(obj: Object) -> bool:
+    return readiness(obj) == "True"
+
+
+def node_of(pod: Object) -> str:
+    return text_at(pod, "spec", "nodeName")
 
 
 def is_down(state: ClusterState, name: str) -> bool:
@@ -87,11 +96,13 @@ def first_cause(state: ClusterState, pods: Sequence[Object]) -> Finding:
 def obstacles(state: ClusterState, pod: Object) -> Iterator[Finding]:
     """Yields whatever keeps a pod from starting, with causes before their effects."""
     name = pod["metadata"]["name"]
+    if (node := state.nodes.get(node_of(pod))) and not is_ready(node):
+        yield error("OnUnreadyNode", f"The pod {name} is on the node {node_of(pod)}.", "Fix that node first.")
     yield from volume_problems(state, pod)
     scheduled = find_condition(pod.get("status"), "PodScheduled") or {}
     if scheduled.get("status") == "False":
         problem = f"The pod {name} can't be scheduled: {scheduled.get('message')}"
-        remedy = "Provide a node and a volume that suit it, or correct its scheduling settings in the Helm values."
+        remedy = "Add, repair or uncordon a node that suits it and its volume, or correct the Helm values."
         yield error(UNSCHEDULABLE, problem, remedy)
     for volume in list_at(pod, "spec", "volumes"):
         secret = text_at(volume, "secret", "secretName")

@@ -1,6 +1,7 @@
 """Checks that the Meters, prices, quotas and policies have the effect that an administrator expects."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from ipaddress import ip_address, ip_network
 from typing import Final
 
 from admission.plugins.meter_expressions import unused_prices
@@ -19,7 +20,8 @@ from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.cli.doctor.dependencies import critical_daemon_sets, dependencies, intercepts
 from quotaapi.cli.doctor.findings import NEEDS_API, NEEDS_WEBHOOK, Finding, error, skipped, warning
 from quotaapi.cli.doctor.serving_checks import is_meter_down
-from quotaapi.cli.doctor.state import METER, ClusterState
+from quotaapi.cli.doctor.state import DELETION_POLICY, METER, ClusterState
+from quotaapi.kube import kueue
 
 _EXCLUSION_HINT: Final = "Pods in that namespace are then neither limited nor billed."
 
@@ -79,8 +81,8 @@ def check_exclusions(state: ClusterState) -> Iterator[Finding]:
 def check_clients(state: ClusterState) -> Iterator[Finding]:
     if METER not in state.workloads:
         yield skipped(f"There is no Deployment {METER}.")
-    elif not _restricts_clients(state.network_policy):
-        problem = "Any pod can connect to the meter, so a tenant could reserve other teams' quota."
+    elif _admits_tenants(state):
+        problem = "Tenants' pods can connect to the meter, so a tenant could reserve other teams' quota."
         remedy = (
             "Allow only kube-apiserver and Prometheus, with the Helm value meter.clients. "
             'With meter.hostNetwork, use a firewall instead. See docs/tasks/chart.md, "The meter".'
@@ -125,8 +127,14 @@ def check_dependencies(state: ClusterState) -> Iterator[Finding]:
 
 def check_deletion_policy(state: ClusterState) -> Iterator[Finding]:
     priced = [meter for meter in state.meters if meter["spec"].get("prices")]
-    resources = dict_at(state.policy_binding, "spec", "matchResources")
-    if priced and state.policy_binding is None:
+    resources = dict_at(state.policy_bindings, DELETION_POLICY, "spec", "matchResources")
+    if idle := [name for name, binding in state.policy_bindings.items() if not _denies(state, binding)]:
+        problem = (
+            "These ValidatingAdmissionPolicyBindings refuse nothing, because they lack the action Deny or their "
+            f"policy is missing: {some_names(idle)}."
+        )
+        yield warning("PolicyWithoutEffect", problem, "Delete them, and run `helm upgrade` to restore them.")
+    elif priced and DELETION_POLICY not in state.policy_bindings:
         problem = (
             "Meters have prices, but the deletion policy isn't installed. A tenant can keep a "
             "pod running without paying for it."
@@ -176,6 +184,12 @@ def check_kueue(state: ClusterState) -> Iterator[Finding]:
         problem = f"Kueue's Workloads can't be checked: {state.kueue_error}"
         remedy = "Check that Kueue is running, and that you may list Workloads."
         yield warning("WorkloadsUnreadable", problem, remedy)
+    elif state.kueue_versions and state.deactivated is None:
+        problem = (
+            f"Kueue only serves {some_names(state.kueue_versions)}, but the meter needs {kueue.API_VERSION}. "
+            "Workloads can't wait for budget."
+        )
+        yield warning("UnsupportedKueue", problem, "Upgrade Kueue. See docs/tasks/kueue.md.")
     elif state.deactivated is not None and has_budgets and not state.has_kueue_webhook:
         problem = (
             "Kueue doesn't know about the budgets. When one is spent, "
@@ -233,5 +247,33 @@ def _metered_namespaces(state: ClusterState, meters: Iterable[Object]) -> list[s
     return sorted(metered)
 
 
-def _restricts_clients(policy: Object | None) -> bool:
-    return policy is not None and all(rule.get("from") for rule in list_at(policy, "spec", "ingress"))
+def _denies(state: ClusterState, binding: Object) -> bool:
+    return binding["spec"]["policyName"] in state.policies and "Deny" in binding["spec"]["validationActions"]
+
+
+def _admits_tenants(state: ClusterState) -> bool:
+    """Reports whether the meter's NetworkPolicy is missing, or lets tenants' pods connect."""
+    rules = list_at(state.network_policy, "spec", "ingress")
+    if state.network_policy is None or not all(rule.get("from") for rule in rules):
+        return True
+    return any(_includes_tenants(state, peer) for rule in rules for peer in rule["from"])
+
+
+def _includes_tenants(state: ClusterState, peer: Object) -> bool:
+    """Reports whether a peer in a NetworkPolicy includes tenants' pods.
+
+    The peer's `podSelector` doesn't matter, because tenants choose their pods' labels. Kubernetes doesn't publish the
+    range of pod addresses, so the addresses of quotaapi's own pods serve as samples.
+    """
+    if "namespaceSelector" in peer:
+        metered = [state.namespaces[name] for name in _metered_namespaces(state, state.meters)]
+        return any(_selects(peer, labels) for labels in ({}, *metered))
+    if "ipBlock" not in peer:
+        return False
+    allowed = ip_network(peer["ipBlock"]["cidr"], strict=False)
+    exceptions = [ip_network(cidr, strict=False) for cidr in list_at(peer, "ipBlock", "except")]
+    if allowed.prefixlen == 0 and not exceptions:
+        return True
+    pods = [pod for pod in state.pods if not pod["spec"].get("hostNetwork")]
+    addresses = [ip_address(entry["ip"]) for pod in pods for entry in list_at(pod, "status", "podIPs")]
+    return any(address in allowed and not any(address in block for block in exceptions) for address in addresses)

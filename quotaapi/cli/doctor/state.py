@@ -3,10 +3,12 @@
 import asyncio
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from http import HTTPStatus
 from typing import Final
 
 from apis.group import GARDEN_V1BETA1, GROUP, VERSION
+from apis.meta.clock import utc_now
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
@@ -26,6 +28,8 @@ ETCD: Final = f"{NAME}-etcd"
 METER: Final = configuration.NAME
 """These three name the chart's workloads."""
 
+DELETION_POLICY: Final = f"{NAME}-pod-deletion"
+
 ETCD_CHECK: Final = "readyz/etcd"
 STORE_CHECK: Final = "readyz/store"
 SPACE_CHECK: Final = "healthz/etcd-space"
@@ -44,18 +48,25 @@ class ClusterState:
       phase for as long as quotaapi's APIService exists.
     * `namespace` is quotaapi's own namespace. The fields from `workloads` to `store_id` describe its contents.
       `workloads` has its Deployments, StatefulSets and CronJobs by name, and `pods` leaves out terminating pods.
+    * `nodes` has the nodes by name, with only their labels, spec and conditions.
+    * `policy_bindings` has the bindings of the chart's ValidatingAdmissionPolicies by name. `policies` names all
+      policies.
     * `health` says for each health endpoint whether it passes on all servers. It lacks those that no server answered.
     * `api_error` is set if the Meters and quotas couldn't be read, and gives the reason.
     * `webhooks` are the meter's webhooks, and `other_webhooks` are all the others. `probe_error` says why a dry run
       didn't reach the meter.
     * `deactivated` names the Workloads that have the meter's label. It is None if the cluster has no Kueue, or if
       Kueue's API has failed with `kueue_error`. `has_kueue_webhook` says whether the value `meter.kueue` is on.
+      `kueue_versions` are the versions in which the cluster serves Kueue's API.
     """
 
     namespaces: Mapping[str, Mapping[str, str]]
+    now: datetime = field(default_factory=utc_now)
+    nodes: Mapping[str, Object] = field(default_factory=dict)
     namespace: str = NAME
     workloads: Mapping[str, Object] = field(default_factory=dict)
     pods: Sequence[Object] = ()
+    terminating_pods: Sequence[Object] = ()
     jobs: Sequence[Object] = ()
     volume_claims: Mapping[str, Object] = field(default_factory=dict)
     secrets: Set[str] = frozenset()
@@ -70,9 +81,11 @@ class ClusterState:
     webhook_configuration: Object | None = None
     probe_error: str = ""
     other_webhooks: Sequence[Object] = ()
-    policy_binding: Object | None = None
+    policy_bindings: Mapping[str, Object] = field(default_factory=dict)
+    policies: Set[str] = frozenset()
     daemon_sets: Sequence[Object] = ()
     deactivated: Sequence[Key] | None = None
+    kueue_versions: Sequence[str] = ()
     kueue_error: str = ""
     has_kueue_webhook: bool = False
 
@@ -106,7 +119,10 @@ async def read_state(client: KubeClient) -> ClusterState:
     ours = [obj for obj in configurations if obj["metadata"]["name"] == configuration.NAME]
     others = [obj for obj in configurations if obj not in ours]
     api_service = await find(client, f"/apis/apiregistration.k8s.io/v1/apiservices/{API_SERVICE}")
+    nodes, _ = await list_all(client, "/api/v1/nodes", {}, _reduced_node)
+    bindings = await _by_name(client, f"{_ADMISSION}/validatingadmissionpolicybindings")
     state = ClusterState(
+        nodes={node["metadata"]["name"]: node for node in nodes},
         namespaces={
             obj["metadata"]["name"]: dict_at(obj, "metadata", "labels")
             for obj in namespaces
@@ -117,13 +133,22 @@ async def read_state(client: KubeClient) -> ClusterState:
         api_service=api_service,
         webhook_configuration=next(iter(ours), None),
         other_webhooks=[webhook for obj in others for webhook in list_at(obj, "webhooks")],
-        policy_binding=await find(client, f"{_ADMISSION}/validatingadmissionpolicybindings/quotaapi-pod-deletion"),
+        policy_bindings={name: binding for name, binding in bindings.items() if name.startswith(f"{NAME}-")},
+        policies=set(await _by_name(client, f"{_ADMISSION}/validatingadmissionpolicies")),
         daemon_sets=await _items(client, "/apis/apps/v1/daemonsets"),
         has_kueue_webhook=any(obj["metadata"]["name"] == kueue.WEBHOOK_NAME for obj in others),
     )
     for extend in (_with_api, _with_own_namespace, _with_health, _with_probe, _with_kueue):
         state = await extend(client, state)
     return state
+
+
+def _reduced_node(node: Object) -> Object:
+    return {
+        "metadata": {"name": node["metadata"]["name"], "labels": dict_at(node, "metadata", "labels")},
+        "spec": dict_at(node, "spec"),
+        "status": {"conditions": list_at(node, "status", "conditions")},
+    }
 
 
 async def _installed_in(client: KubeClient) -> str:
@@ -160,6 +185,7 @@ async def _with_own_namespace(client: KubeClient, state: ClusterState) -> Cluste
             **await _by_name(client, f"/apis/batch/{ours}/cronjobs"),
         },
         pods=[pod for pod in pods if "deletionTimestamp" not in pod["metadata"]],
+        terminating_pods=[pod for pod in pods if "deletionTimestamp" in pod["metadata"]],
         jobs=await _items(client, f"/apis/batch/{ours}/jobs"),
         volume_claims=await _by_name(client, f"/api/{ours}/persistentvolumeclaims"),
         secrets={secret["metadata"]["name"] for secret in list_at(secrets.body, "items")},
@@ -208,6 +234,8 @@ async def _with_probe(client: KubeClient, state: ClusterState) -> ClusterState:
 async def _with_kueue(client: KubeClient, state: ClusterState) -> ClusterState:
     selection = {"labelSelector": kueue.DEACTIVATED_LABEL}
     try:
+        served = list_at(await find(client, f"/apis/{kueue.GROUP}"), "versions")
+        state = replace(state, kueue_versions=[version["groupVersion"] for version in served])
         keys, _ = await list_all(client, kueue.workloads_path(), selection, key_of)
     except NotFound:
         return state

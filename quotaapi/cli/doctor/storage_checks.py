@@ -2,9 +2,11 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from datetime import timedelta
 from typing import Final
 
 from apis.meta.encoding import codec
+from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
@@ -97,8 +99,21 @@ def check_backups(state: ClusterState) -> Iterator[Finding]:
     elif cron_job["spec"].get("suspend"):
         command = f"""{state.kubectl} patch cronjob {_BACKUP} -p '{{"spec":{{"suspend":false}}}}'"""
         yield warning("BackupsSuspended", "Backups are suspended.", "Resume them:", command)
-    elif not at(cron_job, "status", "lastSuccessfulTime"):
+    elif not (latest := text_at(cron_job, "status", "lastSuccessfulTime")):
         yield warning("NoBackupYet", "No backup has succeeded yet.", "Take one now:", run_now(state, _BACKUP))
+    elif (age := state.now - parse_rfc3339(latest)) > _oldest_acceptable_backup(cron_job["spec"]["schedule"]):
+        remedy = "Check the Helm value backup.schedule, and take a backup now:"
+        yield warning("BackupTooOld", f"The latest backup is {age.days} days old.", remedy, run_now(state, _BACKUP))
+
+
+def _oldest_acceptable_backup(schedule: str) -> timedelta:
+    """Returns the longest pause in a daily, weekly or monthly cron schedule, plus a day."""
+    match schedule.split():
+        case [_, _, "*", "*", "*"] | ["@hourly" | "@daily" | "@midnight"]:
+            return timedelta(days=2)
+        case [_, _, "*", "*", _] | ["@weekly"]:
+            return timedelta(days=8)
+    return timedelta(days=32)
 
 
 def _missing_backup_volume(state: ClusterState, name: str, cause: Finding) -> Finding:
@@ -141,7 +156,7 @@ def _is_etcd_down(state: ClusterState) -> bool:
 
 
 def _member_problem(state: ClusterState) -> Finding:
-    """Returns the reason why a member isn't ready. It only advises deleting a volume if that loses no data."""
+    """Returns the reason why a member isn't ready. It only advises deleting a lost or damaged volume."""
     spec = state.workloads[ETCD]["spec"]
     containers = list_at(spec, "template", "spec", "containers")
     if any(variable["name"] == "PAUSED" for container in containers for variable in list_at(container, "env")):
@@ -160,7 +175,8 @@ def _member_problem(state: ClusterState) -> Finding:
     if cause.reason not in (VOLUME_LOST, UNSCHEDULABLE, CRASHING, UNREADY):
         return cause
     if _has_quorum(state):
-        return _replacement(state, next(pod for pod in pods if not is_ready(pod)), cause)
+        member = next(pod for pod in pods if first_cause(state, [pod]) == cause)
+        return _replacement(state, member, cause)
     restore = f"If most members have lost their data, restore a backup: {_RESTORE_GUIDE}."
     return replace(cause, remedy=restore if cause.reason == VOLUME_LOST else f"{restore}\n{cause.remedy}")
 
@@ -179,6 +195,11 @@ def _reinstallation(state: ClusterState, cause: Finding) -> Finding:
 
 
 def _replacement(state: ClusterState, pod: Object, cause: Finding) -> Finding:
+    if cause.reason == UNREADY:
+        return cause
+    if cause.reason == UNSCHEDULABLE:
+        hint = 'If its volume was on a node that is gone for good, see docs/tasks/etcd.md, "Replacing a member".'
+        return replace(cause, remedy=f"{cause.remedy}\n{hint}")
     return error(
         "MemberLost",
         cause.problem,

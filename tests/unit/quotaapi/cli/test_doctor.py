@@ -1,6 +1,7 @@
 """`quotaapi doctor` finds each problem, and nothing in a sound installation. `tests/node` runs it in a real cluster."""
 
 from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from typing import Any
 from unittest.mock import patch
 
@@ -15,6 +16,7 @@ from quotaapi.cli.doctor.command import CHECKS
 from quotaapi.cli.doctor.findings import Finding, Severity
 from quotaapi.cli.doctor.setting_checks import check_dependencies, check_quotas
 from quotaapi.cli.doctor.state import (
+    DELETION_POLICY,
     ETCD,
     ETCD_CHECK,
     METER,
@@ -76,12 +78,37 @@ def pod(component: str, number: int = 0, state: Object | None = None, **labels: 
     """Returns a pod, which is ready unless you pass the state of its container."""
     volumes = [{"persistentVolumeClaim": {"claimName": f"data-{number}"}}] if component == ETCD else []
     labels["app.kubernetes.io/name"] = component
-    containers = {"containerStatuses": [{"image": "quotaapi:typo", "state": state}]}
+    containers = {"containerStatuses": [{"image": "quotaapi:typo", "state": state}], "podIPs": [{"ip": "10.244.0.7"}]}
     return {
         "metadata": {"name": f"{component}-{number}", "labels": labels},
-        "spec": {"volumes": [*volumes, {"secret": {"secretName": ETCD}}]},
+        "spec": {"nodeName": f"node-{number}", "volumes": [*volumes, {"secret": {"secretName": ETCD}}]},
         "status": status("Ready", str(state is None))["status"] | containers,
     }
+
+
+def moved(original: Object, node_name: str) -> Object:
+    return original | {"spec": original["spec"] | {"nodeName": node_name}}
+
+
+def nodes(last: str = "True", **last_spec: object) -> Object:
+    """Returns three nodes. The arguments are the readiness and the spec of node-2."""
+    ready = {name: {"metadata": {"name": name}, **status("Ready", "True")} for name in ("node-0", "node-1", "node-2")}
+    ready["node-2"] |= {"spec": last_spec, **status("Ready", last)}
+    return {"nodes": ready}
+
+
+def deletion_policy(action: str = "Deny", resources: Object = METERED) -> Object:
+    spec = {"policyName": DELETION_POLICY, "validationActions": [action], "matchResources": resources}
+    return {"policies": {DELETION_POLICY}, "policy_bindings": {DELETION_POLICY: {"spec": spec}}}
+
+
+def clients(**peer: object) -> Object:
+    return {"network_policy": {"spec": {"ingress": [{"from": [peer]}]}}}
+
+
+def last_backup(schedule: str, *, days_ago: int) -> Object:
+    cron_job = WORKLOADS[BACKUP] | {"spec": {"jobTemplate": BACKUP_JOB, "schedule": schedule}}
+    return {"workloads": WORKLOADS | {BACKUP: cron_job}, "now": SOUND.now + timedelta(days=days_ago)}
 
 
 def job(component: str, outcome: str, reason: str = "BackoffLimitExceeded", day: int = 1) -> Object:
@@ -135,7 +162,7 @@ WORKLOADS: Object = {
         "spec": {"replicas": 3},
     },
     BACKUP: {
-        "spec": {"jobTemplate": BACKUP_JOB},
+        "spec": {"jobTemplate": BACKUP_JOB, "schedule": "17 */6 * * *"},
         "status": {"lastSuccessfulTime": "2026-01-01T00:00:00Z"},
     },
 }
@@ -156,8 +183,10 @@ SOUND = ClusterState(
     health={ETCD_CHECK: True, STORE_CHECK: True, SPACE_CHECK: True},
     workloads=using_etcd("https://quotaapi-etcd-0.quotaapi.svc:2379"),
     webhook_configuration={"webhooks": [webhook("quotaapi", **METERED), PROBE]},
-    network_policy={"spec": {"ingress": [{"from": [{"ipBlock": {"cidr": "10.0.0.0/28"}}]}]}},
-    policy_binding={"spec": {"matchResources": METERED}},
+    now=datetime(2026, 1, 1, tzinfo=UTC),
+    **clients(ipBlock={"cidr": "10.0.0.0/28"}),
+    **deletion_policy(),
+    **nodes(),
 )
 BUDGETED = a_quota() | {"spec": {"budget": {"metrics": {"cost": "1"}}}}
 WAITING: Object = {"deactivated": [Key("vision", "job-train")], "has_kueue_webhook": True}
@@ -167,6 +196,7 @@ SWITCH_ON: Object = {
 }
 CRASHED: Object = {"terminated": {"exitCode": 1, "reason": "Error", "message": "last words"}}
 FAILED_ONCE = with_pods(pod(BACKUP, 0, CRASHED, **{"job-name": "job-1"}))
+CROWDED = with_pods(moved(pod(ETCD, 2), "node-1"))
 CIRCULAR = ["CircularDependency"]
 CRITICAL = workload("vision", priorityClassName="system-node-critical")
 
@@ -237,9 +267,29 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
             },
             [],
         ),
-        ({"policy_binding": None}, ["NoDeletionPolicy"]),
+        (clients(ipBlock={"cidr": "0.0.0.0/0"}), ["OpenToAll"]),
+        (clients(ipBlock={"cidr": "::/0"}), ["OpenToAll"]),
+        (clients(ipBlock={"cidr": "10.0.0.0/8"}), ["OpenToAll"]),
+        (clients(ipBlock={"cidr": "0.0.0.0/0", "except": ["10.244.0.0/16"]}), []),
+        (clients(namespaceSelector={}, podSelector={"matchLabels": {"app": "prometheus"}}), ["OpenToAll"]),
+        (clients(**METERED), ["OpenToAll"]),
+        (clients(namespaceSelector={"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}), []),
+        (last_backup("17 */6 * * *", days_ago=3), ["BackupTooOld"]),
+        (last_backup("0 0 * * 0", days_ago=7), []),
+        (last_backup("@yearly", days_ago=5 * 365), ["BackupTooOld"]),
+        ({"kueue_versions": ["kueue.x-k8s.io/v1beta1"]}, ["UnsupportedKueue"]),
+        ({"kueue_versions": ["kueue.x-k8s.io/v1beta2"], "deactivated": []}, []),
+        (CROWDED, ["SharedNode"]),
+        (CROWDED | nodes(unschedulable=True), []),
+        (CROWDED | nodes(taints=[{"key": "control-plane", "effect": "NoSchedule"}]), []),
+        (CROWDED | nodes("Unknown"), ["OtherNodesLost"]),
+        (with_pods(moved(pod(METER, 1), "node-0")), ["SharedNode"]),
+        (nodes("False"), ["NodeNotReady"]),
+        (deletion_policy("Audit"), ["PolicyWithoutEffect"]),
+        ({"policies": set()}, ["PolicyWithoutEffect"]),
+        ({"policy_bindings": {}}, ["NoDeletionPolicy"]),
         (
-            {"policy_binding": {"spec": {"matchResources": {"namespaceSelector": {"matchLabels": {"a": "b"}}}}}},
+            deletion_policy(resources={"namespaceSelector": {"matchLabels": {"a": "b"}}}),
             ["NotCoveredByPolicy"],
         ),
         ({"quotas": [a_quota() | status("Enforced", "False")]}, ["NotEnforced"]),
@@ -330,6 +380,26 @@ def test_a_failure_is_one_error_with_its_remedy(change: Object, facts: list[str]
     assert mentions(str(finding), *facts)
 
 
+@pytest.mark.parametrize(
+    "member",
+    [with_pods(pod(ETCD, 2, {})), {"pods": SOUND.pods[:-1], "terminating_pods": [pod(ETCD, 2, {})]}],
+    ids=["unready", "evicted"],
+)
+def test_a_dead_node_is_named_first_and_its_volume_is_kept(member: Object) -> None:
+    node, etcd = problems(nodes("Unknown") | member)
+
+    assert node.severity is Severity.ERROR
+    assert mentions(str(node), "quotaapi-etcd-2", "taint node node-2 node.kubernetes.io/out-of-service")
+    assert "delete" not in str(etcd)
+
+
+@pytest.mark.parametrize("member", [pod(ETCD, 2, {}), moved(pod(ETCD, 2), "") | status("PodScheduled", "False")])
+def test_a_member_that_waits_during_a_drain_keeps_its_volume(member: Object) -> None:
+    (finding,) = problems(with_pods(member))
+
+    assert "delete" not in str(finding)
+
+
 def test_an_installation_that_had_data_is_never_told_to_uninstall() -> None:
     (finding,) = problems(UNBOUND | NO_API)
 
@@ -342,7 +412,7 @@ def test_the_cause_is_printed_first_and_only_what_was_checked_is_ok(capsys) -> N
     lines = capsys.readouterr().out.splitlines()
     assert lines[0].split()[:2] == ["error", "etcd:"]
     passed = [line.removeprefix("ok").strip() for line in lines if line.startswith("ok")]
-    assert passed == ["Installation", "Backups", "Jobs", "Access to the meter"]
+    assert passed == ["Installation", "Nodes", "Backups", "Jobs", "Spreading", "Access to the meter"]
 
 
 @pytest.mark.parametrize("value", ["false", "False", "0", "off", ""])
