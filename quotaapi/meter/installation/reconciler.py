@@ -253,8 +253,10 @@ class WebhookReconciler:
 
         It uses server-side apply rather than a POST, because RBAC can't restrict a POST to a single name.
         """
-        metadata = {"name": self._installation.name, "ownerReferences": owners}
-        stub = {"apiVersion": version, "kind": kind, "metadata": metadata}
+        # Unless the object starts with a managed field, kube-apiserver never records who edits it.
+        stub = self._marked(
+            {"apiVersion": version, "kind": kind, "metadata": {"name": self._installation.name}}, owners
+        )
         response = await self._client.request("PATCH", path, stub, query=_MANAGER, content_type=APPLY)
         return dict(response.body)
 
