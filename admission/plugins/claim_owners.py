@@ -6,8 +6,8 @@ that is still running would create the claim again after each deletion, forever.
 The Meter or Shoot can still be deleted between this check and the moment when the claim is stored. The
 controller then removes the claim.
 
-A copy arrives when a namespace is restored from a backup under another name. The meter only looks for an object's
-claim under one name in one namespace, so it would never release the copy. A claim that is restored to its original
+A copy arrives when a namespace is restored from a backup under another name. It would take quota that the restored
+objects need, and the meter would never find a copy that has another name. A claim that is restored to its original
 place needs no rule, because the meter compares it with its object like any other.
 """
 
@@ -60,8 +60,9 @@ def _copy_error(claim: Object) -> FieldError | None:
     if not text_at(ref, "cluster") or not (has_prefix or is_metered(claim)):
         return None
     namespace = text_at(ref, "namespace")
-    # The claims for all namespaces inside a Shoot are kept next to that Shoot.
-    if namespace not in ("", own_namespace(claim)) and shoot_of(claim) is None:
+    # The claims for all namespaces inside a Shoot are kept next to that Shoot. A member chooses the namespace,
+    # and its meter removes any copies itself.
+    if namespace not in ("", own_namespace(claim)) and shoot_of(claim) is None and not at(ref, "member"):
         detail = f"must be the claim's namespace ({own_namespace(claim)}): {_LEAVE_OUT}"
         return invalid("spec.objectRef.namespace", namespace, detail)
     fields = ("cluster", "group", "resource", "namespace", "name")

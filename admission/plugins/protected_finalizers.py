@@ -3,17 +3,12 @@ clusters of Shoots.
 
 Without its finalizer, a deleted Shoot would disappear before a provisioner had seen the deletion. It would no
 longer count against its quotas, but its machines would keep running.
-
-A meter's claims are exempt, because a shared cluster's meter has to delete any claim that a tenant has created in
-its place (see `quotaapi.meter.claims`). Only meters can change those claims.
 """
 
 from collections.abc import Collection
 
 from admission.attributes import Attributes, UpdateAttributes
 from admission.cluster_lookups import Rights
-from apis.garden.v1beta1.claim_owners import METERED_PREFIX
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 
@@ -30,8 +25,6 @@ class ProtectedFinalizers:
 
     async def validate(self, attributes: Attributes) -> None:
         if not isinstance(attributes, UpdateAttributes):
-            return
-        if attributes.resource is QUOTA_CLAIM and attributes.name.startswith(METERED_PREFIX):
             return
         before = attributes.old["metadata"].get("finalizers", ())
         after = attributes.obj["metadata"].get("finalizers", ())

@@ -30,7 +30,7 @@ QUOTA: Final = "NAMESPACE/NAME"
 AMOUNT: Final = "METRIC=AMOUNT"
 BILL_GROUP: Final = "GROUPING"
 USAGE_GROUP: Final = "GROUP"
-_GROUPINGS: Final = "namespace, label:KEY, quota, workload, object-label:KEY, creator or object"
+_GROUPINGS: Final = "namespace, label:KEY, quota, workload, object-label:KEY, creator, cluster or object"
 _DATE: Final = "a date such as 2027-03-31 (the end of that day in UTC), or an RFC 3339 time"
 
 

@@ -16,6 +16,7 @@ from typing import Final
 
 from apis.garden.v1beta1.claim_owners import meter_name, resource_of
 from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.meteredcluster import member_of
 from apis.garden.v1beta1.quotaclaim import RUNNING
 from apis.garden.v1beta1.wire.quotaclaim import RawObjectRef
 from apis.garden.v1beta1.wire.usagereport import RawChargedObject
@@ -110,11 +111,12 @@ class ChargedObject:
     def name_from(self, here: str) -> str:
         """Returns the name by which kubectl knows the object.
 
-        If the object is outside the namespace `here`, the name has the form `namespace/name`.
+        If the object is outside the namespace `here`, the name has the form `namespace/name`. In a member, that
+        cluster's name comes first, as it does for a workload.
         """
         metadata = self.item["metadata"] if self.kind in (CLUSTER, CLAIM) else self.item["objectRef"]
         namespace = metadata.get("namespace", here)
-        return metadata["name"] if namespace == here else f"{namespace}/{metadata['name']}"
+        return "/".join(filter(None, (member_of(metadata), "" if namespace == here else namespace, metadata["name"])))
 
     def expires_before(self, time: datetime) -> bool:
         return bool(self.expires) and not self.terminating and parse_rfc3339(self.expires) < time

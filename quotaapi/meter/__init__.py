@@ -17,6 +17,9 @@ Start with `rule`, which explains the design. The other modules are:
     attribution        determines an object's workload and labels, for reports
     claim_format       defines the name and the fields of a claim
     claims             reads and writes claims
+    claim_informer     watches claims
+    namespaces         finds the hub's namespace that a namespace is charged to
+    moves              moves claims when that namespace changes
     batches            sends the API requests for claims in batches
     live_reads         reads objects consistently, bypassing all caches
     eviction           evicts pods that keep spending an exhausted budget

@@ -7,7 +7,7 @@ The meter looks for objects without a claim in three situations:
 
 * It starts working on a Meter. Objects may have been created before the webhook was being called.
 * It lists the claims again. The server's etcd may have been restored from a backup, and lost some claims.
-* A namespace's labels change. The Meter may select the namespace now.
+* A namespace's labels change. The Meter may select the namespace now, or its claims may have to move.
 
 If an object lacks its claim at any other time, that is ordinary lag and doesn't count as a backlog. An object
 doesn't count either if it can't be priced, or if the server refuses its claim. Waiting wouldn't help such an

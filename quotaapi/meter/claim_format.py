@@ -6,6 +6,7 @@ The API requests that were admitted, but may not have completed yet, are stored 
 """
 
 import hashlib
+import sys
 from datetime import datetime
 from typing import Final, NamedTuple, cast
 
@@ -31,6 +32,9 @@ from quotaapi.meter.rule import AdmittedRequest, ClaimState, NodeRecord, Version
 
 RESERVATIONS: Final = f"quota.{GROUP}/reservations"
 
+REPLACES: Final = f"quota.{GROUP}/replaces"
+"""The annotation with the namespace and resourceVersion of the claim that was last merged into this one."""
+
 LABELS: Final = {"velero.io/exclude-from-backup": "true"}
 """The labels of every claim. Backup tools should skip the claims, because restored objects get new ones."""
 
@@ -54,6 +58,7 @@ class ShownEviction(NamedTuple):
 class Claim:
     """A QuotaClaim that was read from the server, reduced to the fields that the meter uses."""
 
+    namespace: str
     resource_version: str
     state: ClaimState
     finalizers: tuple[str, ...]
@@ -101,6 +106,7 @@ def parse_claim(obj: Object) -> Claim:
     uid = claim["spec"].get("objectRef", {}).get("uid", "")
     parts = parts_in(status.get("lineItems", ()))
     return Claim(
+        sys.intern(metadata["namespace"]),
         metadata["resourceVersion"],
         ClaimState(asked, observed, requests, running, _parse_node(status), uid, parts),
         tuple(metadata.get("finalizers") or ()),

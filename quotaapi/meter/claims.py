@@ -2,10 +2,6 @@
 
 A write normally only succeeds if the claim's resourceVersion hasn't changed. The exceptions are
 `raise_status`, `show_eviction` and the creation of a claim.
-
-Until a shared cluster has reported to a Meter, the server doesn't know its name, so a Shoot's meter can create claims
-under the names that this cluster will need. The tenant could lower such a claim at any time, so the shared cluster's
-meter never adopts one. Its watch ignores the claim, and it deletes the claim once it needs the name.
 """
 
 from collections.abc import Mapping, Sequence
@@ -23,16 +19,17 @@ from apis.garden.v1beta1.shoot import binding_of
 from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.selectors import escape_field_value
-from apis.meta.unstructured import at, dict_at, text_at
+from apis.meta.unstructured import at, dict_at, own_namespace, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.api_client import JSON_PATCH, MERGE_PATCH
-from quotaapi.kube.errors import Conflict, Forbidden, Invalid, NotFound, Refused
+from quotaapi.kube.errors import Conflict, Forbidden, NotFound, Refused
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.attribution import Attribution
 from quotaapi.meter.batches import Batcher
 from quotaapi.meter.claim_format import (
     LABELS,
+    REPLACES,
     RESERVATIONS,
     Claim,
     ShownEviction,
@@ -42,6 +39,7 @@ from quotaapi.meter.claim_format import (
     reservations_annotation,
 )
 from quotaapi.meter.keys import CLAIMS, RELEASE_FINALIZER, ApiResource
+from quotaapi.meter.namespaces import CHARGE_TO
 from quotaapi.meter.rule import NOTHING, ClaimState
 from quotaapi.meter.settings import MeterSettings
 
@@ -59,7 +57,9 @@ class ClaimRefused(Exception):
 
 
 class ClaimStore:
-    """Reads and writes the claims for one resource in one cluster. A claim is identified by its object's key.
+    """Reads and writes the claims for one resource in one cluster.
+
+    A claim is identified by its object's key, and by the namespace on the hub in which it is stored.
 
     The methods raise Outdated, ClaimRefused and KubeError. `shoot` is the Shoot that this cluster belongs to.
     It is None if the meter runs without --shoot, or if the Shoot doesn't exist.
@@ -71,7 +71,10 @@ class ClaimStore:
         settings: MeterSettings,
         resource: ApiResource,
         shoot: Object | None,
+        *,
+        is_member: bool,
     ) -> None:
+        self._is_member = is_member
         self._server = server
         self._settings = settings
         self._resource = resource
@@ -81,51 +84,23 @@ class ClaimStore:
             "group": resource.group,
             "resource": resource.plural,
         }
-        self.collection = CLAIMS.path(self.namespace_of(Key("", "")))
+        self.collection = CLAIMS.path(settings.shoot[0] if settings.shoot else "")
         self.selector = ",".join(
             f"spec.objectRef.{name}={escape_field_value(text)}" for name, text in self._ref.items()
         )
 
-    def namespace_of(self, key: Key) -> str:
-        """Returns the namespace on the quota server in which the object's claim is stored."""
-        return self._settings.shoot[0] if self._settings.shoot else key.namespace
-
     def object_key(self, claim: ReadOnlyObject) -> Key | None:
         """Returns the key of the object that a claim is for, or None if the claim doesn't belong to the meter."""
-        if self._is_foreign(claim):
-            return None
         ref = cast("RawQuotaClaim", claim).get("spec", {}).get("objectRef", {})
         key = Key(ref.get("namespace", ""), ref.get("name", ""))
-        return key if key_of(claim) == (self.namespace_of(key), self._name(key)) else None
+        return key if key_of(claim).name == self._name(key) else None
 
-    async def get(self, key: Key) -> Claim | None:
-        """Reads an object's claim, or returns None if it has none. Deletes a Shoot's claim that has taken the name."""
+    async def get(self, key: Key, namespace: str) -> Claim | None:
+        """Reads an object's claim, or returns None if it has none in this namespace."""
         try:
-            stored = (await self._server.request("GET", self._path(key))).body
+            return parse_claim((await self._server.request("GET", self._path(key, namespace))).body)
         except NotFound:
             return None
-        if self._is_foreign(stored):
-            await self._force_delete(key, stored["metadata"]["uid"])
-            return None
-        return parse_claim(stored)
-
-    def _is_foreign(self, claim: ReadOnlyObject) -> bool:
-        """Reports whether a claim belongs to a Shoot, although this cluster isn't one."""
-        return not self._settings.shoot and at(claim, "spec", "shootRef") is not None
-
-    async def _force_delete(self, key: Key, uid: str) -> None:
-        """Deletes a claim and then removes its finalizers. In this order, nobody can add another one."""
-        await self._send("DELETE", self._path(key), {"preconditions": {"uid": uid}})
-        patch = [
-            {"op": "test", "path": "/metadata/uid", "value": uid},
-            {"op": "remove", "path": "/metadata/finalizers"},
-        ]
-        try:
-            await self._server.request("PATCH", self._path(key), patch, content_type=JSON_PATCH)
-        except (NotFound, Invalid):
-            pass  # The claim is already gone.
-        except Refused as error:
-            raise _meaning(error) from error
 
     async def save(
         self,
@@ -134,31 +109,43 @@ class ClaimStore:
         state: ClaimState,
         attribution: Attribution,
         *,
+        namespace: str,
+        replaces: Claim | None = None,
         dry_run: bool = False,
     ) -> tuple[str, ...]:
-        """Updates `claim` with `state` and `attribution`, or creates a claim if `claim` is None.
+        """Updates `claim` with `state` and `attribution`, or creates a claim in `namespace` if `claim` is None.
 
         Returns the server's warnings. The spec and the status are written in two separate requests. Between
         the two, the claim is charged at least `min(old charge, new charge)`.
+
+        If the claim `replaces` one in another namespace, it is changed even if its state stays the same.
         """
         before = claim.state if claim else NOTHING
-        if claim and claim.is_released and any(new not in before.requests for new in state.requests):
+        if claim and claim.is_released and (replaces or any(new not in before.requests for new in state.requests)):
             await self._refuse_unprotected(key, claim)
+        path = self._path(key, claim.namespace if claim else namespace)
         version = claim.resource_version if claim else ""
         warnings = tuple[str, ...]()
-        is_same = _in_spec(before) == _in_spec(state)
+        is_same = _in_spec(before) == _in_spec(state) and not replaces
         if claim is None or not (is_same and claim.is_protected and claim.attribution == attribution):
             query = {"dryRun": "All"} if dry_run else {}
-            response = await self._write(key, claim, state, attribution, query)
+            body = self._body(key, claim, state, attribution)
+            if replaces:
+                origin = f"{replaces.namespace}/{replaces.resource_version}"
+                body["metadata"].setdefault("annotations", {})[REPLACES] = origin
+            if claim:
+                response = await self._patch(path, body, query=query)
+            else:
+                response = await self._send("POST", CLAIMS.path(namespace), body, query=query)
             version = text_at(response.body, "metadata", "resourceVersion")
             warnings = response.warnings
             if before.running and not dict_at(response.body, "status", "running"):
                 # The pod has become inactive.
                 before = replace(before, running={}, node=None, parts=())
-        await self._write_status(key, version, before, state)
+        await self._write_status(path, version, before, state)
         return warnings
 
-    async def raise_status(self, key: Key, before: ClaimState, after: ClaimState) -> None:
+    async def raise_status(self, key: Key, namespace: str, before: ClaimState, after: ClaimState) -> None:
         """Increases a claim's `status.running` and `status.observed`, even if its other fields have changed
         since it was read.
 
@@ -169,9 +156,9 @@ class ClaimStore:
             return
         # A refusal means that the claim is gone, or that another replica has written the field.
         with suppress(Refused):
-            stored = (await self._server.request("GET", self._path(key))).body
+            stored = (await self._server.request("GET", self._path(key, namespace))).body
             claim = parse_claim(stored)
-            if claim.is_released or self._is_foreign(stored):
+            if claim.is_released:
                 return
             if claim.state.running == before.running != after.running:
                 node = after.node and node_status(after.node)
@@ -181,11 +168,11 @@ class ClaimStore:
             if claim.state.observed == before.observed != after.observed:
                 await self._swap(key, stored, observed=encode(after.observed))
 
-    async def show_eviction(self, key: Key, eviction: ShownEviction | None) -> None:
+    async def show_eviction(self, key: Key, namespace: str, eviction: ShownEviction | None) -> None:
         """Sets or removes the claim's `status.eviction`. This doesn't affect the charge. Raises only KubeError."""
         patch = {"status": {"eviction": eviction.status() if eviction else None}}
         with suppress(NotFound):
-            path = f"{self._path(key)}/status"
+            path = f"{self._path(key, namespace)}/status"
             await self._server.request("PATCH", path, patch, content_type=MERGE_PATCH)
 
     async def _swap(self, key: Key, stored: Object, **status: object) -> None:
@@ -200,7 +187,7 @@ class ClaimStore:
             {"op": "test", "path": f"/{part}/{field}", "value": at(stored, part, field)} for part, field in compared
         ]
         patch += ({"op": "add", "path": f"/status/{field}", "value": value} for field, value in status.items())
-        path = f"{self._path(key)}/status"
+        path = f"{self._path(key, own_namespace(stored))}/status"
         await self._server.request("PATCH", path, patch, content_type=JSON_PATCH)
 
     async def release(self, key: Key, claim: Claim) -> None:
@@ -208,37 +195,32 @@ class ClaimStore:
 
         This only succeeds if the claim hasn't changed since it was read.
         """
+        path = self._path(key, claim.namespace)
         version = claim.resource_version
         # With another finalizer the claim will remain, so stop its spending and reservations.
         if set(claim.finalizers) - {METER_FINALIZER}:
             metadata = {"resourceVersion": version, "annotations": {RESERVATIONS: None}}
-            response = await self._patch(key, {"metadata": metadata})
+            response = await self._patch(path, {"metadata": metadata})
             version = text_at(response.body, "metadata", "resourceVersion")
             stopped = replace(claim.state, running={})
-            version = await self._write_status(key, version, claim.state, stopped)
+            version = await self._write_status(path, version, claim.state, stopped)
         options = {"preconditions": {"resourceVersion": version}}
-        await self._send("DELETE", self._path(key), options, query=RELEASE_FINALIZER)
+        await self._send("DELETE", path, options, query=RELEASE_FINALIZER)
 
     async def _refuse_unprotected(self, key: Key, claim: Claim) -> NoReturn:
         """Refuses to reserve quota in a claim that has already been released.
 
         Such a claim can't get the meter's finalizer back, so it could disappear at any moment.
         """
-        if await self.get(key) != claim:
+        if await self.get(key, claim.namespace) != claim:
             raise Outdated
         raise ClaimRefused(
             f"its QuotaClaim {self._name(key)} is being deleted and is waiting for the finalizers "
             f"{', '.join(claim.finalizers)}: try again when it is gone, or choose another name"
         )
 
-    async def _write(
-        self,
-        key: Key,
-        claim: Claim | None,
-        state: ClaimState,
-        attribution: Attribution,
-        query: Mapping[str, str],
-    ) -> KubeResponse:
+    def _body(self, key: Key, claim: Claim | None, state: ClaimState, attribution: Attribution) -> Object:
+        """Returns the merge patch for the spec and metadata of `claim`, or a whole new claim if `claim` is None."""
         spec = self._identity(key)
         spec["objectRef"] |= attribution.patch_from(claim.attribution if claim else Attribution())
         if state.uid != (claim.state.uid if claim else ""):
@@ -254,23 +236,21 @@ class ClaimStore:
             spec["metrics"] = _replacing(claim.state.asked, state.asked)
             if not claim.is_protected:  # Somebody has removed the finalizer.
                 metadata["finalizers"] = [*claim.finalizers, METER_FINALIZER]
-            return await self._patch(key, {"metadata": metadata, "spec": spec}, query=query)
+            return {"metadata": metadata, "spec": spec}
         metadata = {"name": self._name(key), "labels": LABELS, "finalizers": [METER_FINALIZER]}
         if annotation:
             metadata["annotations"] = {RESERVATIONS: annotation, **_service_mark(state)}
             newest = state.requests[-1]
             if charged_elsewhere := newest.increased.difference(state.asked):
                 metadata["annotations"][INCREASE] = increase_annotation(newest.id, charged_elsewhere)
-        body = {
+        return {
             "apiVersion": str(GARDEN_V1BETA1),
             "kind": QUOTA_CLAIM.kind,
             "metadata": metadata,
             "spec": {**spec, "metrics": encode(state.asked)},
         }
-        path = CLAIMS.path(self.namespace_of(key))
-        return await self._send("POST", path, body, query=query)
 
-    async def _write_status(self, key: Key, version: str, before: ClaimState, after: ClaimState) -> str:
+    async def _write_status(self, path: str, version: str, before: ClaimState, after: ClaimState) -> str:
         """Updates the claim's status if it has changed, and returns the claim's resulting resourceVersion.
 
         The update only succeeds if the claim is still at `version`.
@@ -288,12 +268,14 @@ class ClaimStore:
         if not status:
             return version
         patch = {"metadata": {"resourceVersion": version}, "status": status}
-        response = await self._patch(key, patch, subresource="/status")
+        response = await self._patch(f"{path}/status", patch)
         return text_at(response.body, "metadata", "resourceVersion")
 
     def _identity(self, key: Key) -> Object:
         ref = self._ref | key._asdict()
         spec: Object = {"objectRef": {name: text for name, text in ref.items() if text}}
+        if self._is_member:
+            spec["objectRef"]["member"] = True
         if self._settings.shoot:
             if self._shoot is None:
                 shoot = Key(*self._settings.shoot)
@@ -303,15 +285,7 @@ class ClaimStore:
             spec["shootRef"] = {field: self._shoot["metadata"][field] for field in ("name", "uid")}
         return spec
 
-    async def _patch(
-        self,
-        key: Key,
-        patch: Object,
-        *,
-        subresource: str = "",
-        query: Mapping[str, str] | None = None,
-    ) -> KubeResponse:
-        path = self._path(key) + subresource
+    async def _patch(self, path: str, patch: Object, *, query: Mapping[str, str] | None = None) -> KubeResponse:
         return await self._send("PATCH", path, patch, query=query, content_type=MERGE_PATCH)
 
     async def _send(self, method: str, path: str, body: Object, **options: Any) -> KubeResponse:
@@ -323,8 +297,8 @@ class ClaimStore:
     def _name(self, key: Key) -> str:
         return claim_name(self._settings.cluster, self._resource, key)
 
-    def _path(self, key: Key) -> str:
-        return f"{CLAIMS.path(self.namespace_of(key))}/{self._name(key)}"
+    def _path(self, key: Key, namespace: str) -> str:
+        return f"{CLAIMS.path(namespace)}/{self._name(key)}"
 
 
 def _meaning(error: Refused) -> Outdated | ClaimRefused:
@@ -332,7 +306,7 @@ def _meaning(error: Refused) -> Outdated | ClaimRefused:
     if isinstance(error, NotFound) and error.details.get("kind") == "namespaces":
         return ClaimRefused(
             f'the quota server has no namespace "{error.details["name"]}" in which to store the '
-            "claim: create the namespace there"
+            f"claim: create the namespace there, or name another one in this namespace's label {CHARGE_TO}"
         )
     # An admission webhook or policy can deny a request with any status code, and retrying wouldn't help in
     # that case. So check that the error is really about the claim.

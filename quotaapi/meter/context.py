@@ -8,7 +8,6 @@ from admission.meter_pricing.limited_metrics import Quota, limited_by, parse_quo
 from apis.garden.v1beta1.quota import MAX_DEPTH
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.clock import utc_now
-from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.events import EventRecorder
@@ -16,13 +15,13 @@ from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import list_all
 from quotaapi.meter.batches import Batcher
-from quotaapi.meter.keys import APPLIED_QUOTAS, CLAIMS, METERS, QUOTAS, ApiResource
+from quotaapi.meter.keys import APPLIED_QUOTAS, CLAIMS, METERS, QUOTAS
 from quotaapi.meter.live_reads import read
+from quotaapi.meter.namespaces import Labels, Namespaces
 from quotaapi.meter.running_services import RunningServices
 from quotaapi.meter.settings import MeterSettings
 
 _SHOOTS: Final = METERS._replace(plural="shoots")
-_NAMESPACES: Final = ApiResource("", "v1", "namespaces")
 
 _POLL_SECONDS: Final = 2
 """The interval at which AppliedQuotas are polled, because they can't be watched."""
@@ -32,12 +31,6 @@ _CONTROLLER_REQUESTS: Final = 64
 
 With two replicas, the total stays below a server's limit, and leaves some capacity for admission reviews.
 """
-
-Labels = Mapping[str, str]
-
-
-def _labels(namespace: Object) -> Labels:
-    return dict_at(namespace, "metadata", "labels")
 
 
 def identity_and_spec(obj: Object) -> Object:
@@ -99,7 +92,7 @@ class MeterContext:
             watch_query={"specChangesOnly": "true"},
             relist_seconds=_POLL_SECONDS if settings.shoot else 0,
         )
-        self._namespaces = Informer(cluster, _NAMESPACES.path(), _labels, lambda key, _: relabelled(key.name))
+        self.namespaces = Namespaces(cluster, server, settings, relabelled)
         self._shoots = Informer(
             server,
             _SHOOTS.path(namespace),
@@ -107,10 +100,9 @@ class MeterContext:
             lambda _key, _before: shoot_changed(),
             selector=f"metadata.name={name}",
         )
-        # In a Shoot, all objects count, so that its administrator can't hide any by relabelling a namespace.
         self.informers: tuple[Informer[Any], ...] = (
             self._quotas,
-            self._shoots if settings.shoot else self._namespaces,
+            *([self._shoots] if settings.shoot else self.namespaces.informers),
         )
 
     @property
@@ -123,7 +115,7 @@ class MeterContext:
         return self.settings.observe or self.is_emergency
 
     def labels(self, namespace: str) -> Labels | None:
-        return self._namespaces.values.get(Key("", namespace))
+        return self.namespaces.labels(namespace)
 
     def evicting_quotas(self) -> list[Key]:
         """Returns the cached quotas that are configured to evict pods once their budget is spent."""
@@ -132,16 +124,15 @@ class MeterContext:
     def shares_quota(self, quota: Key, namespace: str) -> bool:
         """Guesses whether a namespace's usage counts against the given shared quota.
 
-        The guess is based on the namespace's labels in this cluster. It can be wrong, because the quota
-        server looks up the labels itself, and might see different ones.
+        The guess is based on the cached labels of the hub's namespace, which the server may not have applied yet.
         """
-        if (labels := self.labels(namespace)) is None:
+        if (on_hub := self.namespaces.on_hub(namespace)) is None:
             return False
         # Check the parents too, because a child quota's selector may match namespaces that its author has no
         # authority over.
         for _ in range(MAX_DEPTH):
             found = self._quotas.values.get(quota)
-            if found is None or found.shared_by is None or not found.shared_by.matches(labels):
+            if found is None or found.shared_by is None or not found.shared_by.matches(on_hub.labels):
                 return False
             if found.parent is None:
                 return True
@@ -151,18 +142,14 @@ class MeterContext:
     def shares_any_quota(self, namespace: str, others: Iterable[str]) -> bool:
         """Guesses whether a namespace shares a quota with any of the namespaces in `others`.
 
-        The result is also true if the namespace itself is in `others`.
+        The result is also true if one of them is charged to the same namespace on the hub.
         """
         if not (names := set(others)):
             return False
-        if self.settings.shoot or namespace in names:
+        if self.namespaces.charged_to(namespace) in map(self.namespaces.charged_to, names):
             return True
         own = [quota for quota in self._quotas.values if self.shares_quota(quota, namespace)]
         return any(self.shares_quota(quota, other) for quota in own for other in names)
-
-    async def read_labels(self, namespace: str) -> Labels | None:
-        found = (await read(self.cluster, _NAMESPACES, Key("", namespace))).obj
-        return None if found is None else _labels(found)
 
     async def read_limited(self) -> frozenset[str]:
         quotas, _ = await list_all(self.server, self._quota_path, {}, lambda obj: (key_of(obj), parse_quota(obj)))

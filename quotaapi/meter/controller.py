@@ -23,6 +23,7 @@ from quotaapi.meter.comparison import Comparison
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import Reading, discover, read
+from quotaapi.meter.moves import move
 from quotaapi.meter.tick import Tick
 
 WORKERS: Final = 64
@@ -114,7 +115,7 @@ class ClaimController:
         inventory = self._inventory
         if key in inventory.backlog:
             return None
-        differs = self._comparison.differs(key)
+        differs = self._comparison.differs(key) or bool(inventory.misplaced_claims(key))
         is_waiting = self._comparison.is_waiting(key)
         if not differs and not is_waiting:
             return self._forget(key)
@@ -132,7 +133,7 @@ class ClaimController:
         """Syncs a claim with its object, counts the result in the Prometheus metrics, and returns that result."""
         result = "error"
         try:
-            result = await self._sync(key)
+            result = await (self._move(key) if self._inventory.misplaced_claims(key) else self._sync(key))
             self.refused.pop(key, None)
         except Outdated:
             result = "conflict"
@@ -166,6 +167,14 @@ class ClaimController:
         reservations.follow((request.id for request in requests), time.monotonic())
         return reservations
 
+    async def _move(self, key: Key) -> str:
+        # The move may be refused for a long time, and the old claim has to follow its object until then.
+        if self._comparison.differs(key) or self._comparison.is_waiting(key):
+            with suppress(Outdated, ClaimRefused):
+                await self._sync(key)
+        await move(self._inventory, key)
+        return "written"
+
     async def _sync(self, key: Key) -> str:
         """Brings one claim up to date, and returns `written`, `released` or `unchanged`.
 
@@ -182,7 +191,7 @@ class ClaimController:
         if claim and after and after != claim.state:
             return await self._store(key, claim, after, claim.attribution)
         if key in self._retries:
-            claim = await inventory.store.get(key)
+            claim = await inventory.store.get(key, inventory.charged_in(key))
         elif found := self._comparison.unclaimed(key):
             after = inventory.charges.settle(None, found, (), self._context.limited, is_selected=True)
             return await self._store(key, None, after, found.attribution)
@@ -204,7 +213,8 @@ class ClaimController:
         try:
             return await self._store(key, claim, after, attribution)
         except (Outdated, ClaimRefused):
-            await inventory.store.raise_status(key, before, rule.increases(before, after))
+            namespace = claim.namespace if claim else inventory.charged_in(key)
+            await inventory.store.raise_status(key, namespace, before, rule.increases(before, after))
             raise
 
     async def _store(self, key: Key, claim: Claim | None, after: rule.ClaimState, attribution: Attribution) -> str:
@@ -220,7 +230,7 @@ class ClaimController:
         is_same = claim and after is claim.state and attribution == claim.attribution
         if claim and is_same and claim.is_protected:
             return "unchanged"
-        await store.save(key, claim, after, attribution)
+        await store.save(key, claim, after, attribution, namespace=self._context.namespaces.charged_to(key.namespace))
         return "written"
 
     async def _read(self, key: Key, reservations: rule.Reservations) -> Reading:
@@ -257,7 +267,7 @@ class ClaimController:
         if inventory.pods and await context.read_meter(PODS) != inventory.pods.meter:
             raise Outdated
         if not inventory.is_selected(key):
-            labels = None if context.settings.shoot else await context.read_labels(key.namespace)
+            labels = None if context.settings.shoot else await context.namespaces.read_labels(key.namespace)
             if not inventory.scope.selects(key.namespace, labels, has_claim=True):
                 return rule.settle(claim.state, version_of(obj), {}, {}, over)
         found = await inventory.evaluator.confirmed(obj, now_seconds, trust_cache=False)

@@ -23,7 +23,8 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.backlog import Backlog
 from quotaapi.meter.changes import Changes
 from quotaapi.meter.charges import Charges
-from quotaapi.meter.claim_format import parse_claim
+from quotaapi.meter.claim_format import Claim
+from quotaapi.meter.claim_informer import ClaimInformer
 from quotaapi.meter.claims import ClaimStore
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.evaluator import Evaluator, PricedObject
@@ -82,8 +83,9 @@ class Inventory:
         self.scope = Scope(meter, context)
         self.changes = Changes(settings.reservation_seconds)
 
-        self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot)
-        self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot)
+        is_member = context.namespaces.is_member
+        self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot, is_member=is_member)
+        self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot, is_member=is_member)
         self.labels = spec.get("labels", [])
         pricer = Pricer(
             meter,
@@ -109,14 +111,8 @@ class Inventory:
             lambda _obj: None,
             expected=(Forbidden, NotFound),
         )
-        self.claims = Informer(
-            context.server,
-            self.store.collection,
-            parse_claim,
-            lambda key, _before: self._touch(key),
-            listed=lambda: self._find_backlog(self.objects.values),
-            selector=self.store.selector,
-            key=self.store.object_key,
+        self.claims = ClaimInformer(
+            context.server, self.store, self._touch, lambda: self._find_backlog(self.objects.values)
         )
 
     async def run(self) -> None:
@@ -174,6 +170,19 @@ class Inventory:
         labels = self.context.labels(key.namespace)
         return self.scope.selects(key.namespace, labels, has_claim=key in self.claims.values)
 
+    def charged_in(self, key: Key) -> str:
+        """Returns the hub's namespace that has an object's claim, or that will get it."""
+        claim = self.claims.values.get(key)
+        return claim.namespace if claim else self.context.namespaces.charged_to(key.namespace)
+
+    def misplaced_claims(self, key: Key) -> list[Claim]:
+        """Returns the claims of an object that have to move to another namespace on the hub."""
+        target = self.context.namespaces.charged_to(key.namespace)
+        claims = [claim for claim in self.claims.of(key) if claim.namespace != target and not claim.is_released]
+        # Without the namespace's labels, the target is only a guess.
+        is_known = self.context.labels(key.namespace) is not None
+        return claims if claims and is_known and self.is_selected(key) else []
+
     def repriced(self, key: Key, found: PricedObject) -> None:
         """Replaces the cached price of an object, unless the cache contains a different version of the object."""
         if (cached := self.objects.values.get(key)) and cached.version == found.version:
@@ -194,7 +203,7 @@ class Inventory:
     def relabelled(self, namespace: str) -> None:
         keys = [key for key in self.objects.values if key.namespace == namespace]
         self._find_backlog(keys)
-        for key in keys:
+        for key in {*keys, *self.changes.unsettled_in(namespace)}:
             self._touch(key)
 
     def knows_backlog(self, key: Key) -> bool:
@@ -225,7 +234,7 @@ class Inventory:
                 self.enqueue_backlog(key.namespace)
 
     def _lacks_claim(self, key: Key) -> bool:
-        claim = self.claims.values.get(key)
+        claim = self.claims.stored_in(self.context.namespaces.charged_to(key.namespace), key)
         is_charged = claim is not None and bool(claim.state.charged)
         return not is_charged and key in self.objects.values and self.is_selected(key)
 

@@ -23,9 +23,9 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
-from quotaapi.meter.context import Labels
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.live_reads import read
+from quotaapi.meter.namespaces import Labels
 
 _NODES: Final = ApiResource("", "v1", "nodes")
 

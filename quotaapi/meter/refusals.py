@@ -148,15 +148,15 @@ def _is_pending(shortage: Shortage, own: Inventory, own_key: Key, inventories: S
     quota = Key(*shortage.quota)
     metric = shortage.metric
     lacking = shortage.excess
-    namespaces = {own.store.namespace_of(own_key): True}
+    namespaces = {own.charged_in(own_key): True}
     for inventory in inventories:
         comparison = Comparison(inventory)
         for key in inventory.changes.unsettled():
             if (inventory, key) == (own, own_key) or not comparison.is_waiting(key):
                 continue
-            namespace = inventory.store.namespace_of(key)
+            namespace = inventory.charged_in(key)
             if namespace not in namespaces:
-                namespaces[namespace] = own.context.shares_quota(quota, namespace)
+                namespaces[namespace] = own.context.shares_quota(quota, key.namespace)
             if namespaces[namespace]:
                 is_create = key not in inventory.objects.values
                 lacking -= (comparison.surplus(key) | {CLAIM_COUNT: NANOS if is_create else ZERO}).get(metric, ZERO)

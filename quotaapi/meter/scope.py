@@ -2,7 +2,8 @@
 
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.types.selectors import LabelSelector
-from quotaapi.meter.context import Labels, MeterContext
+from quotaapi.meter.context import MeterContext
+from quotaapi.meter.namespaces import Labels
 
 
 class Scope:

@@ -34,6 +34,7 @@ class MeterSettings:
     since 1970.
 
     Without `reads_device_classes`, a ResourceClaim counts in full even if a pod is charged for the same devices.
+    `has_remote_server` says that the quota server has its own kubeconfig, so that this cluster may be a member.
     """
 
     cluster: str
@@ -44,3 +45,4 @@ class MeterSettings:
     max_pending: int = MAX_PENDING
     unix_time: Callable[[], float] = lambda: datetime.now(UTC).timestamp()
     reads_device_classes: bool = True
+    has_remote_server: bool = False

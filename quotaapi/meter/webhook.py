@@ -325,17 +325,20 @@ async def _record(
 
     Resending is safe, because every write is a compare-and-swap.
     """
-    claim = inventory.claims.values.get(key)
+    namespace = await _charged_to(inventory, key.namespace)
+    claim = inventory.claims.stored_in(namespace, key)
     is_outdated = False
     pauses = Backoff(_FIRST_RESEND_SECONDS, DEADLINE_SECONDS)
     conflict_pauses = Backoff(_POLL_SECONDS, 1, jitter=random.random)
     while True:
         try:
             if is_outdated:
-                claim = await inventory.review_store.get(key)
+                claim = await inventory.review_store.get(key, namespace)
             before = claim.state if claim else rule.NOTHING
             after = rule.admit(before, admitted, within_limits=within_limits)
-            return await inventory.review_store.save(key, claim, after, attribution, dry_run=dry_run)
+            return await inventory.review_store.save(
+                key, claim, after, attribution, namespace=namespace, dry_run=dry_run
+            )
         except Outdated:
             if is_outdated:  # Back off, because even a freshly read claim caused a conflict.
                 await asyncio.sleep(conflict_pauses.next())
@@ -347,6 +350,15 @@ async def _record(
                 raise
             is_outdated |= error.response_lost
             await asyncio.sleep(pauses.next())
+
+
+async def _charged_to(inventory: Inventory, namespace: str) -> str:
+    """Returns the hub's namespace in which to reserve quota for a request. Raises KubeError."""
+    namespaces = inventory.context.namespaces
+    if inventory.scope.selects(namespace, namespaces.labels(namespace), has_claim=False):
+        return namespaces.charged_to(namespace)
+    # kube-apiserver has called the webhook, so it knows labels that the cache doesn't have yet.
+    return await namespaces.read_charged_to(namespace)
 
 
 async def _quote(inventory: Inventory, obj: Object) -> list[str]:

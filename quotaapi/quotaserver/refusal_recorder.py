@@ -43,7 +43,7 @@ from apis.meta.storage.transaction import Put, Transaction, TransactionConflict,
 from apis.meta.storage.transactor import Transactor
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
-from quotaapi.quotaserver.workloads.names import workload_of
+from quotaapi.quotaserver.workloads.names import within_namespace, workload_of
 from storage.interface import Reader
 
 _log = logging.getLogger(__name__)
@@ -224,4 +224,6 @@ def _workload(attributes: Attributes) -> str:
 
     An object that doesn't stand for another one is counted under its own kind and name.
     """
-    return workload_of(_object_ref(attributes)) or f"{attributes.resource.kind}/{attributes.name}"
+    if workload := workload_of(_object_ref(attributes)):
+        return within_namespace(workload, attributes.namespace, dict_at(attributes.obj, "spec"))
+    return f"{attributes.resource.kind}/{attributes.name}"

@@ -4,6 +4,7 @@ from typing import Final
 
 from apis.garden.v1beta1.budget import UNITS_DOC
 from apis.garden.v1beta1.reports import (
+    BY_CLUSTER,
     BY_NAMESPACE,
     BY_QUOTA,
     COMMON_PARAMETERS,
@@ -28,7 +29,6 @@ from apis.meta.values import Object
 SUBRESOURCE: Final = "bill"
 
 BY_ITEM: Final = "item"
-BY_CLUSTER: Final = "cluster"
 
 GROUPINGS: Final = "namespace, quota, label:KEY, item, cluster, workload or object-label:KEY"
 """The values of `groupBy`, for help and error messages."""

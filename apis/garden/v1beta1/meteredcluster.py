@@ -92,6 +92,15 @@ def entries_of(cluster: object) -> list[Any]:
     return list_at(cluster, "status", "meters")
 
 
+def member_of(object_ref: object) -> str:
+    """Returns the member cluster that reports show for a claim's `objectRef`, or an empty string.
+
+    The only cluster of a stand-alone server is a member too, but its default name would say nothing.
+    """
+    name = text_at(object_ref, "cluster")
+    return name if at(object_ref, "member") and name != DEFAULT_NAME else ""
+
+
 def shoot_of_cluster(cluster: object) -> tuple[str, str] | None:
     """Returns the namespace and name of a MeteredCluster's Shoot, or None if it has none."""
     ref = at(cluster, "spec", "shootRef")

@@ -40,9 +40,6 @@ from apis.meta.values import Object
 MAX_AMOUNT: Final = 2**63 - 1
 """The largest quantity that Kubernetes represents exactly."""
 
-CHARGE: Final = "charge"
-"""The RBAC verb on a MeteredCluster that allows writing the cluster's claims."""
-
 COUNTED_BY_THE_SERVER = ("shoots", CLAIM_COUNT)
 _ASKED = ("spec", "metrics")
 _OBSERVED = ("status", "observed")

@@ -8,7 +8,7 @@ from apis.garden.v1beta1.metric_names import CLAIM_COUNT, MAX_NAME_LENGTH, descr
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
 from apis.meta.schema.common_fields import object_name
-from apis.meta.schema.structural import Format, ListOf, MapOf, QuantityText, String, Struct
+from apis.meta.schema.structural import Boolean, Format, ListOf, MapOf, QuantityText, String, Struct
 
 MAX_CLAIMED_METRICS: Final = 32
 
@@ -27,6 +27,10 @@ _OBJECT_REF = Struct(
             "only the amounts in `status.running`.",
             min_length=1,
             max_length=CLUSTER_LENGTH,
+        ),
+        "member": Boolean(
+            doc="Whether the cluster is a member, and not the hub. The object's namespace can then differ from the "
+            "claim's, and reports put the cluster's name before the workload's."
         ),
         "group": String(doc="The API group of the object; empty for the core group.", max_length=253),
         "resource": String(doc="The resource of the object, such as `pods`.", max_length=63),

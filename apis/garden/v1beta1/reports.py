@@ -16,6 +16,7 @@ from apis.meta.schema.structural import Format, ListOf, MapOf, String
 from apis.meta.types.names import label_key, label_value
 
 BY_NAMESPACE: Final = "namespace"
+BY_CLUSTER: Final = "cluster"
 BY_QUOTA: Final = "quota"
 LABEL_PREFIX: Final = "label:"
 """The values of `groupBy` that add up namespaces. `LABEL_PREFIX` is followed by the key of a billing label."""

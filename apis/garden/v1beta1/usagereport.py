@@ -11,6 +11,7 @@ from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import QUOTA
 from apis.garden.v1beta1.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC
 from apis.garden.v1beta1.reports import (
+    BY_CLUSTER,
     BY_NAMESPACE,
     BY_QUOTA,
     COMMON_PARAMETERS,
@@ -50,8 +51,15 @@ OBJECT_LABEL_PREFIX: Final = "object-label:"
 """The values of `groupBy` that add up objects. `OBJECT_LABEL_PREFIX` is followed by the key of a label."""
 
 GROUPINGS: Final = (
-    BY_NAMESPACE, BY_QUOTA, f"{LABEL_PREFIX}KEY", f"{OBJECT_LABEL_PREFIX}KEY", BY_WORKLOAD, BY_CREATOR, BY_OBJECT,
-)  # fmt: skip
+    BY_NAMESPACE,
+    BY_QUOTA,
+    f"{LABEL_PREFIX}KEY",
+    f"{OBJECT_LABEL_PREFIX}KEY",
+    BY_WORKLOAD,
+    BY_CREATOR,
+    BY_CLUSTER,
+    BY_OBJECT,
+)
 
 OBJECT_FIELDS: Final = (
     "eviction.quota",
@@ -286,7 +294,7 @@ def is_object_grouping(text: str) -> bool:
     """Returns whether a value of `groupBy` adds up objects rather than namespaces."""
     if text.startswith(OBJECT_LABEL_PREFIX):
         return not label_key(text.removeprefix(OBJECT_LABEL_PREFIX))
-    return text in (BY_WORKLOAD, BY_CREATOR, BY_OBJECT)
+    return text in (BY_WORKLOAD, BY_CREATOR, BY_CLUSTER, BY_OBJECT)
 
 
 def is_group(text: str) -> bool:

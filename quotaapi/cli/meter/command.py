@@ -89,6 +89,7 @@ async def _serve(
         options.observe,
         installation.exempt,
         options.reservation_timeout,
+        has_remote_server=bool(options.quota_kubeconfig),
     )
     service = MeterService(cluster, server, settings, lambda: reconciler.enqueue())
     # Health checks need a certificate before the shared one has been loaded. With --observe, this is the only

@@ -9,8 +9,8 @@ After a change, run `python -m hack.generate_chart` to update the Helm chart.
 from collections.abc import Mapping, Sequence
 
 from admission.policy.registration.configuration_source import PLURALS
+from apis.garden.v1beta1.meteredcluster import CHARGE
 from apis.garden.v1beta1.quota import DIVIDE
-from apis.garden.v1beta1.quotaclaim import CHARGE
 from apis.garden.v1beta1.register import (
     API_GROUP,
     APPLIED_QUOTA,

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import cast
 
-from apis.garden.v1beta1.bill import BY_CLUSTER, BY_ITEM
+from apis.garden.v1beta1.bill import BY_ITEM
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
+from apis.garden.v1beta1.reports import BY_CLUSTER, BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from apis.garden.v1beta1.usagereport import BY_CREATOR, BY_OBJECT, BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import dict_at, own_namespace
@@ -52,7 +52,7 @@ async def _bill_groupings(session: Session) -> list[str]:
 
 async def _usage_groupings(session: Session) -> list[str]:
     usage = await if_allowed(read_usage(session, UsageQuery(namespace=session.namespace, limit=1)))
-    return [*_namespace_groupings(usage), BY_WORKLOAD, BY_CREATOR, BY_OBJECT]
+    return [*_namespace_groupings(usage), BY_WORKLOAD, BY_CREATOR, BY_CLUSTER, BY_OBJECT]
 
 
 def _namespace_groupings(report: Report | None) -> list[str]:

@@ -189,7 +189,7 @@ class Evictor:
         switch = await find(context.cluster, self._switch_path)
         if is_emergency(switch):
             return
-        spent = await read_spent_in(context, target.cause.quota, target.pod.namespace)
+        spent = await read_spent_in(context, target.cause.quota, spenders.charged_in(target.pod))
         if target.cause not in spent or spent[target.cause] > notice.grace_seconds:
             return
         if self._suspend and self._monotonic() < notice.kueue_deadline:
@@ -224,7 +224,7 @@ class Evictor:
         return jobs
 
     async def _show(self, pods: Inventory, pod: Key, eviction: ShownEviction | None, spared_uid: str) -> None:
-        await pods.store.show_eviction(pod, eviction)
+        await pods.store.show_eviction(pod, pods.charged_in(pod), eviction)
         if spared_uid:
             message = "This pod is no longer due to be evicted because of a spent budget"
             self._offer_event(pod, spared_uid, pod_api.CANCELLED, message)
@@ -284,7 +284,7 @@ def _targets(budgets: Mapping[Key, Mapping[str, Spent]], spenders: Spenders) -> 
     return {
         Target(spender.pod, spender.uid, cause): grace_seconds
         for spender in (spenders.cached(spent) if spent else ())
-        for cause, grace_seconds in spent[spender.pod.namespace].items()
+        for cause, grace_seconds in spent[spenders.charged_in(spender.pod)].items()
         if cause.metric in spender.metrics
     }
 

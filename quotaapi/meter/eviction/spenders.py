@@ -38,12 +38,16 @@ class Spenders:
             for uid in claim.reserved_for:
                 self._reserved[uid].append(key)
 
+    def charged_in(self, pod: Key) -> str:
+        """Returns the hub's namespace whose budgets a pod spends."""
+        return self._pods.charged_in(pod) if self._pods else pod.namespace
+
     def cached(self, namespaces: Container[str]) -> Iterator[Spender]:
-        """Yields the running pods in the given namespaces, according to the caches."""
+        """Yields the running pods that are charged to the given namespaces of the hub, according to the caches."""
         if self._pods is None:
             return
         for key, pod in self._pods.objects.values.items():
-            if key.namespace in namespaces and (own := _cached_spending(self._pods, key)):
+            if self.charged_in(key) in namespaces and (own := _cached_spending(self._pods, key)):
                 metrics = set(own)
                 for claim in self._reserved.get(pod.version.uid, ()):
                     metrics.update(_cached_spending(self._devices, claim))
@@ -83,15 +87,18 @@ def _cached_spending(inventory: Inventory | None, key: Key) -> Usage:
 async def _read_spending(inventory: Inventory | None, key: Key) -> _Reading | None:
     """Reads an object from the cluster, and returns it together with its price and its spending.
 
-    Returns None unless the object is running, its namespace is metered, and the cached Meter is up to date.
+    Returns None unless the object is running, its namespace is metered, and the cached Meter and `charge-to`
+    label are up to date.
     """
     if inventory is None:
         return None
     context = inventory.context
     if await context.read_meter(inventory.name) != inventory.meter:
         return None
-    labels = await context.read_labels(key.namespace)
+    labels = await context.namespaces.read_labels(key.namespace)
     if not inventory.scope.selects(key.namespace, labels, has_claim=False):
+        return None
+    if context.namespaces.charged_to(key.namespace, labels) != context.namespaces.charged_to(key.namespace):
         return None
     obj, now_seconds = await read(context.cluster, inventory.resource, key)
     if obj is None:

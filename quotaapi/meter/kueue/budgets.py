@@ -57,7 +57,7 @@ async def read_budgets(service: MeterService, namespace: str) -> Budgets:
         raise KubeUnavailable("the Meters have not been read yet")
     if denying_inventory(service, PODS, namespace) is None:
         return Budgets()
-    path = APPLIED_QUOTAS.path(namespace)
+    path = APPLIED_QUOTAS.path(service.context.namespaces.charged_to(namespace))
     listed, _ = await list_all(service.context.server, path, {}, lambda obj: obj)
     quotas = list(filter(_limits_pods, cast("list[RawAppliedQuota]", listed)))
     uses = [use for quota in quotas for use in quota["status"]["budget"]["metrics"].values()]

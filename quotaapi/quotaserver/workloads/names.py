@@ -5,6 +5,7 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from admission.quota.usage import decode, rate_of
+from apis.garden.v1beta1.meteredcluster import member_of
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.usagereport import BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.meta.storage.record import Record
@@ -49,9 +50,11 @@ def workload_of(object_ref: ReadOnlyObject) -> str:
 
 
 def within_namespace(workload: str, charged_in: str, spec: ReadOnlyObject) -> str:
-    """Puts the Shoot and the namespace in which a workload runs before its name, unless it runs in `charged_in`."""
-    namespace = text_at(spec, "objectRef", "namespace")
-    inside = text_at(spec, "shootRef", "name"), "" if namespace == charged_in else namespace
+    """Puts the Shoot or member in which a workload runs before its name, and its namespace unless it's `charged_in`."""
+    ref = dict_at(spec, "objectRef")
+    namespace = text_at(ref, "namespace")
+    cluster = member_of(ref) or text_at(spec, "shootRef", "name")
+    inside = cluster, "" if namespace == charged_in else namespace
     return "/".join(filter(None, (*inside, workload)))
 
 

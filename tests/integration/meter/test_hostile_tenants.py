@@ -7,8 +7,7 @@ import pytest
 from aiohttp import web
 
 from admission.quota.selection import MAX_QUOTAS
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER, metered_name
-from tests.builders import a_binding, a_claim, a_core, a_pod, a_profile, a_quota, a_shoot
+from tests.builders import a_core, a_pod, a_quota
 from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.api import Object
 from tests.harness.metered_cluster import MeteredCluster
@@ -251,30 +250,3 @@ async def test_deleting_a_referenced_object_before_the_start_does_not_make_a_pod
     await until_running(metered, team, "web")
 
     assert (await running(metered, team))["web"]["cost"] == "7"
-
-
-async def test_claims_that_a_shoots_meter_has_planted_are_replaced(metered: MeteredCluster) -> None:
-    team = await metered.namespace({"pods": "2"})
-    await metered.api.have(a_profile(), a_binding(namespace=team), a_shoot(namespace=team))
-    shoot = (await metered.api.get("Shoot", team, "shoot")).body["metadata"]
-    for name, finalizers in {"existing": [], "new": ["example.com/keep"]}.items():
-        planted = a_claim(
-            metered_name("east", "", "pods", team, name),
-            metrics={},
-            namespace=team,
-            objectRef={"cluster": "east", "resource": "pods", "namespace": team, "name": name},
-            shootRef={"name": shoot["name"], "uid": shoot["uid"]},
-        )
-        planted["metadata"]["finalizers"] = finalizers
-        await metered.api.have(planted)
-    assert (await metered.create_pod("existing", team)).status == 201
-
-    await metered.start_meter("--cluster=east")
-    await metered.enforce()
-    assert (await metered.create_pod("new", team)).status == 201
-    await metered.until_used(team, {"pods": "2"})
-
-    # With a shootRef, the Shoot's meter could still lower the claims.
-    claims = await metered.api.items("QuotaClaim", team)
-    assert [claim["spec"].get("shootRef") for claim in claims] == [None, None]
-    assert [claim["metadata"]["finalizers"] for claim in claims] == [[METER_FINALIZER]] * 2

@@ -12,6 +12,7 @@ class RawBindingRef(TypedDict):
 
 class RawObjectRef(TypedDict, total=False):
     cluster: str
+    member: bool
     group: str
     resource: str
     namespace: str

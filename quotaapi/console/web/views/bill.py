@@ -14,10 +14,10 @@ from datetime import timedelta
 from typing import Final
 
 from admission.quota.history import KEPT_DAYS
-from apis.garden.v1beta1.bill import BILL, BY_CLUSTER, BY_ITEM, DAY, GROUPINGS, is_grouping
+from apis.garden.v1beta1.bill import BILL, BY_ITEM, DAY, GROUPINGS, is_grouping
 from apis.garden.v1beta1.correction import CORRECTION
 from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.reports import BY_CLUSTER, BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.usagereport import BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.meta.types.units import ZERO
 from quotaapi.console.bill_values import Bill, BillRow

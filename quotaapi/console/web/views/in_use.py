@@ -5,7 +5,7 @@ kinds of tables:
 
 * `namespace`, `label:KEY` and `quota` show groups of namespaces.
   KEY is one of the namespace labels that the bill records, such as `team`.
-* `workload`, `creator` and `object-label:KEY` show groups of objects.
+* `workload`, `creator`, `cluster` and `object-label:KEY` show groups of objects.
 * `object` lists the objects themselves. The parameters `type` and `expires=week` filter that list.
 """
 
@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.reports import BY_CLUSTER, BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.usagereport import (
     BY_CREATOR,
     BY_OBJECT,
@@ -126,7 +126,17 @@ async def _groupings(visit: Visit, found: Breakdown[UsageReport], by: str) -> li
     choices.append(filters.choice("Workload", BY_WORKLOAD, by))
     if not filters.within and await _has_creators(visit, found):
         choices.append(filters.choice("Creator", BY_CREATOR, by))
+    if not filters.within and (by == BY_CLUSTER or await _has_members(visit, found)):
+        choices.append(filters.choice("Cluster", BY_CLUSTER, by))
     return [*choices, filters.choice("Object", BY_OBJECT, by)]
+
+
+async def _has_members(visit: Visit, found: Breakdown[UsageReport]) -> bool:
+    """Reports whether there are several clusters. A user who may not list them gets a guess from a sample of pods."""
+    if (clusters := await if_allowed(visit.items("meteredclusters"))) is not None:
+        return len(clusters) > 1
+    sample = await object_reader.charged(visit, _scope(found), [_SAMPLE])
+    return len({pod.in_cluster for pod in sample.objects}) > 1
 
 
 async def _has_creators(visit: Visit, found: Breakdown[UsageReport]) -> bool:
@@ -195,7 +205,7 @@ def _group_names(found: Breakdown[UsageReport], by: str) -> list[TableColumn[Usa
         return replace(cell, link=value(row).link)
 
     if by != BY_WORKLOAD:
-        return [TableColumn("name", "Creator" if by == BY_CREATOR else noun, value)]
+        return [TableColumn("name", noun.capitalize() if by in (BY_CREATOR, BY_CLUSTER) else noun, value)]
     return [
         TableColumn("name", "Workload", workload),
         TableColumn("path", "Full name", lambda row: Cell(row.name), shown=False),

@@ -3,7 +3,6 @@
 from datetime import date, datetime
 
 from apis.garden.v1beta1.bill import (
-    BY_CLUSTER,
     BY_ITEM,
     DAY,
     GROUPINGS,
@@ -11,7 +10,7 @@ from apis.garden.v1beta1.bill import (
     is_workload_grouping,
 )
 from apis.garden.v1beta1.metric_names import COST, counts_as
-from apis.garden.v1beta1.reports import BY_NAMESPACE, is_namespace_grouping
+from apis.garden.v1beta1.reports import BY_CLUSTER, BY_NAMESPACE, is_namespace_grouping
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.quotaserver.reports.parameters import (

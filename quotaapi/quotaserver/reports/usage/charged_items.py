@@ -4,6 +4,7 @@ from admission.plugins.created_by import CREATED_BY
 from admission.shoots.lifetimes import expiration_of
 from apis.garden.v1beta1.quotaclaim import state_of
 from apis.garden.v1beta1.register import SHOOT
+from apis.garden.v1beta1.reports import BY_CLUSTER
 from apis.garden.v1beta1.usagereport import (
     BY_CREATOR,
     BY_OBJECT,
@@ -45,12 +46,21 @@ def group_of(item: ReadOnlyObject, group_by: str) -> str:
         return f"{item['metadata']['namespace']}/{item['kind']}/{item['metadata']['name']}"
     if group_by == BY_CREATOR:
         return text_at(item, "createdBy")
+    if group_by == BY_CLUSTER:
+        return _cluster_of(item)
     if group_by != BY_WORKLOAD:
         return text_at(item, "objectRef", "labels", group_by.removeprefix(OBJECT_LABEL_PREFIX))
     if not (workload := text_at(item, "objectRef", "workload")):
         return ""
     charged_in = item["metadata"]["namespace"]
     return f"{charged_in}/{within_namespace(workload, charged_in, item)}"
+
+
+def _cluster_of(item: ReadOnlyObject) -> str:
+    """Returns an object's cluster as the bill names it. A Shoot is in one row with the objects inside it."""
+    metadata = item["metadata"]
+    shoot = metadata["name"] if item["kind"] == SHOOT.kind else text_at(item, "shootRef", "name")
+    return f"{metadata['namespace']}/{shoot}" if shoot else text_at(item, "objectRef", "cluster")
 
 
 def is_within(item: ReadOnlyObject, group: str) -> bool:

@@ -1,4 +1,4 @@
-"""Lists claims and Shoots, or adds them up by workload, creator or label.
+"""Lists claims and Shoots, or adds them up by workload, creator, cluster or label.
 
 The objects can include both a Shoot and the pods that run inside it. Adding up both would count the same hardware
 twice. So the groups then show the pods' requests, and leave out the CPUs, memory and GPUs of the Shoot's machines.

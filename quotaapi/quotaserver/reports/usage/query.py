@@ -52,7 +52,7 @@ def usage_query(request: ReportRequest) -> UsageQuery:
                 raise invalid(
                     name,
                     text,
-                    "omitted unless groupBy is workload, creator, object or object-label:KEY",
+                    "omitted unless groupBy is workload, creator, cluster, object or object-label:KEY",
                 )
     elif not is_object_grouping(group_by):
         raise invalid("groupBy", group_by, f"one of {', '.join(GROUPINGS)}")
