@@ -11,6 +11,7 @@ without asking any cluster. Two things can be missing, and the estimate warns ab
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cache, partial
 from typing import Any
 
 from admission.meter_pricing.gpu_slices import GpuWeights
@@ -22,7 +23,7 @@ from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
 from apis.garden.v1beta1.metric_names import ACCELERATORS, COST, canonical_metric, is_fixed_name
 from apis.garden.v1beta1.quotaclaim import running_of
 from apis.meta.types.units import ZERO, Nanos
-from apis.meta.unstructured import at, list_at
+from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 
 
@@ -41,10 +42,10 @@ class PriceChange:
         self._meter: str = meter["metadata"]["name"]
         self._specs = {**others, self._meter: spec}
         self._weights = GpuWeights(self._specs.get(PODS, {}))
-        self._old = _price_lists(self._specs)
-        self._new = _price_lists(self._specs | {self._meter: spec | {"prices": list(prices)}})
-        self._unseen = {name for name in self._new[self._meter].metrics if not is_fixed_name(name)}
-        self._unseen -= self._old[self._meter].metrics
+        self._old = cache(partial(_price_list, self._specs))
+        self._new = cache(partial(_price_list, self._specs | {self._meter: spec | {"prices": list(prices)}}))
+        self._unseen = {name for name in self._new(self._meter, "").metrics if not is_fixed_name(name)}
+        self._unseen -= self._old(self._meter, "").metrics
         self._by_node = {canonical_metric(price["metric"]) for price in prices if price.get("nodeLabels")}
         self._on_unknown_nodes = 0
         self.objects = 0
@@ -62,15 +63,16 @@ class PriceChange:
             return  # The Shoot's own cost includes its machines, so these have no price.
         recorded = list_at(claim, "status", "node", "labels")
         labels = {label["key"]: label.get("value") for label in recorded}
+        cluster = text_at(claim, "spec", "objectRef", "cluster")
         cost = running.get(COST, ZERO)
         self.objects += 1
         self.before += cost
-        self.after += _cost_at(self._new[resource], running, labels)
+        self.after += _cost_at(self._new(resource, cluster), running, labels)
         if self._specs[resource].get("charges"):
             # Expressions can charge a cost of their own, which no price changes.
-            self.after += max(0, cost - _cost_at(self._old[resource], running, labels))
+            self.after += max(0, cost - _cost_at(self._old(resource, cluster), running, labels))
         self._unseen -= running.keys()
-        if not labels.keys() >= set(self._new[resource].keys):
+        if not labels.keys() >= set(self._new(resource, cluster).keys):
             # The labels only matter to pods that use a metric whose price depends on them.
             self._on_unknown_nodes += not self._by_node.isdisjoint(running)
 
@@ -96,12 +98,9 @@ class PriceChange:
             )
 
 
-def _price_lists(specs: Mapping[str, Object]) -> dict[str, MeterPrices]:
-    pods = specs.get(PODS, {})
-    return {
-        name: MeterPrices(with_gpu_prices(spec, pods) if name == RESOURCE_CLAIMS else spec)
-        for name, spec in specs.items()
-    }
+def _price_list(specs: Mapping[str, Object], meter: str, cluster: str) -> MeterPrices:
+    spec = specs[meter]
+    return MeterPrices(with_gpu_prices(spec, specs.get(PODS, {})) if meter == RESOURCE_CLAIMS else spec, cluster)
 
 
 def _cost_at(prices: MeterPrices, running: Usage, labels: dict[str, Any]) -> Nanos:

@@ -61,15 +61,17 @@ class CostPart(NamedTuple):
 
 
 class MeterPrices:
-    """The price list of a valid Meter.
+    """The price list of a valid Meter in one cluster. Without a `cluster`, only the general prices apply.
 
     `metrics` contains the canonical metrics that have a price, and `keys` contains the node label keys that
     prices depend on.
     """
 
-    def __init__(self, spec: ReadOnlyObject) -> None:
+    def __init__(self, spec: ReadOnlyObject, cluster: str = "") -> None:
         self._entries: dict[str, list[UnitPrice]] = {}
         for price in list_at(spec, "prices"):
+            if price.get("cluster", cluster) != cluster:
+                continue
             entries = self._entries.setdefault(canonical_metric(price["metric"]) or "", [])
             entries.append(_unit_price(price))
         self.metrics = frozenset(self._entries)

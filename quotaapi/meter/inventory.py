@@ -90,6 +90,7 @@ class Inventory:
         pricer = Pricer(
             meter,
             self.shoot,
+            cluster=settings.cluster,
             pods=pods.meter["spec"] if pods else None,
             reads_device_classes=settings.reads_device_classes,
         )

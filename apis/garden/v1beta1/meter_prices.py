@@ -12,6 +12,7 @@ from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.price_confirmation import CONFIRMATION_DOC, confirmation_errors, is_steep
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
+from apis.meta.schema.common_fields import object_name
 from apis.meta.schema.structural import ListOf, MapOf, QuantityText, String, Struct
 from apis.meta.types.quantity import NANOS, coerce
 from apis.meta.types.units import Nanos
@@ -40,6 +41,10 @@ _PRICE = Struct(
             doc="The amount of the metric that costs `perHour`, such as `1Gi`. It is required for sizes, "
             "such as memory and storage. For other metrics, the default is 1.",
             keeps_numbers=True,
+        ),
+        "cluster": object_name(
+            "The name of the MeteredCluster in which this price applies. By default, it applies in all clusters. "
+            "The last entry for each metric must have no cluster."
         ),
         "nodeLabels": MapOf(
             doc="For pods, the labels that a node must have for this price to apply. The last "
@@ -101,10 +106,19 @@ def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]
         elif labels and last[metric] == index:
             why = f"the last price for {name} must not have nodeLabels: add an entry that covers all other nodes"
             yield field_errors.forbidden(f"{path}.nodeLabels", why)
+        if at(price, "cluster") and last[metric] == index:
+            why = f"the last price for {name} must not have a cluster: add an entry that covers all other clusters"
+            yield field_errors.forbidden(f"{path}.cluster", why)
         yield from label_errors(f"{path}.nodeLabels", labels)
     if len({key for price in prices for key in dict_at(price, "nodeLabels")}) > MAX_LABEL_KEYS:
         why = f"all prices together may use at most {MAX_LABEL_KEYS} different keys in nodeLabels"
         yield field_errors.forbidden("spec.prices", why)
+
+
+def _conditions(price: Object) -> Mapping[str, str]:
+    """Returns a price's node labels, and its cluster as one more label, whose key is empty."""
+    labels = dict_at(price, "nodeLabels")
+    return {**labels, "": price["cluster"]} if at(price, "cluster") else labels
 
 
 class _Entry(NamedTuple):
@@ -123,7 +137,7 @@ def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
     A metric can have several entries in `spec.prices`, for nodes with different labels. A node gets the price
     of the first entry that matches it. So a price can also rise because entries are added, removed or
     reordered, or because `per` changes. To catch all of these, the check compares the old and the new price
-    for every possible set of node labels.
+    for every cluster and every possible set of node labels.
 
     A metric that had no price before is not checked.
     """
@@ -143,8 +157,7 @@ def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:
     found: dict[str, list[_Entry]] = {}
     for position, price in enumerate(list_at(meter, "spec", "prices")):
         if metric := canonical_metric(text_at(price, "metric")):
-            labels = dict_at(price, "nodeLabels")
-            entry = _Entry(position, labels, rate_of_price(price), price_text(price))
+            entry = _Entry(position, _conditions(price), rate_of_price(price), price_text(price))
             found.setdefault(metric, []).append(entry)
     return found
 
@@ -184,9 +197,9 @@ def shadowed_prices(spec: Object) -> Iterator[str]:
     metrics = [canonical_metric(price["metric"]) for price in prices]
     for index, price in enumerate(prices):
         path = f"spec.prices[{index}]"
-        labels = dict_at(price, "nodeLabels").items()
+        labels = _conditions(price).items()
         for earlier, other in enumerate(prices[:index]):
-            is_wider = dict_at(other, "nodeLabels").items() <= labels
+            is_wider = _conditions(other).items() <= labels
             if is_wider and metrics[earlier] == metrics[index]:
                 yield f"{path}: never applies, because spec.prices[{earlier}] matches first"
                 break

@@ -46,7 +46,7 @@ def run(arguments: Sequence[str]) -> int:
     code = 0
     try:
         if options.try_files:
-            code = try_out(options.try_files[0], options.try_files[1:])
+            code = try_out(options.try_files[0], options.try_files[1:], options.cluster)
         else:
             uvloop.run(uninstall(options) if options.uninstall else _meter(options))
     except* (ClusterAccessError, InstallationError, InvalidFile, KubeError, OSError) as errors:

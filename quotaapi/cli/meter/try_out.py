@@ -25,8 +25,8 @@ class InvalidFile(Exception):
     """Raised when an input file can't be used. The message says why."""
 
 
-def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
-    """Prints how much quota each object would use.
+def try_out(meter_file: Path, object_files: Sequence[Path], cluster: str = "") -> int:
+    """Prints how much quota each object would use, at the prices of `cluster`.
 
     The objects are read from `object_files`, and the Meters from `meter_file`.
 
@@ -50,7 +50,7 @@ def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
     for meter, obj in metered:
         print(f"{obj['kind']} {text_at(obj, 'metadata', 'name')}".strip())
         try:
-            usage = _price(meter, pods, obj, objects).usage
+            usage = _price(meter, pods, obj, objects, cluster).usage
         except Unpriceable as error:
             print(f"  cannot be priced: {error}")
             code = 1
@@ -62,7 +62,7 @@ def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
     return code
 
 
-def _price(meter: Object, pods: Object | None, obj: Object, objects: Sequence[Object]) -> Price:
+def _price(meter: Object, pods: Object | None, obj: Object, objects: Sequence[Object], cluster: str) -> Price:
     def find(group: str, resource: str, namespace: str, name: str) -> Object | None:
         named = (candidate for candidate in objects if text_at(candidate, "metadata", "name") == name)
         found = (candidate for candidate in named if own_namespace(candidate) == namespace)
@@ -71,7 +71,7 @@ def _price(meter: Object, pods: Object | None, obj: Object, objects: Sequence[Ob
     def lookup(key: ObjectKey) -> Object | None:
         return find(key.resource.group, key.resource.resource, key.namespace, key.name)
 
-    pricer = Pricer(meter, pods=pods)
+    pricer = Pricer(meter, cluster=cluster, pods=pods)
     obj = {"metadata": {}, **obj}
     version = text_at(obj, "apiVersion").rpartition("/")[2]
     if version != meter["spec"]["version"]:

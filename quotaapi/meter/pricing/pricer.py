@@ -125,6 +125,7 @@ class Pricer:
         meter: ReadOnlyObject,
         shoot: Object | None = None,
         *,
+        cluster: str = "",
         pods: ReadOnlyObject | None = None,
         reads_device_classes: bool = True,
         cost_limit: int = COST_LIMIT,
@@ -144,7 +145,7 @@ class Pricer:
             if reads_device_classes:
                 self._extended_resources = ExtendedResources(text_at(spec, "version"), pods)
                 self.resources |= {self._extended_resources.device_classes}
-        self.prices = MeterPrices(spec)
+        self.prices = MeterPrices(spec, cluster)
         self._weights = GpuWeights(spec)
         self._is_built_in_pods = self._name == meters.PODS and not spec.get("charges")
         self._written = {self._count, *self._program.written_metrics, *self.prices.metrics}

@@ -10,7 +10,7 @@ from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from apis.meta.types.quantity import nanos_of
 from tests.builders import a_core, a_meter, a_pod
 from tests.facts import mentions
-from tests.harness.api import Api, Object
+from tests.harness.api import Answer, Api, Object
 from tests.harness.metered_cluster import MeteredCluster
 from tests.waiting import until
 
@@ -258,3 +258,29 @@ async def test_a_manifest_can_keep_its_confirmation_but_not_use_it_twice(api: Ap
     assert await apply("4", "requests.cpu=4") == 200
     assert await apply("0.04", "requests.cpu=4") == 200
     assert await apply("4", "requests.cpu=4") == 422
+
+
+async def test_a_meter_uses_the_prices_of_its_own_cluster(metered: MeteredCluster) -> None:
+    team = await metered.namespace({"cost": "100"})
+    await metered.start_meter("--cluster=east")
+    by_cluster = [CPU | {"cluster": "west", "perHour": "9"}, CPU | {"cluster": "east", "perHour": "2"}]
+    await metered.enforce(prices=[*by_cluster, CPU])
+
+    assert (await metered.create_pod("web", team)).status == 201
+
+    assert await metered.used(team) == {"cost": "2"}
+
+
+async def test_a_clusters_price_is_checked_like_a_nodes_price(api: Api) -> None:
+    east = CPU | {"cluster": "east"}
+    await api.have(a_meter(prices=[CPU]))
+
+    async def change(*prices: Object) -> Answer:
+        return await api.request("PATCH", "meters/pods", {"spec": {"prices": list(prices)}}, headers=MERGE)
+
+    assert (await change(east)).causes == [("spec.prices[0].cluster", "FieldValueForbidden")]
+    steep = await change(east, CPU | {"cluster": "west", "perHour": "500"}, CPU)
+    assert steep.causes == [("spec.prices[1].perHour", "FieldValueForbidden")]
+    assert not (await change(east, CHEAP, CPU)).warnings
+    (shadowed,) = (await change(east, CHEAP | {"cluster": "east"}, CPU)).warnings
+    assert mentions(shadowed, "spec.prices[1]", "spec.prices[0]")

@@ -9,6 +9,7 @@ class RawPrice(TypedDict, total=False):
     metric: Required[str]
     perHour: Required[str]
     per: str
+    cluster: str
     nodeLabels: dict[str, str]
 
 

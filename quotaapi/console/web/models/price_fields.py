@@ -21,7 +21,7 @@ from quotaapi.console.names import metric_word
 
 PriceRow = Mapping[str, str]
 
-_FIELD: Final = re.compile(r"spec\.prices\[(\d{1,3})\]\.(metric|perHour|per|nodeLabels|remove)")
+_FIELD: Final = re.compile(r"spec\.prices\[(\d{1,3})\]\.(metric|perHour|per|cluster|nodeLabels|remove)")
 _AMOUNTS: Final = {"perHour": "Enter a price such as 0.04", "per": "Enter an amount such as 1Gi"}
 _USUAL: Final[Mapping[str, Sequence[PriceRow]]] = {
     PODS: (
@@ -51,8 +51,8 @@ def posted_rows(form: Mapping[str, str]) -> list[PriceRow]:
     """Returns the price rows in a submitted form, in the order in which they will be stored.
 
     Rows that the user removed are left out, and rows without a price come last. Among the rows for one
-    metric, those with node labels come first. This matters because the first matching price applies. A row
-    without labels matches every node, so it would hide the rows after it.
+    metric, the one without node labels or a cluster comes last. This matters because the first matching price
+    applies, so that row would hide the rows after it.
     """
     found: dict[int, dict[str, str]] = {}
     for name, text in form.items():
@@ -63,7 +63,7 @@ def posted_rows(form: Mapping[str, str]) -> list[PriceRow]:
 
     def place(row: PriceRow) -> tuple[bool, int, bool]:
         first = metrics.index(canonical_name(row.get("metric", "")))
-        return "perHour" not in row, first, "nodeLabels" not in row
+        return "perHour" not in row, first, row.keys().isdisjoint(("nodeLabels", "cluster"))
 
     return sorted(rows, key=place)
 
@@ -108,8 +108,9 @@ def increase_text(price: Object, currency: str) -> str:
     amount = f"{price['perHour']} {currency}".strip()
     unit = f" for {price['per']}" if "per" in price else ""
     nodes = f" on nodes with {labels_text(price)}" if "nodeLabels" in price else ""
+    cluster = f" in the cluster {price['cluster']}" if "cluster" in price else ""
     return (
-        f"The price of {metric_word(price['metric'])}{nodes} would rise more than tenfold, to {amount} "
+        f"The price of {metric_word(price['metric'])}{nodes}{cluster} would rise more than tenfold, to {amount} "
         f"per hour{unit}. It would apply immediately to everything that is running."
     )
 

@@ -10,7 +10,7 @@ from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION, confirmed
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.calls import path_of
+from quotaapi.console.calls import if_allowed, path_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.price_fields import (
     PriceRow,
@@ -60,10 +60,18 @@ async def prices(visit: Visit) -> Screen:
         "prices",
         rows=min(max(len(rows), shown) + 1, MAX_PRICES),
         metrics=await pickers.metrics(visit),
+        clusters=await _cluster_choices(visit, rows),
         may_create=await visit.may("create", "quotas"),
         effects=effects,
         confirmation=confirming.confirmation(visit),
     )
+
+
+async def _cluster_choices(visit: Visit, rows: Sequence[PriceRow]) -> list[str]:
+    """Returns the clusters that a price can name, or none if the form doesn't need that column."""
+    named = {row["cluster"] for row in rows if "cluster" in row}
+    existing = {cluster["metadata"]["name"] for cluster in await if_allowed(visit.items("meteredclusters")) or ()}
+    return sorted(named | existing) if named or len(existing) > 1 else []
 
 
 async def _save(visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]) -> list[str]:

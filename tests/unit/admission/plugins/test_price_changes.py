@@ -124,3 +124,10 @@ async def test_a_dry_run_shows_the_effect_of_new_prices_to_those_who_may_read_th
     assert await warnings_for("stranger", "3") == []
     assert await warnings_for("operator", "1") == []
     assert await warnings_for("operator", "3", dry_run=False) == []
+
+
+@pytest.mark.parametrize(("cluster", "after"), [("east", 7), ("west", 2)])
+def test_a_clusters_price_changes_only_the_objects_in_that_cluster(cluster: str, after: int) -> None:
+    prices = [a_price("7") | {"cluster": cluster}, a_price("2")]
+
+    assert change_of(a_meter(), prices, a_pod({GPU: "1"})).after == after * NANOS
