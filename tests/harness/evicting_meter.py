@@ -114,7 +114,9 @@ class EvictingMeter:
         self.clock = clock
         self.skew_seconds = 0
         self.monotonic = Clock()
-        settings = MeterSettings("test", unix_time=lambda: clock.now.timestamp() + self.skew_seconds)
+        settings = MeterSettings(
+            "test", unix_time=lambda: clock.now.timestamp() + self.skew_seconds, has_remote_server=True
+        )
         clients = cast("tuple[KubeClient, KubeClient]", (self.cluster, self.server))
         self.service = MeterService(*clients, settings)
         self.restart()

@@ -17,6 +17,7 @@ from uuid import uuid4
 
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
+from quotaapi.meter.namespaces import CHARGE_TO
 from tests.builders import a_core, a_meter, a_pod, a_quota
 from tests.harness.api import Answer, Api, Object
 from tests.harness.meter import MeterProcess
@@ -133,4 +134,11 @@ class MeteredCluster:
 
     async def delete_pod(self, name: str, namespace: str) -> None:
         answer = await self.kube.request("DELETE", f"/api/v1/namespaces/{namespace}/pods/{name}")
+        assert answer.status == 200, answer
+
+    async def charge_to(self, namespace: str, target: str) -> None:
+        """Sets a namespace's label `charge-to`."""
+        patch = {"metadata": {"labels": {CHARGE_TO: target}}}
+        headers = {"Content-Type": "application/merge-patch+json"}
+        answer = await self.kube.request("PATCH", f"/api/v1/namespaces/{namespace}", patch, headers=headers)
         assert answer.status == 200, answer

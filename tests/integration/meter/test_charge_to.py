@@ -1,21 +1,14 @@
 """A member's namespaces are charged to the hub's namespace in their label `charge-to`."""
 
 import asyncio
+from functools import partial
 
-from quotaapi.meter.namespaces import CHARGE_TO
 from tests.builders import a_pod
 from tests.facts import mentions
 from tests.harness.metered_cluster import MeteredCluster
 from tests.waiting import until
 
 RUNNING = {"status": {"phase": "Running", "startTime": "2020-01-01T00:00:00Z"}}
-
-
-async def charge_to(metered: MeteredCluster, namespace: str, target: str | None) -> None:
-    patch = {"metadata": {"labels": {CHARGE_TO: target}}}
-    headers = {"Content-Type": "application/merge-patch+json"}
-    answer = await metered.kube.request("PATCH", f"/api/v1/namespaces/{namespace}", patch, headers=headers)
-    assert answer.status == 200, answer
 
 
 async def run_pod(metered: MeteredCluster, name: str, namespace: str) -> None:
@@ -40,7 +33,7 @@ async def test_namespaces_share_the_quota_of_the_hubs_namespace_and_reports_tell
 ) -> None:
     team = await metered.namespace({"pods": "2"})
     staging = await metered.namespace({"pods": "9"})
-    await charge_to(metered, staging, team)
+    await metered.charge_to(staging, team)
     await metered.start_meter("--cluster=east")
     await metered.enforce()
 
@@ -75,8 +68,8 @@ async def test_running_pods_stay_counted_while_two_replicas_follow_a_label_back_
 
     async def flip() -> None:
         for target in (new, old) * 3 + (new,):
-            await charge_to(metered, old, target)
-            await until(lambda target=target: metered.api.items("QuotaClaim", target))
+            await metered.charge_to(old, target)
+            await until(partial(metered.api.items, "QuotaClaim", target))
         await metered.until_no_claims(old)
 
     async with asyncio.TaskGroup() as tasks:
@@ -101,7 +94,7 @@ async def test_a_claim_that_cannot_move_keeps_following_its_pod(metered: Metered
     async def refuses_pods() -> bool:
         return (await metered.create_pod("new", team, dry_run=True)).status == 403
 
-    await charge_to(metered, team, "Not_A_Namespace")
+    await metered.charge_to(team, "Not_A_Namespace")
     await until(refuses_pods)
     await metered.patch_pod("web-0/status", team, {"status": {"phase": "Succeeded"}})
 

@@ -273,7 +273,7 @@ async def test_a_meter_uses_the_prices_of_its_own_cluster(metered: MeteredCluste
 
 async def test_a_clusters_price_is_checked_like_a_nodes_price(api: Api) -> None:
     east = CPU | {"cluster": "east"}
-    await api.have(a_meter(prices=[CPU]))
+    await api.have(a_meter(prices=[CPU], namespaceSelector={"matchLabels": {"metered": "true"}}))
 
     async def change(*prices: Object) -> Answer:
         return await api.request("PATCH", "meters/pods", {"spec": {"prices": list(prices)}}, headers=MERGE)

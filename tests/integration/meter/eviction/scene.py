@@ -56,6 +56,12 @@ class Scene:
         answer = await self.api.request("PATCH", "meters/pods", {"spec": spec}, headers=MERGE)
         assert answer.status == 200, answer
 
+    async def charge_to(self, target: str) -> None:
+        """Charges the namespace to another one, and waits until the meter has moved the claim of `web`."""
+        await self.metered.charge_to(self.team, target)
+        claims = self.meter.service.inventories["pods"].claims
+        await until(lambda: [claim.namespace for claim in claims.of(Key(self.team, "web"))] == [target])
+
     async def events(self, reason: str) -> list[str]:
         """Returns the name of the pod of each Event with this reason."""
         listed = await self.metered.kube.request("GET", f"/api/v1/namespaces/{self.team}/events")

@@ -231,3 +231,15 @@ async def test_a_pod_is_evicted_if_kueue_does_not_stop_it(scene, queue, refused)
     scene.meter.cluster.refusals = dict.fromkeys(refused, KubeResponse(500, {}))
 
     await scene.assert_evicted_after_full_notice(GRACE + KUEUE_SECONDS)
+
+
+async def test_a_workload_waits_for_the_budget_of_the_namespace_that_it_is_charged_to(scene, queue) -> None:
+    sister = Scene(scene.metered, scene.meter, scene.session, await scene.metered.namespace({}))
+    theirs = Queue(sister, queue.controller)
+    await sister.add_pod("web", {"cpu": "1m"})
+    await theirs.add()
+
+    await sister.charge_to(scene.team)
+    assert await theirs.after_pass() == ["train"]
+    await sister.charge_to(sister.team)
+    assert await theirs.after_pass() == []

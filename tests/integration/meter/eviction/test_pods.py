@@ -167,3 +167,17 @@ async def test_the_meter_of_a_shoot_sends_nothing() -> None:
     await Evictor(service.context, service.inventories, SWITCH_PATH, time.monotonic).run_round()
 
     assert client.mock_calls == []
+
+
+async def test_pods_are_evicted_for_the_budget_of_the_namespace_that_they_are_charged_to(scene: Scene) -> None:
+    sister = Scene(scene.metered, scene.meter, scene.session, await scene.metered.namespace({}))
+    await scene.charge_to(sister.team)
+    await scene.assert_spared()
+
+    uid = await sister.add_pod("web", {"cpu": "1m"})
+    await sister.charge_to(scene.team)
+    await sister.until_claim(lambda claim: claim["running"])
+
+    await scene.assert_evicted_after_full_notice()
+    assert scene.meter.cluster.evicted["web"]["preconditions"]["uid"] == uid
+    await sister.until_claim(lambda claim: claim["shown"])
