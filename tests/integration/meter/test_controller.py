@@ -233,6 +233,8 @@ async def test_a_restored_claim_is_refused_unless_the_meter_will_release_it(
     await metered.delete_pod("web", shop)
     await metered.until_no_claims(shop)
 
+    # The claims of the hub's own meter lack this field. `test_charge_to.py` covers the copies of a member's claims.
+    del claim["spec"]["objectRef"]["member"]
     renamed = restored(claim, copy)
     renamed["metadata"]["name"] = "copy"
     without_finalizer = restored(claim, copy)
