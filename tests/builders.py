@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
 
-from apis.garden.v1beta1.meter_status import derive_ready
 from apis.meta.values import Object
 
 API_VERSION = "garden.sapcloud.io/v1beta1"
@@ -190,7 +189,7 @@ def a_shoot(
 
 
 def a_metered_claim(name: str = "claim", *, resource: str = "pods", shoot: Object | None = None) -> Object:
-    """Returns the claim that a meter creates for an object. Pass a stored Shoot to simulate a meter with `--shoot`."""
+    """Returns the claim that a meter creates for an object. Pass a stored Shoot to simulate that Shoot's meter."""
     claim = a_claim(name, objectRef={"cluster": "east", "resource": resource, "name": name})
     claim["metadata"]["finalizers"] = ["quota.garden.sapcloud.io/metered"]
     if shoot is not None:
@@ -222,15 +221,17 @@ def a_meter(name: str = "pods", **spec: object) -> Object:
     return an_object("Meter", name=name, spec={"version": "v1", "namespaceSelector": {}, **spec})
 
 
-def a_reporting_meter(action: str = "Deny", reason: str = "Charged", **cluster: object) -> Object:
-    """Returns the stored Meter `pods`, with a price for CPUs. One cluster reports `reason` in its Ready condition."""
-    prices = [{"metric": "requests.cpu", "perHour": "1"}]
-    meter = a_meter(action=action, failurePolicy="Fail", prices=prices)
-    meter["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
-    ready = {"type": "Ready", "status": str(reason == "Charged"), "reason": reason}
-    meter["status"] = {"clusters": [{"name": "east", "conditions": [ready], **cluster}]}
-    derive_ready(meter)
-    return meter
+def a_metered_cluster(name: str = "east", *entries: Object, **spec: object) -> Object:
+    """Returns a MeteredCluster. It has a status if `entries` are given."""
+    cluster = an_object("MeteredCluster", name=name, spec={"action": "Deny", **spec})
+    return cluster | {"status": {"meters": list(entries)}} if entries else cluster
+
+
+def an_entry(reason: str = "Charged", *, since: str = "2026-01-01T00:00:00Z", **fields: object) -> Object:
+    """Returns the entry for the Meter `pods` in a MeteredCluster's status. `reason` is that of its Ready condition."""
+    status = "Unknown" if reason == "NoHeartbeat" else str(reason in ("Charged", "Skipped", "Observing", "OnlyWarns"))
+    ready = {"type": "Ready", "status": status, "reason": reason, "message": "", "lastTransitionTime": since}
+    return {"name": "pods", "conditions": [ready], **fields}
 
 
 def a_core(kind: str, name: str, namespace: str = "", **fields: object) -> Object:

@@ -20,6 +20,9 @@ keep `Enforced` from flapping, a Meter only counts as unready after `UNREADY_GRA
 never been ready, the condition is Unknown during the grace period. It is also Unknown while a cluster's meter is
 silent (see `heartbeats`).
 
+The hub's trouble affects every quota. A member that is silent, unready or weakened only affects the quotas under which
+it has claims. The other quotas stay enforced, and name that member in their message.
+
 If a Meter is only unready because the server refuses some claims, just the quotas that should count those claims
 are affected. Their usage is known to be wrong, so they get no grace period. The meter reports a long backlog like
 refused claims.
@@ -28,9 +31,11 @@ refused claims.
 from collections.abc import Iterator, Mapping, Sequence
 
 from admission.enforcement.meter_checks import (
+    METERED,
     fail_open_namespaces,
     ignored_namespaces,
     meter_problems,
+    named_clusters,
     uncounted_objects,
     unselected_namespaces,
 )
@@ -73,15 +78,16 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     found += uncounted_devices(charging, metering)
     found += ignored_metrics(charging, metering)
     for meter in meters:
-        found += meter_problems(meter, metering)
+        found += meter_problems(quota, meter, metering)
         found += uncounted_objects(quota, meter, namespaces or {}, metering)
         found += unselected_namespaces(meter, namespaces) if meter.uses_selector else ()
     found += ignored_namespaces(quota, meters, namespaces or {})
     found += fail_open_namespaces(meters, namespaces or {})
     found += _eviction_problems(quota, meters, namespaces, metering)
     found += _action_problems(quota)
+    found = list(dict.fromkeys(found))
     # A deliberate Warn comes last, so that the reason names any fault that would remain after switching to Deny.
-    found.sort(key=lambda verdict: verdict.reason in (METER_ONLY_WARNS, QUOTA_ONLY_WARNS))
+    found.sort(key=lambda verdict: verdict.reason in (METER_ONLY_WARNS, QUOTA_ONLY_WARNS, METERED))
     for status in ("False", "Unknown"):
         if worst := [verdict for verdict in found if verdict.status == status][:MAX_NAMED]:
             return worst[0]._replace(message="; ".join(verdict.message for verdict in worst))
@@ -92,7 +98,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     if uncharged:
         users = "Shoots and QuotaClaims" if metering.has_profiles else "QuotaClaims"
         said.append(f"only {users} are known to count against {some_names(uncharged)}")
-    reason = found[0].reason if found else "Metered" if meters else "NoMeterNeeded"
+    reason = found[0].reason if found else METERED if meters else "NoMeterNeeded"
     return Verdict("True", reason, "; ".join(said))
 
 
@@ -153,13 +159,13 @@ def _eviction_problems(
         yield Verdict("False", "NoMeter", message)
         return
     if pods not in charging:
-        yield from meter_problems(pods, metering)
+        yield from meter_problems(quota, pods, metering)
         yield from uncounted_objects(quota, pods, namespaces or {}, metering)
         yield from unselected_namespaces(pods, namespaces) if pods.uses_selector else ()
-    if not pods.may_evict:
+    if unable := metering.affecting(quota, pods, pods.unable_to_evict):
         message = (
             "a spent budget refuses new pods but does not evict running ones, because the meter "
-            "lacks permission: set the Helm chart's value meter.evict to true"
+            f"lacks permission in {named_clusters(unable)}: set the Helm chart's value meter.evict to true"
         )
         yield Verdict("False", CANNOT_EVICT, message)
 

@@ -1,21 +1,22 @@
 """The stored time at which each meter was last known to work.
 
 A meter that has died cannot report it, and neither can a server whose etcd is down. So nothing here waits for a
-report of a failure. Each replica of the meter sends a heartbeat for each Meter whose watches work, and the server
-stores its own time of arrival. A meter is *silent* once that time is older than `TIMEOUT`. The next heartbeat then
-stores the silence as a gap (see `gaps`), in the same transaction as the new time.
+report of a failure. Each replica of the meter sends heartbeats that name the Meters whose watches work, and the server
+stores the time of arrival for each. A meter is *silent* once that time is older than `TIMEOUT`. The next heartbeat
+then stores the silence as a gap (see `gaps`), in the same transaction as the new time.
 
 A heartbeat takes the same path as the meter's claims, and is stored next to them. So it is missing whenever they
 may be wrong: the meter, the servers or etcd were down, or etcd was full. A restore or an import brings back an old
 time along with the old claims, so the gap covers exactly what was lost.
 
-The time has a hidden record of its own, because a field in the Meter would wake all of its watchers. Readers compare
+The time has a hidden record of its own, because a field in the MeteredCluster would wake its watchers. Readers compare
 it with their clock, so they notice a silence even while nothing can be written. The leader only copies the result
 into the conditions (`quotaapi.controllers.meter_liveness`).
 """
 
 from collections.abc import Iterable
 from datetime import datetime, timedelta
+from functools import lru_cache
 from typing import Final, NamedTuple, Self
 
 from admission.enforcement.gaps import Gap
@@ -31,15 +32,15 @@ TIMEOUT: Final = timedelta(seconds=TIMEOUT_SECONDS)
 
 
 class Sender(NamedTuple):
-    """Identifies one cluster's entry in a Meter's status. `namespace` is that of the cluster's Shoot, or empty."""
+    """Identifies one entry in a MeteredCluster's status. `namespace` is that of the cluster's Shoot, or empty."""
 
     meter: str
     cluster: str
     namespace: str = ""
 
     @classmethod
-    def of_entry(cls, meter: Object, entry: Object) -> Self:
-        return cls(meter["metadata"]["name"], entry["name"], text_at(entry, "shoot", "namespace"))
+    def of_entry(cls, cluster: Object, entry: Object) -> Self:
+        return cls(entry["name"], cluster["metadata"]["name"], text_at(cluster, "spec", "shootRef", "namespace"))
 
     @property
     def key(self) -> str:
@@ -52,11 +53,9 @@ class Heartbeat(NamedTuple):
     sender: Sender
     time: datetime
 
-    @classmethod
-    def of_record(cls, record: Record) -> Self:
-        body = codec.decode_leniently(record.body)
-        sender = Sender(body["meter"], body["cluster"], body["namespace"])
-        return cls(sender, parse_rfc3339(body["time"]))
+    @staticmethod
+    def of_record(record: Record) -> "Heartbeat":
+        return _decode(record.body)
 
     def encode(self) -> bytes:
         return codec.encode(self.sender._asdict() | {"time": format_rfc3339(self.time)})
@@ -68,6 +67,13 @@ class Heartbeat(NamedTuple):
     def gap(self) -> Gap:
         """The ongoing gap that has begun with this heartbeat, if the next one is overdue."""
         return Gap(self.sender.namespace, self.sender.cluster, self.time)
+
+
+# Every AppliedQuota and report reads all heartbeats. This is enough for 500 clusters with 16 Meters.
+@lru_cache(maxsize=8192)
+def _decode(body: bytes) -> Heartbeat:
+    fields = codec.decode_leniently(body)
+    return Heartbeat(Sender(fields["meter"], fields["cluster"], fields["namespace"]), parse_rfc3339(fields["time"]))
 
 
 def overdue(records: Iterable[Record], now: datetime) -> list[Heartbeat]:

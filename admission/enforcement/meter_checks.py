@@ -1,10 +1,11 @@
 """Finds the reasons why a Meter doesn't refuse API requests, either anywhere or in some of a quota's namespaces."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
+from datetime import datetime
+from typing import Final
 
-from admission.enforcement.metering import NAME_LABEL, UNREADY_GRACE_PERIOD, Metering, MeterState
+from admission.enforcement.metering import NAME_LABEL, UNREADY_GRACE_PERIOD, Metering, MeterState, quota_key
 from admission.enforcement.verdict import MAX_NAMED, Verdict
-from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common import (
     METER_ONLY_WARNS,
     some_names,
@@ -15,48 +16,90 @@ from apis.garden.v1beta1.meter_status import (
     EMERGENCY_SWITCH,
     NO_HEARTBEAT,
 )
-from apis.garden.v1beta1.quota import QUOTA, Scope, selector_of
+from apis.garden.v1beta1.quota import Scope, selector_of
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
+METERED: Final = "Metered"
+"""The reason of an `Enforced` condition that is True because Meters refuse what exceeds the quota."""
 
-def meter_problems(meter: MeterState, metering: Metering) -> Iterator[Verdict]:
-    """Yields the problems that keep a Meter from refusing requests, regardless of the namespace."""
-    subject = f"the Meter {meter.name}"
-    see = f"run `kubectl describe meter {meter.name}` for details"
-    if meter.has_emergency:
+_SEE_CLUSTERS: Final = "run `kubectl get meteredclusters -o wide` for details"
+
+
+def meter_problems(quota: Object, meter: MeterState, metering: Metering) -> Iterator[Verdict]:
+    """Yields the problems that keep a Meter from refusing a quota's requests, regardless of the namespace."""
+    silent = metering.silent_clusters(meter)
+    troubled = silent | meter.observing | meter.warning | meter.down.keys()
+    affecting = metering.affecting(quota, meter, troubled)
+    if switched_off := meter.in_emergency & affecting:
         undo = f"kubectl annotate validatingwebhookconfiguration quotaapi-meter {EMERGENCY_ANNOTATION}-"
         message = (
-            f"the emergency switch is on in a cluster, so {subject} is not enforced there: to turn it off, run `{undo}`"
+            f"the emergency switch is on in {named_clusters(switched_off)}, so the Meter {meter.name} is not enforced "
+            f"there: to turn it off, run `{undo}`"
         )
         yield Verdict("False", EMERGENCY_SWITCH, message)
         return
+    yield from _weak_actions(meter, affecting)
+    if stopped := silent & affecting:
+        message = f"no heartbeats arrive from {named_clusters(stopped)} for the Meter {meter.name}: {_SEE_CLUSTERS}"
+        yield Verdict("Unknown", NO_HEARTBEAT, message)
+    yield from _unreadiness(meter, affecting, metering.now)
+    starting = {name for name, since in meter.down.items() if metering.now < since + UNREADY_GRACE_PERIOD}
+    if elsewhere := troubled - affecting - (starting - meter.in_emergency - meter.warning - silent):
+        message = (
+            f"the quota may not be enforced in {named_clusters(elsewhere)}, where it has no usage: {_SEE_CLUSTERS}"
+        )
+        yield Verdict("True", METERED, message)
+
+
+def named_clusters(names: Set[str]) -> str:
+    """Formats the names of some clusters, as in `the clusters east, west`."""
+    return f"the {'cluster' if len(names) == 1 else 'clusters'} {some_names(names)}"
+
+
+def _weak_actions(meter: MeterState, clusters: Set[str]) -> Iterator[Verdict]:
+    """Yields the settings, of a Meter or of the given clusters, that admit requests beyond a quota."""
+    subject = f"the Meter {meter.name}"
     if meter.is_skipped:
-        yield Verdict("False", "MeterSkipped", f"all clusters skip {subject}: {see}")
+        yield Verdict("False", "MeterSkipped", f"all clusters skip {subject}: {_see_meter(meter)}")
     if meter.spec["action"] != DENY:
         does = "observes" if meter.spec["action"] == OBSERVE else "warns"
-        patch = f"""kubectl patch meter {meter.name} --type=merge -p '{{"spec":{{"action":"{DENY}"}}}}'"""
+        patch = _deny_command("meter", meter.name)
         yield Verdict(
             "False",
             "OnlyObserves" if meter.spec["action"] == OBSERVE else METER_ONLY_WARNS,
             f"{subject} only {does}: to enforce the quota, run `{patch}`",
         )
-    elif meter.has_observer:
-        message = f"{subject} is only observed in at least one cluster: run `quotaapi meter` there without --observe"
+    elif observing := meter.observing & clusters:
+        message = (
+            f"{subject} is only observed in {named_clusters(observing)}: run `quotaapi meter` there without --observe"
+        )
         yield Verdict("False", "OnlyObserves", message)
+    elif warning := meter.warning & clusters:
+        patch = _deny_command("meteredcluster", " ".join(sorted(warning)[:MAX_NAMED]))
+        message = f"all Meters only warn in {named_clusters(warning)}: to enforce the quota, run `{patch}`"
+        yield Verdict("False", METER_ONLY_WARNS, message)
     elif meter.spec["failurePolicy"] == IGNORE:
         yield Verdict("True", "FailsOpen", f"{subject} admits all API requests during an outage")
-    if metering.is_silent(meter):
-        yield Verdict(
-            "Unknown",
-            NO_HEARTBEAT,
-            f"a cluster has stopped sending heartbeats for {subject}: {see}",
-        )
-    if meter.down_since is not None and metering.now >= meter.down_since + UNREADY_GRACE_PERIOD:
-        yield Verdict("False", "MeterNotReady", f"{subject} is not ready: {see}")
-    elif meter.down_since is not None and not meter.was_ready:
-        yield Verdict("Unknown", "MeterStarting", f"{subject} is not ready yet: {see}")
+
+
+def _unreadiness(meter: MeterState, clusters: Set[str], now: datetime) -> Iterator[Verdict]:
+    """Yields a problem if a Meter isn't ready in one of the given clusters, or if no cluster has reported."""
+    times = (since for name, since in meter.down.items() if name in clusters)
+    since = min(times, default=None) if meter.shared_clusters else meter.down_since
+    if since is not None and now >= since + UNREADY_GRACE_PERIOD:
+        yield Verdict("False", "MeterNotReady", f"the Meter {meter.name} is not ready: {_see_meter(meter)}")
+    elif since is not None and not meter.was_ready:
+        yield Verdict("Unknown", "MeterStarting", f"the Meter {meter.name} is not ready yet: {_see_meter(meter)}")
+
+
+def _see_meter(meter: MeterState) -> str:
+    return f"run `kubectl describe meter {meter.name}` for details"
+
+
+def _deny_command(kind: str, names: str) -> str:
+    return f"""kubectl patch {kind} {names} --type=merge -p '{{"spec":{{"action":"{DENY}"}}}}'"""
 
 
 def uncounted_objects(
@@ -66,9 +109,7 @@ def uncounted_objects(
     if not meter.uncounted:
         return
     reference = quota["spec"].get("quotaRef")
-    named = reference or quota["metadata"]
-    key = object_key(QUOTA.plural, named["namespace"], named["name"])
-    selected = meter.uncounted.keys() & metering.uncounted_by_quota.get(key, ())
+    selected = meter.uncounted.keys() & metering.uncounted_by_quota.get(quota_key(quota), ())
     if reference and quota["spec"]["scope"] == Scope.PROJECT:
         selected &= {quota["metadata"]["namespace"]}
     visible = sorted(name for name in namespaces if name in meter.uncounted)

@@ -8,17 +8,16 @@ from typing import Final
 
 from admission.enforcement.heartbeats import Heartbeat
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics
+from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.cluster_reports import ClusterReport, excluded_namespaces
 from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
 from apis.garden.v1beta1.meter_status import (
     EMERGENCY_SWITCH,
     OBSERVING,
-    clusters_of,
-    excluded_namespaces,
     is_partly_ready,
     is_silent,
     is_skipped,
     ready_condition,
-    shoot_of_cluster,
 )
 from apis.garden.v1beta1.metric_names import (
     ACCELERATORS,
@@ -26,7 +25,7 @@ from apis.garden.v1beta1.metric_names import (
     canonical_metric,
     is_fixed_name,
 )
-from apis.garden.v1beta1.quota import is_meant_for_shoots
+from apis.garden.v1beta1.quota import QUOTA, Scope, is_meant_for_shoots
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, list_at, text_at
@@ -48,28 +47,31 @@ class MeterState:
     `uncounted` maps each namespace with a refused claim to its labels in the metered cluster. `down_since` is like
     `unready_since`, but ignores the clusters in which only these namespaces are affected.
 
-    `is_silent` is true if the status says that a cluster's meter has stopped. Such a cluster doesn't count as unready.
+    `down` has the same time for each of the clusters. `silent`, `observing`, `warning`, `in_emergency` and
+    `unable_to_evict` name the clusters whose status reports that state. A silent cluster doesn't count as unready.
 
     `excluded` contains the namespaces that the meter ignores in at least one cluster. `shared_clusters` names the
-    clusters that aren't Shoots.
+    clusters that aren't Shoots, and `hubs` those of them in which the servers run.
     """
 
-    def __init__(self, meter: Object) -> None:
+    def __init__(self, meter: Object, reports: Sequence[ClusterReport] = ()) -> None:
         self.name: str = meter["metadata"]["name"]
         self.spec: Object = meter["spec"]
         self.metrics: ChargedMetrics = charged_metrics(meter)
         self.selector = LabelSelector.of_object(self.spec["namespaceSelector"])
-        self.excluded = excluded_namespaces(meter) | {_NEVER_METERED}
-        clusters = clusters_of(meter)
-        entries = [cluster for cluster in clusters if shoot_of_cluster(cluster) is None]
-        self.shared_clusters = frozenset(text_at(entry, "name") for entry in entries)
-        own = [ready_condition(entry) for entry in entries]
-        self.uses_selector = self.name != NODES and (bool(own) or not clusters)
-        self.has_shoots = len(own) < len(clusters)
-        self.is_skipped = bool(clusters) and all(map(is_skipped, clusters))
-        self.has_observer = any(ready.get("reason") == OBSERVING for ready in own)
-        self.has_emergency = any(ready.get("reason") == EMERGENCY_SWITCH for ready in own)
-        self.may_evict = all(entry.get("mayEvict") for entry in entries)
+        self.excluded = excluded_namespaces(reports) | {_NEVER_METERED}
+        shared = [report for report in reports if not report.is_shoot]
+        entries = [report.entry for report in shared]
+        self.shared_clusters = frozenset(report.cluster for report in shared)
+        self.hubs = {report.cluster for report in shared if report.is_hub}
+        self.uses_selector = self.name != NODES and (bool(shared) or not reports)
+        self.has_shoots = len(shared) < len(reports)
+        self.is_skipped = bool(reports) and all(is_skipped(report.entry) for report in reports)
+        self.silent = {report.cluster for report in shared if is_silent(report.entry)}
+        self.observing = _with_reason(shared, OBSERVING)
+        self.warning = {report.cluster for report in shared if report.only_warns}
+        self.in_emergency = _with_reason(shared, EMERGENCY_SWITCH)
+        self.unable_to_evict = {report.cluster for report in shared if not report.entry.get("mayEvict")}
         self.device_class_metrics: set[str] = {
             metric for entry in entries for metric in list_at(entry, "deviceClassMetrics")
         }
@@ -80,10 +82,14 @@ class MeterState:
         }
         created = meter["metadata"]["creationTimestamp"]
         overall = ready_condition(meter["status"])
-        self.is_silent = any(map(is_silent, entries))
-        statuses = list(filterfalse(is_silent, entries)) if clusters else [meter["status"]]
+        # Without any report, the Meter is unready even if its status hasn't caught up yet.
+        statuses = (
+            list(filterfalse(is_silent, entries)) if reports else [{"conditions": [{**overall, "status": "False"}]}]
+        )
         self.unready_since = _unready_since(statuses, created)
         self.down_since = _unready_since(filterfalse(is_partly_ready, statuses), created)
+        heard = (report for report in shared if not is_silent(report.entry) and not is_partly_ready(report.entry))
+        self.down = {report.cluster: since for report in heard if (since := _unready_since([report.entry], created))}
         self.was_ready = parse_rfc3339(overall["lastTransitionTime"]) > parse_rfc3339(created)
 
     def always_charges(self, metric: str) -> bool:
@@ -96,6 +102,16 @@ class MeterState:
         priced = (canonical_metric(price["metric"]) for price in self.spec.get("prices") or ())
         is_built_in = is_fixed_name(metric) or metric.startswith("count/")
         return is_built_in or metric in self.metrics.named or metric in priced
+
+
+def _with_reason(reports: Iterable[ClusterReport], reason: str) -> set[str]:
+    return {report.cluster for report in reports if ready_condition(report.entry).get("reason") == reason}
+
+
+def quota_key(quota: Object) -> str:
+    """Returns the storage key of a Quota, or of the Quota behind an AppliedQuota."""
+    named = quota["spec"].get("quotaRef") or quota["metadata"]
+    return object_key(QUOTA.plural, named["namespace"], named["name"])
 
 
 def _unready_since(statuses: Iterable[object], created: str) -> datetime | None:
@@ -118,6 +134,9 @@ class Metering:
     `uncounted_by_quota` maps a quota's storage key to those of its namespaces that have a refused claim.
 
     `overdue` contains the last heartbeats of the silent meters, except for those in Shoots.
+
+    `clusters_under` takes a quota's storage key, and returns the clusters that have claims under it. If it is also
+    given a namespace, only the claims there count.
     """
 
     meters: Mapping[str, MeterState]
@@ -126,14 +145,27 @@ class Metering:
     ignored: Callable[[], Container[str]] = frozenset
     uncounted_by_quota: Mapping[str, Set[str]] = field(default_factory=dict)
     overdue: Sequence[Heartbeat] = ()
+    clusters_under: Callable[[str, str], Set[str]] = lambda _quota, _namespace: frozenset()
 
     def for_quota(self, quota: Object) -> "Metering":
         """Returns the snapshot to judge a quota by. A quota for Shoots is judged as if a CloudProfile existed."""
         return replace(self, has_profiles=True) if is_meant_for_shoots(quota) else self
 
-    def is_silent(self, meter: MeterState) -> bool:
-        """Reports whether a Meter lacks the heartbeats of a cluster, even if its status doesn't say so yet."""
-        return meter.is_silent or any(last.sender.meter == meter.name for last in self.overdue)
+    def silent_clusters(self, meter: MeterState) -> set[str]:
+        """Returns the clusters whose heartbeats a Meter lacks, even if their status doesn't say so yet."""
+        return meter.silent | {last.sender.cluster for last in self.overdue if last.sender.meter == meter.name}
+
+    def affecting(self, quota: Object, meter: MeterState, troubled: Set[str]) -> Set[str]:
+        """Returns those of the troubled clusters that affect the `Enforced` condition of a Quota or an AppliedQuota.
+
+        These are the hub, and the members that have claims under the quota. If no healthy cluster is left, the quota
+        is enforced nowhere, so all of them count.
+        """
+        if troubled <= meter.hubs or troubled >= meter.shared_clusters:
+            return troubled
+        is_per_namespace = "quotaRef" in quota["spec"] and quota["spec"]["scope"] == Scope.PROJECT
+        namespace = quota["metadata"]["namespace"] if is_per_namespace else ""
+        return troubled & (meter.hubs | self.clusters_under(quota_key(quota), namespace))
 
     def charging(self, metric: str) -> list[MeterState]:
         """Returns the Meters that can charge a canonical metric."""

@@ -106,6 +106,10 @@ class MeteredClusters(Protocol):
     async def metering(self) -> Metering:
         """Returns the current Meters, and whether any CloudProfiles exist."""
 
+    def claim_count(self, cluster: str) -> int:
+        """Returns the number of claims that a cluster has. It may be slightly out of date."""
+        ...
+
     async def selected_by(self, quota: Object) -> Mapping[str, Object] | None:
         """Returns the Namespaces that a quota selects, keyed by name. Returns None if they are unknown.
 

@@ -17,6 +17,8 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 
+from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME, METERED_CLUSTER
+from apis.group import GARDEN_V1BETA1
 from hack.bench import clients, servers
 from hack.bench.servers import TOKEN, BenchError, Process, Server
 from hack.bench.workloads import AGGREGATED_SHOOTS, API_VERSION, Object
@@ -155,6 +157,10 @@ class Installation(Cluster):
         return self._start("server", command, f"https://127.0.0.1:{port}/readyz")
 
     def start_meters(self) -> None:
+        served = self.request("GET", f"/apis/{GARDEN_V1BETA1}")["resources"]
+        # The other checkout of a comparison may not have this kind.
+        if any(resource["name"] == METERED_CLUSTER.plural for resource in served):
+            _run(self._program, "install-meters", self._admin, f"--metered-cluster={DEFAULT_NAME}")
         for port in self._meter_ports:
             self.start_meter(port)
 

@@ -160,6 +160,8 @@ verify: true
 meter:
   # Run [the meter](docs/tasks/chart.md#the-meter), which counts this cluster's pods and other objects against quotas.
   enabled: true
+  # This cluster's name in claims and on the bill. To change it later, see [Rename a cluster](docs/reference/clusters.md#rename-a-cluster).
+  cluster: local
   # The resources for which the chart [creates a Meter](docs/tasks/chart.md#the-built-in-meters). Removing one from this list doesn't delete its Meter.
   builtIn: [pods, persistentvolumeclaims, services, resourceclaims.resource.k8s.io]
   # What these Meters do with an object that exceeds a quota: `Deny`, `Warn` or `Observe`. If empty, they start with `Deny`, and upgrades keep your changes.
@@ -179,7 +181,7 @@ meter:
       memory: 256Mi
     limits:
       memory: 512Mi
-  # Additional arguments for `quotaapi meter`, such as `--cluster=east` or `--exclude-namespace=etcd`.
+  # Additional arguments for `quotaapi meter`, such as `--exclude-namespace=etcd`.
   extraArgs: []
   # NetworkPolicy peers that may connect to the meter. List the addresses of kube-apiserver, and Prometheus. If empty, anyone can connect.
   clients: []

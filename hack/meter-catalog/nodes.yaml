@@ -1,4 +1,4 @@
-# Meters the nodes that are running in a Shoot, for a meter with --shoot. Nodes are never refused: the machine already
+# Meters the nodes that are running in a Shoot. Nodes are never refused: the machine already
 # exists when it registers, so that would save nothing. See docs/reference/built-in-meters.md.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter

@@ -15,11 +15,13 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from admission.plugins.meter_expressions import unused_prices
 from apis.garden.v1beta1.meter import METER, group_and_resource
 from apis.garden.v1beta1.meter_prices import price_warnings
+from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER, is_retiring
 from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta.encoding import codec
@@ -70,7 +72,8 @@ def run(arguments: Sequence[str]) -> int:
 def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = CommandParser("quotaapi install-meters", description=_DESCRIPTION)
     add = parser.add_argument
-    add("names", nargs="+", metavar="RESOURCE", help="the name of a built-in Meter, such as pods")
+    add("names", nargs="*", metavar="RESOURCE", help="the name of a built-in Meter, such as pods")
+    add("--metered-cluster", metavar="NAME", help="also create this MeteredCluster, for the meter in the same cluster")
     add("--check", action="store_true", help="only check the prices; this works without a server")
     add("--action", help="Observe, Warn or Deny (a new Meter defaults to Deny)")
     add("--failure-policy", help="Fail or Ignore (a new Meter defaults to Fail)")
@@ -130,17 +133,31 @@ def _price_problems(applied: Object, stored: Object | None) -> list[str]:
 
 async def _install_all(client: KubeClient, options: argparse.Namespace) -> None:
     deadline = time.monotonic() + _WAIT_SECONDS
-    remaining = list(options.names)
+    remaining = [(f"Meter {name}", partial(_install, client, name, options)) for name in options.names]
+    if name := options.metered_cluster:
+        # It comes first, because a meter without it refuses whatever the Meters cover.
+        remaining.insert(0, (f"MeteredCluster {name}", partial(_install_cluster, client, name)))
     while remaining:
+        subject, install = remaining[0]
         try:
-            await _install(client, remaining[0], options)
+            await install()
         except (KubeUnavailable, NotFound) as error:
             if time.monotonic() > deadline:
                 raise
             print(f"waiting for the API: {error}", flush=True)
             await asyncio.sleep(_RETRY_SECONDS)
         else:
-            print(f"Meter {remaining.pop(0)} applied", flush=True)
+            print(f"{subject} applied", flush=True)
+            del remaining[0]
+
+
+async def _install_cluster(client: KubeClient, name: str) -> None:
+    """Creates a MeteredCluster, or leaves it as it is. One that is being retired is created again afterwards."""
+    cluster = {"apiVersion": str(GARDEN_V1BETA1), "kind": METERED_CLUSTER.kind, "metadata": {"name": name}}
+    path = f"/apis/{GARDEN_V1BETA1}/{METERED_CLUSTER.plural}/{name}"
+    response = await client.request("PATCH", path, cluster, query={"fieldManager": _FIELD_MANAGER}, content_type=APPLY)
+    if is_retiring(response.body):
+        raise KubeUnavailable(f"the MeteredCluster {name} is still being deleted")
 
 
 async def _install(client: KubeClient, name: str, options: argparse.Namespace) -> None:

@@ -1,5 +1,4 @@
-"""Releases claims whose Meter or Shoot no longer exists. It also removes deleted Shoots from
-each Meter's status.
+"""Releases claims whose Meter or Shoot no longer exists, and those of a MeteredCluster that is being deleted.
 
 The meter puts a finalizer on its claims. Otherwise, deleting a namespace would release their quota while the
 metered objects still exist. But the meter may disappear along with its cluster, and then can't remove the
@@ -19,21 +18,25 @@ Two alternatives were rejected:
 * An ownerReference on the claim wouldn't work, because the garbage collector doesn't remove finalizers.
 * A finalizer on the Meter or Shoot would cause conflicts. Every write of a claim would have to check
   that its owner is unchanged, and the status of an owner changes often.
+
+A MeteredCluster has a controller of its own, because it is its deletion that releases claims, and not its absence.
 """
 
+import asyncio
 from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
 from apis.garden.v1beta1.claim_owners import OWNER_INDEX, Owner
-from apis.garden.v1beta1.meter_status import clusters_of, shoot_of_cluster
+from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER, RETIREMENT_FINALIZER, is_retiring
 from apis.garden.v1beta1.register import METER, QUOTA_CLAIM, SHOOT
 from apis.meta import metrics
 from apis.meta.storage.record import Record
-from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 from quotaapi.controllers.context import ControllerContext, controller_user
-from quotaapi.controllers.controller import Controller, Watch, for_each, indexed
+from quotaapi.controllers.controller import Controller, Watch, for_each, indexed, object_controller
+from quotaapi.kube.controller_loop import Again
+from quotaapi.quotaserver.fleet import claims_of_cluster
 from storage.interface import Event
 
 USER: Final = controller_user("claim-release")
@@ -46,18 +49,16 @@ Events are frequent, because every write of a metered claim causes one.
 
 _CLAIMS_RELEASED = metrics.counter(
     "quotaapi_claims_released_total",
-    "Number of QuotaClaims deleted because their Meter or Shoot no longer exists.",
+    "Number of QuotaClaims deleted because their Meter, Shoot or MeteredCluster was deleted.",
 )
 
 
 def claim_release(context: ControllerContext) -> Controller:
-    dependents = QUOTA_CLAIM.plural, METER.plural
-
     async def owners() -> Iterable[str]:
-        return {owner for plural in dependents for owner in context.reader.index_values(plural, OWNER_INDEX)}
+        return context.reader.index_values(QUOTA_CLAIM.plural, OWNER_INDEX)
 
     watches = [
-        *(Watch(plural, _named_owners, OWNER_INDEX) for plural in dependents),
+        Watch(QUOTA_CLAIM.plural, _named_owners, OWNER_INDEX),
         *(Watch(kind.plural, _deleted_owner) for kind in (METER, SHOOT)),
     ]
     reconcile = partial(_reconcile, context)
@@ -80,15 +81,8 @@ async def _reconcile(context: ControllerContext, key: str) -> None:
     if _is_owner(await context.get(owner.key), owner):
         return
     claims = reader.by_index(QUOTA_CLAIM.plural, OWNER_INDEX, key)
-    meters = reader.by_index(METER.plural, OWNER_INDEX, key)
-    if not (claims or meters) or _is_owner(await reader.get(owner.key), owner):
-        return
-    remove = partial(_without_cluster, owner)
-    writes = [
-        *(partial(_release, context, claim) for claim in claims),
-        *(partial(context.patch, USER, meter.key, remove, "status") for meter in meters),
-    ]
-    await for_each(writes, lambda write: write())
+    if claims and not _is_owner(await reader.get(owner.key), owner):
+        await for_each(claims, partial(_release, context))
 
 
 def _is_owner(record: Record | None, owner: Owner) -> bool:
@@ -104,7 +98,22 @@ async def _release(context: ControllerContext, claim: Record) -> None:
     _CLAIMS_RELEASED.inc()
 
 
-def _without_cluster(shoot: Owner, meter: Object) -> Object:
-    kept = [cluster for cluster in clusters_of(meter) if shoot_of_cluster(cluster) != shoot]
-    meter["status"]["clusters"] = kept
-    return meter
+def cluster_retirement(context: ControllerContext) -> Controller:
+    """Returns the controller that releases a deleted MeteredCluster's claims, and then removes its finalizer."""
+    return object_controller("cluster-retirement", context, Watch(METERED_CLUSTER.plural), partial(_retire, context))
+
+
+async def _retire(context: ControllerContext, record: Record) -> Again:
+    cluster = record.object()
+    metadata = cluster["metadata"]
+    if not is_retiring(cluster) or RETIREMENT_FINALIZER not in metadata["finalizers"]:
+        return None
+    # Admission now refuses new claims, but those that it has just admitted may not be stored yet.
+    await asyncio.sleep(_SETTLE_SECONDS)
+    if not _is_owner(await context.reader.get(record.key), Owner(record.key, metadata["uid"])):
+        return None
+    if claims := claims_of_cluster(context.reader, metadata["name"]):
+        await for_each(claims, partial(_release, context))
+        return 0
+    await context.delete(USER, record.key, DeleteOptions(uid=metadata["uid"], release_finalizer=True))
+    return None

@@ -16,7 +16,7 @@ from quotaapi.controllers.bookkeeping import bookkeeping
 from quotaapi.controllers.budget_deadlines import budget_deadlines
 from quotaapi.controllers.budget_refresh import budget_refresh
 from quotaapi.controllers.claim_expiration import claim_expiration
-from quotaapi.controllers.claim_release import claim_release
+from quotaapi.controllers.claim_release import claim_release, cluster_retirement
 from quotaapi.controllers.condition_events import condition_events
 from quotaapi.controllers.context import ControllerContext
 from quotaapi.controllers.controller import Controller
@@ -28,6 +28,7 @@ from quotaapi.controllers.history_pruning import deleted_quota_pruning, history_
 from quotaapi.controllers.leader_election import LeaderElector, LeaderTask
 from quotaapi.controllers.lifetime_shortening import lifetime_shortening
 from quotaapi.controllers.meter_liveness import meter_liveness
+from quotaapi.controllers.meter_summary import meter_summary
 from quotaapi.controllers.namespace_selection import namespace_selection
 from quotaapi.controllers.orphaned_objects import report_orphaned_objects
 from quotaapi.controllers.protection import protection
@@ -112,7 +113,9 @@ def _controllers(
     yield protection(context)
     yield claim_expiration(context)
     yield claim_release(context)
+    yield cluster_retirement(context)
     yield meter_liveness(context)
+    yield meter_summary(context, server.generic.sources.namespaces)
     yield grant_expiration(context)
     yield request_cleanup(context)
     yield repricing(context, interval_seconds)

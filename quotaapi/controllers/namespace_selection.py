@@ -7,7 +7,7 @@ Each round compares every namespace's selection with its cached labels, and upda
 of date. It then sets the quotas' `Ready` and `Enforced` conditions. To save work in the next round, the
 controller remembers which namespaces were correct.
 
-A change to a quota, a namespace, a Meter or a CloudProfile triggers a round. The ledgers cannot be watched,
+A change to a quota, a namespace, a Meter, a cluster or a CloudProfile triggers a round. Ledgers cannot be watched,
 so there is also a round every few seconds. It runs even if there are no quotas, because the bill still needs
 the labels. The periodic round catches three cases:
 
@@ -32,6 +32,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.cloudprofile import CLOUD_PROFILE
 from apis.garden.v1beta1.meter import METER
+from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER
 from apis.garden.v1beta1.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX, ready_condition
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
@@ -89,6 +90,7 @@ def namespace_selection(
         [
             Watch(QUOTA.plural, concerned, SELECTOR_INDEX),
             Watch(METER.plural, concerned),
+            Watch(METERED_CLUSTER.plural, concerned),
             Watch(CLOUD_PROFILE.plural, concerned),
         ],
         subscribe=subscribe,

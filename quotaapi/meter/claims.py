@@ -62,7 +62,7 @@ class ClaimStore:
     A claim is identified by its object's key, and by the namespace on the hub in which it is stored.
 
     The methods raise Outdated, ClaimRefused and KubeError. `shoot` is the Shoot that this cluster belongs to.
-    It is None if the meter runs without --shoot, or if the Shoot doesn't exist.
+    It is None if the cluster isn't a Shoot, or if the Shoot doesn't exist.
     """
 
     def __init__(

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, cast
 
 from admission.meter_pricing.limited_metrics import Quota, limited_by, parse_quota
+from apis.garden.v1beta1.meter import DENY, OBSERVE, WARN
 from apis.garden.v1beta1.quota import MAX_DEPTH
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.clock import utc_now
@@ -17,6 +18,7 @@ from quotaapi.kube.listing import list_all
 from quotaapi.meter.batches import Batcher
 from quotaapi.meter.keys import APPLIED_QUOTAS, CLAIMS, METERS, QUOTAS
 from quotaapi.meter.live_reads import read
+from quotaapi.meter.membership import Membership
 from quotaapi.meter.namespaces import Labels, Namespaces
 from quotaapi.meter.running_services import RunningServices
 from quotaapi.meter.settings import MeterSettings
@@ -52,7 +54,7 @@ class MeterContext:
     permission to evict pods, and is None until the evictor has checked.
 
     Three callbacks report changes: `relabelled` for a namespace's labels, `limits_changed` for `limited`, and
-    `shoot_changed` for the Shoot. The `read_` methods bypass the informers, and raise KubeError.
+    `shoot_changed` for the MeteredCluster and its Shoot. The `read_` methods bypass the informers, and raise KubeError.
     """
 
     def __init__(
@@ -73,6 +75,7 @@ class MeterContext:
         self.may_evict: bool | None = None
         self.events = EventRecorder(cluster, utc_now, monotonic=time.monotonic)
         self.running_services = RunningServices(settings.unix_time)
+        self.membership = Membership(server, settings, shoot_changed)
         self._limits_changed = limits_changed
         self._is_limited_stale = False
         namespace, name = settings.shoot or ("", "")
@@ -101,6 +104,7 @@ class MeterContext:
             selector=f"metadata.name={name}",
         )
         self.informers: tuple[Informer[Any], ...] = (
+            self.membership.informer,
             self._quotas,
             *([self._shoots] if settings.shoot else self.namespaces.informers),
         )
@@ -113,6 +117,11 @@ class MeterContext:
     def only_observes(self) -> bool:
         """Whether every Meter is treated as if its action were `Observe`."""
         return self.settings.observe or self.is_emergency
+
+    def action_of(self, meter: RawMeter) -> str:
+        """Returns the action that a Meter has in this cluster."""
+        action = OBSERVE if self.only_observes else meter["spec"]["action"]
+        return WARN if action == DENY and self.membership.only_warns else action
 
     def labels(self, namespace: str) -> Labels | None:
         return self.namespaces.labels(namespace)

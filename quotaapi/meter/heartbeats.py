@@ -1,10 +1,11 @@
-"""Tells the server that this replica is watching the objects of a Meter.
+"""Tells the server which Meters this replica is watching the objects of.
 
 Every replica sends its own heartbeats, so losing one replica interrupts nothing. They run in a task of their own, so
 a slow write of a claim or of the status doesn't delay them.
 """
 
-from collections.abc import Callable
+import asyncio
+from collections.abc import Callable, Set
 from contextlib import suppress
 from typing import Final, NoReturn
 
@@ -12,23 +13,23 @@ from apis.garden.v1beta1.heartbeat import INTERVAL_SECONDS, KIND, SUBRESOURCE
 from apis.group import GARDEN_V1BETA1
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.kube.errors import KubeError, Refused
-from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import METERS
+from quotaapi.meter.context import MeterContext
 
 _CHECK_SECONDS: Final = 0.5
 _LONGEST_RETRY_SECONDS: Final = 5.0
 
 
 class Heartbeats:
-    """Sends the heartbeats for one Meter while `is_working` returns True.
+    """Sends heartbeats for the Meters that `working` returns. A Meter that starts to work is reported at once.
 
-    `is_heard` says whether the server has accepted the latest heartbeat that was due.
+    `heard` names the Meters for which the server has accepted the latest heartbeat that was due.
     """
 
-    def __init__(self, inventory: Inventory, is_working: Callable[[], bool]) -> None:
-        self._inventory = inventory
-        self._is_working = is_working
-        self.is_heard = False
+    def __init__(self, context: MeterContext, working: Callable[[], Set[str]]) -> None:
+        self._context = context
+        self._working = working
+        self._due_at = 0.0
+        self.heard: set[str] = set()
 
     async def run(self) -> NoReturn:
         loop: ControllerLoop[str] = ControllerLoop(
@@ -37,22 +38,21 @@ class Heartbeats:
             expected=(KubeError,),
             longest_retry_seconds=_LONGEST_RETRY_SECONDS,
         )
-        loop.add(self._inventory.name)
+        loop.add(self._context.settings.cluster)
         await loop.run()
 
-    async def _send(self, meter: str) -> Again:
-        self.is_heard = False
-        if not self._is_working():
+    async def _send(self, _cluster: str) -> Again:
+        instant = asyncio.get_running_loop().time()
+        working = self._working()
+        self.heard.intersection_update(working if instant < self._due_at else ())
+        if working == self.heard:
             return _CHECK_SECONDS
-        context = self._inventory.context
-        # A watch takes minutes to notice that its cluster is unreachable. Even a refusal shows that it isn't.
+        context = self._context
+        # A watch takes a minute to notice that its cluster is unreachable. Even a refusal shows that it isn't.
         with suppress(Refused):
             await context.cluster.request("GET", "/version")
-        body = {
-            "apiVersion": str(GARDEN_V1BETA1),
-            "kind": KIND,
-            "cluster": context.settings.cluster,
-        }
-        await context.server.request("PUT", f"{METERS.path()}/{meter}/{SUBRESOURCE}", body)
-        self.is_heard = True
-        return INTERVAL_SECONDS
+        body = {"apiVersion": str(GARDEN_V1BETA1), "kind": KIND, "meters": sorted(working)}
+        response = await context.server.request("PUT", f"{context.membership.path}/{SUBRESOURCE}", body)
+        self.heard.update(response.body["meters"])
+        self._due_at = instant + INTERVAL_SECONDS
+        return _CHECK_SECONDS

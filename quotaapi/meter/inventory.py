@@ -13,7 +13,7 @@ from typing import Any, Final
 from admission.meter_pricing.gpu_slices import GpuWeights, whole_metric
 from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.resource_claims import claims_of_pod
-from apis.garden.v1beta1.meter import DENY, OBSERVE, PODS, fails_closed, group_and_resource
+from apis.garden.v1beta1.meter import DENY, PODS, fails_closed, group_and_resource
 from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.values import ReadOnlyObject
@@ -68,14 +68,15 @@ class Inventory:
         self.devices: Inventory | None = None
         self._dependents: defaultdict[ObjectKey, set[Key]] = defaultdict(set)
         self.shoot = context.shoot
+        self.membership_fault = context.membership.fault
         self.is_emergency = context.is_emergency
         self.name = meter["metadata"]["name"]
         settings = context.settings
         spec = meter["spec"]
         group, plural = group_and_resource(self.name)
         self.resource = ApiResource(group, spec["version"], plural)
-        self.action: str = OBSERVE if context.only_observes else spec["action"]
-        self.fails_closed = fails_closed(spec) and not context.only_observes
+        self.action = context.action_of(meter)
+        self.fails_closed = fails_closed(spec) and self.action == DENY
         self.enqueue_backlog: Callable[[str], None] = lambda _namespace: None
         self.backlog = Backlog()
         self.slow_start = SlowStart(settings.reservation_seconds * _RELEASE_MARGIN)

@@ -21,6 +21,7 @@ class ApiResource(NamedTuple):
 
 
 METERS: Final = ApiResource(GROUP, VERSION, METER.plural)
+CLUSTERS: Final = METERS._replace(plural="meteredclusters")
 CLAIMS: Final = METERS._replace(plural="quotaclaims")
 QUOTAS: Final = METERS._replace(plural="quotas")
 APPLIED_QUOTAS: Final = METERS._replace(plural="appliedquotas")

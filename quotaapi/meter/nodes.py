@@ -14,9 +14,13 @@ A pod on a lost node is the exception, because it has no kubelet to finish it. T
 pod after its grace period, as a ResourceQuota does.
 """
 
-from collections.abc import Callable, Sequence
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from apis.garden.v1beta1.amounts import parsed_nanos
+from apis.garden.v1beta1.meteredcluster import MAX_ALLOCATABLE
+from apis.meta.types.quantity import text_of
 from apis.meta.unstructured import dict_at, find_condition
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
@@ -28,6 +32,7 @@ from quotaapi.meter.live_reads import read
 from quotaapi.meter.namespaces import Labels
 
 _NODES: Final = ApiResource("", "v1", "nodes")
+_SIZES: Final = ("memory", "ephemeral-storage", "hugepages-")
 
 
 class Node(NamedTuple):
@@ -36,6 +41,7 @@ class Node(NamedTuple):
     labels: Labels
     is_lost: bool
     extended_resources: frozenset[str]
+    allocatable: Mapping[str, str]
 
 
 class Nodes:
@@ -89,6 +95,16 @@ class Nodes:
         nodes = self.informer.values.values()
         return {f"requests.{name}" for node in nodes for name in node.extended_resources}
 
+    def allocatable(self) -> dict[str, str]:
+        """Returns the sum of the allocatable resources of all nodes that aren't lost."""
+        totals: Counter[str] = Counter()
+        for node in self.informer.values.values():
+            if not node.is_lost:
+                totals.update({name: parsed_nanos(amount) or 0 for name, amount in node.allocatable.items()})
+        # If there are too many, Kubernetes' own resources are kept.
+        names = sorted(+totals, key=lambda name: ("/" in name, name))[:MAX_ALLOCATABLE]
+        return {name: text_of(totals[name], "BinarySI" if name.startswith(_SIZES) else "DecimalSI") for name in names}
+
     def _convert(self, node: Object) -> Node:
         labels = dict_at(node, "metadata", "labels")
         capacity = dict_at(node, "status", "capacity")
@@ -97,6 +113,7 @@ class Nodes:
             labels={key: labels[key] for key in self._label_keys if key in labels},
             is_lost=ready.get("status") == "Unknown",
             extended_resources=frozenset(name for name in capacity if "/" in name),
+            allocatable=dict_at(node, "status", "allocatable"),
         )
 
     def _node_changed(self, key: Key, _before: Node | None) -> None:

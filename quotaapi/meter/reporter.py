@@ -1,4 +1,4 @@
-"""Maintains this cluster's entry in the status of a Meter.
+"""Maintains a Meter's entry in the status of this cluster's MeteredCluster.
 
 All replicas write the same entry. A replica that has just started trusts the stored `Ready` condition, so
 that a restart doesn't make the Meter unready. Each replica pauses between its writes, so that two replicas
@@ -10,12 +10,11 @@ backlog is reported in the same way.
 """
 
 import asyncio
-import logging
 import math
 import time
-from collections.abc import Callable, Mapping, Set
+from collections.abc import Container, Mapping, Set
 from datetime import UTC, datetime
-from typing import Final, NamedTuple
+from typing import Final
 
 from apis.garden.v1beta1.common import some_names
 from apis.garden.v1beta1.meter import OBSERVE, PODS
@@ -28,6 +27,7 @@ from apis.garden.v1beta1.meter_status import (
     NOT_CHARGED,
     NOT_WATCHING,
     OBSERVING,
+    ONLY_WARNS,
     READY,
     explains_silence,
     is_partly_ready,
@@ -42,16 +42,13 @@ from apis.garden.v1beta1.wire.meter import (
 )
 from apis.meta import metrics
 from apis.meta.types.times import format_rfc3339
-from quotaapi.kube.errors import KubeError
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
 from quotaapi.meter.census import count_objects
+from quotaapi.meter.cluster_status import ClusterStatus, Readiness
 from quotaapi.meter.comparison import Comparison
-from quotaapi.meter.heartbeats import Heartbeats
 from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.status_entry import apply_entry, shorten_for_shoot, uncounted_namespaces
-
-_log = logging.getLogger(__name__)
+from quotaapi.meter.status_entry import uncounted_namespaces
 
 ROUND_SECONDS: Final = 0.5
 QUIET_SECONDS: Final = 3.0
@@ -87,16 +84,9 @@ _PENDING: Final = metrics.gauge(
 )
 
 
-class Readiness(NamedTuple):
-    """The status, reason and message of a Meter's `Ready` condition."""
-
-    ready: bool
-    reason: str
-    message: str
-
-
 _CHARGED: Final = Readiness(True, "Charged", "all existing objects have been counted")
 _OBSERVING: Final = Readiness(True, OBSERVING, "the meter runs with --observe, so it does not enforce quotas")
+_WARNING: Final = Readiness(True, ONLY_WARNS, "the cluster's action is Warn, so the meter does not enforce quotas")
 _EMERGENCY: Final = Readiness(
     False, EMERGENCY_SWITCH, "the emergency switch is on, so the meter does not enforce quotas"
 )
@@ -110,8 +100,8 @@ _WITHOUT_NODES: Final = (
 class Reporter:
     """Writes this cluster's status entry for one generation of a Meter.
 
-    `refused` contains the objects whose claims the server refuses. `stored` returns the entry that is
-    currently stored on the server. If the resource can't be metered at all, the runner sets `skipped` to the
+    `refused` contains the objects whose claims the server refuses. `heard` contains the Meters whose
+    heartbeats arrive. If the resource can't be metered at all, the runner sets `skipped` to the
     `Ready` condition that should be reported.
     """
 
@@ -119,20 +109,22 @@ class Reporter:
         self,
         inventory: Inventory,
         refused: Mapping[Key, str],
-        stored: Callable[[], RawMeterEntry | None],
+        status: ClusterStatus,
+        heard: Container[str],
     ) -> None:
         self._inventory = inventory
         self._refused = refused
-        self._stored = stored
+        self._status = status
+        self._heard = heard
         self._comparison = Comparison(inventory)
         self._settings = inventory.context.settings
         self._generation = inventory.meter["metadata"]["generation"]
-        self._ready = _CHARGED if inventory.action == inventory.meter["spec"]["action"] else _OBSERVING
+        weakened = _OBSERVING if inventory.action == OBSERVE else _WARNING
+        self._ready = _CHARGED if inventory.action == inventory.meter["spec"]["action"] else weakened
         self._in_force_since = math.inf
         self._backlog_since = math.inf
         self._webhook_fault = ""
         self._good_until = time.monotonic() + TRUST_READY_SECONDS
-        self._failure = ""
         self._uncharged: list[Key] | None = None
         """The objects that must be charged before the Meter becomes `Ready`.
 
@@ -140,7 +132,6 @@ class Reporter:
         yet.
         """
         self.skipped: Readiness | None = None
-        self.heartbeats = Heartbeats(inventory, self._is_working)
 
     def set_in_force(self, generation: int | None, fault: str) -> None:
         """Records which generation of the Meter has an active webhook.
@@ -173,12 +164,15 @@ class Reporter:
                 if readiness != last or instant >= quiet_until:
                     last = readiness
                     quiet_until = instant + QUIET_SECONDS
-                    await self._write(await self._entry(readiness))
+                    self._write(await self._entry(readiness))
         finally:
             for gauge in (_READY, _OBJECTS, _PENDING):
                 gauge.remove_by_labels({"meter": self._inventory.name})
 
-    def _is_working(self) -> bool:
+    def _stored(self) -> RawMeterEntry | None:
+        return self._inventory.context.membership.entry(self._inventory.meter)
+
+    def is_working(self) -> bool:
         """Reports whether this replica should send heartbeats. The server only accepts them once the entry exists."""
         if self._settings.shoot and self._refused:
             return False  # The Shoot's bill is incomplete, and only a gap can say so. See decision 93.
@@ -187,7 +181,8 @@ class Reporter:
 
     def _is_overruled(self, entry: RawMeterEntry) -> bool:
         """Reports whether the server would replace the entry's condition again, because no heartbeat has arrived."""
-        return is_silent(self._stored()) and not self.heartbeats.is_heard and not explains_silence(entry)
+        is_explained = explains_silence(entry, in_shoot=bool(self._settings.shoot))
+        return is_silent(self._stored()) and entry["name"] not in self._heard and not is_explained
 
     def _readiness(self) -> Readiness:
         inventory = self._inventory
@@ -247,8 +242,9 @@ class Reporter:
         """Reports whether the stored entry says that this generation is in effect, apart from refused claims."""
         stored = self._stored()
         is_current = stored is not None and stored.get("observedGeneration") == self._generation
-        reason = _CHARGED.reason if is_partly_ready(stored) else ready_condition(stored).get("reason")
-        return is_current and reason == self._ready.reason
+        if is_partly_ready(stored):
+            return is_current and self._ready is not _OBSERVING
+        return is_current and ready_condition(stored).get("reason") == self._ready.reason
 
     def _uncounted_namespaces(self, readiness: Readiness) -> list[RawUncountedNamespace]:
         """Lists the namespaces with refused claims or an overdue backlog, or none if others may be affected too."""
@@ -289,7 +285,8 @@ class Reporter:
         _OBJECTS.labels(name, "unpriced").set(len(unpriced))
         _PENDING.labels(name).set(sum(map(self._comparison.is_waiting, self._inventory.changes.unsettled())))
         entry: RawMeterEntry = {
-            "name": self._settings.cluster,
+            "name": name,
+            "uid": self._inventory.meter["metadata"]["uid"],
             "observedGeneration": self._generation,
             "conditions": [condition],
             "sendsHeartbeats": True,
@@ -309,14 +306,6 @@ class Reporter:
             entry["unpriced"] = [_unpriced_object(key, why) for key, why in sorted(unpriced.items())[:MAX_UNPRICED]]
         if uncontrolled:
             entry["uncontrolled"] = [{"metric": metric, "objects": objects} for metric, objects in uncontrolled.items()]
-        if self._settings.shoot and (shoot := self._inventory.shoot):
-            namespace, shoot_name = self._settings.shoot
-            entry["shoot"] = {
-                "namespace": namespace,
-                "name": shoot_name,
-                "uid": shoot["metadata"]["uid"],
-            }
-            shorten_for_shoot(entry)
         return entry
 
     def _may_evict(self) -> bool:
@@ -327,20 +316,9 @@ class Reporter:
         stored = self._stored()
         return stored is not None and stored.get("mayEvict", False)
 
-    async def _write(self, entry: RawMeterEntry) -> None:
-        if entry == self._stored() or (self._settings.shoot and not self._inventory.shoot):
-            return
-        if self._is_overruled(entry):
-            return
-        name = self._inventory.name
-        try:
-            await apply_entry(self._inventory.context.server, self._inventory.meter, entry)
-            failure = ""
-        except KubeError as error:
-            failure = str(error)
-        if failure and failure != self._failure:
-            _log.warning("cannot write the status of the Meter %s, retrying: %s", name, failure)
-        self._failure = failure
+    def _write(self, entry: RawMeterEntry) -> None:
+        if not self._is_overruled(entry):
+            self._status.offer(entry, self._stored())
 
 
 def _unpriced_object(key: Key, why: str) -> RawUnpricedObject:

@@ -1,23 +1,23 @@
 """Runs the inventory, the controller and the reporter of one generation of one Meter."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Container
 from itertools import chain
 from typing import Final
 
 from apis.garden.v1beta1.meter import meter_name
 from apis.garden.v1beta1.meter_status import NOT_WATCHING, SKIPPED, VERSION_NOT_SERVED, WRONG_NAME
-from apis.garden.v1beta1.wire.meter import RawMeterEntry
 from apis.meta.unstructured import text_at
 from quotaapi.kube.discovery import GroupResources, discover_group, versions_of
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.informer import RetryPauses
+from quotaapi.meter.cluster_status import ClusterStatus, Readiness
 from quotaapi.meter.controller import ClaimController
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import ApiResource
-from quotaapi.meter.reporter import Readiness, Reporter
+from quotaapi.meter.reporter import Reporter
 
-_NO_NAMESPACES: Final = Readiness(True, SKIPPED, "cluster-scoped resources are metered only with --shoot")
+_NO_NAMESPACES: Final = Readiness(True, SKIPPED, "cluster-scoped resources are metered only in Shoots")
 _ABSENT: Final = Readiness(
     True,
     SKIPPED,
@@ -29,18 +29,19 @@ _ABSENT: Final = Readiness(
 class MeterRunner:
     """Runs the tasks for one Meter, or reports why the Meter is skipped.
 
-    `stored` returns this cluster's entry in the Meter's status.
+    `heard` contains the Meters whose heartbeats arrive.
     """
 
-    def __init__(self, inventory: Inventory, stored: Callable[[], RawMeterEntry | None]) -> None:
+    def __init__(self, inventory: Inventory, status: ClusterStatus, heard: Container[str]) -> None:
         self._inventory = inventory
         self._controller = ClaimController(inventory)
-        self.reporter = Reporter(inventory, self._controller.refused, stored)
+        self.reporter = Reporter(inventory, self._controller.refused, status, heard)
 
     async def run(self) -> None:
+        if self._inventory.membership_fault:
+            return
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.reporter.run())
-            tasks.create_task(self.reporter.heartbeats.run())
             versions = versions_of(self._inventory.resource.plural, await self._discover())
             if not all(versions.values()) and not self._inventory.context.settings.shoot:
                 self.reporter.skipped = _NO_NAMESPACES

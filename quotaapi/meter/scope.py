@@ -9,8 +9,8 @@ from quotaapi.meter.namespaces import Labels
 class Scope:
     """The namespaces whose objects a Meter charges.
 
-    Normally these are the namespaces that match the Meter's selector, except for the excluded ones. A meter that runs
-    with `--shoot` charges the whole cluster, as long as its Shoot exists.
+    Normally these are the namespaces that match the Meter's selector, except for the excluded ones. The meter of a
+    Shoot charges the whole cluster, as long as that Shoot exists.
     """
 
     def __init__(self, meter: RawMeter, context: MeterContext) -> None:

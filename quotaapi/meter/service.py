@@ -4,19 +4,18 @@ import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
-from typing import Final, cast
+from typing import Final
 
 from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
-from apis.garden.v1beta1.wire.meter import RawMeter, RawMeterEntry
 from apis.meta import metrics
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
-from quotaapi.kube.keys import Key
+from quotaapi.meter.cluster_status import ClusterStatus
 from quotaapi.meter.context import MeterContext, reduced_meter
 from quotaapi.meter.failure_policy import NamespaceLabel, open_namespaces
+from quotaapi.meter.heartbeats import Heartbeats
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
 from quotaapi.meter.runner import MeterRunner
@@ -62,8 +61,8 @@ class MeteredResource:
 class MeterService:
     """Watches the Meters on the quota server, and maintains the claims for one cluster.
 
-    If a Meter's spec, the Shoot or the emergency switch changes, the Meter gets a new inventory, controller
-    and reporter, as if the process had restarted. When a Meter is deleted, the server releases its claims.
+    If a Meter's spec, the MeteredCluster, its Shoot or the emergency switch changes, the Meter gets a new inventory,
+    controller and reporter, as if the process had restarted. The server releases a deleted Meter's claims.
     """
 
     def __init__(
@@ -85,10 +84,18 @@ class MeterService:
             limits_changed=self._limits_changed,
             shoot_changed=self._outdated.set,
         )
-        self._meters = Informer(server, METERS.path(), self._reduced, lambda *_: self._outdated.set())
+        self._meters = Informer(
+            server,
+            METERS.path(),
+            reduced_meter,
+            lambda *_: self._outdated.set(),
+            watch_query={"specChangesOnly": "true"},
+        )
         self._inventories: dict[str, Inventory] = {}
         self._running: dict[str, tuple[MeterRunner, asyncio.Task[None]]] = {}
         self._webhook = Webhook(self._context, self._inventories)
+        self._heartbeats = Heartbeats(self._context, self._working_meters)
+        self.status = ClusterStatus(self._context, self._inventories)
         self.synced = False
         """True once `resources` is known and reviews can be answered."""
 
@@ -156,7 +163,7 @@ class MeterService:
         return is_on
 
     async def run(self) -> None:
-        """Runs until cancelled, and keeps running through any outage of the cluster or the server."""
+        """Runs until cancelled, also through any outage of the cluster or the server. Raises ShootChanged."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._context.review_batcher.run())
             tasks.create_task(self._context.controller_batcher.run())
@@ -167,8 +174,13 @@ class MeterService:
                 tasks.create_task(informer.run())
             for informer in informers:
                 await informer.synced.wait()
+                # With the wrong Shoot, the remaining informers would lack permission, and never sync.
+                self._context.membership.check_shoot()
+            tasks.create_task(self.status.run())
+            tasks.create_task(self._heartbeats.run())
             while True:
                 self._outdated.clear()
+                self._context.membership.check_shoot()
                 if self._follow_meters(tasks) or not self.synced:
                     self.synced = True
                     self._changed()
@@ -189,26 +201,23 @@ class MeterService:
         response = await self._webhook.respond(request)
         return {**_REVIEW, "response": {"uid": request["uid"], **response}}
 
-    def _reduced(self, meter: Object) -> tuple[RawMeter, RawMeterEntry | None]:
-        """Returns a pair: the Meter without its status, and this cluster's entry from that status."""
-        clusters = cast("RawMeter", meter).get("status", {}).get("clusters", [])
-        own = (entry for entry in clusters if entry["name"] == self._settings.cluster)
-        return reduced_meter(meter), next(own, None)
-
-    def _stored_entry(self, name: str) -> RawMeterEntry | None:
-        found = self._meters.values.get(Key("", name))
-        return found[1] if found else None
+    def _working_meters(self) -> set[str]:
+        if self._context.membership.fault:
+            return set()
+        return {name for name, (runner, _) in self._running.items() if runner.reporter.is_working()}
 
     def _follow_meters(self, tasks: asyncio.TaskGroup) -> bool:
         """Stops and starts tasks so that they match the current Meters. Returns whether any task was stopped
         or started.
         """
-        meters = {key.name: meter for key, (meter, _) in self._meters.values.items()}
+        meters = {key.name: meter for key, meter in self._meters.values.items()}
         outdated = [
             name
             for name, running in self._inventories.items()
             if (running.meter, running.shoot) != (meters.get(name), self._context.shoot)
             or running.is_emergency != self._context.is_emergency
+            or running.action != self._context.action_of(running.meter)
+            or running.membership_fault != self._context.membership.fault
         ]
         # The prices of ResourceClaims depend on the Meter `pods`.
         pods_change = PODS in outdated or (PODS in meters and PODS not in self._inventories)
@@ -222,9 +231,10 @@ class MeterService:
             pods = self._inventories.get(PODS) if name == RESOURCE_CLAIMS else None
             inventory = Inventory(meters[name], self._context, pods)
             self._inventories[name] = inventory
-            runner = MeterRunner(inventory, partial(self._stored_entry, name))
+            runner = MeterRunner(inventory, self.status, self._heartbeats.heard)
             self._running[name] = runner, tasks.create_task(runner.run())
-            _log.info("metering %s with the action %s", name, inventory.action)
+            if not inventory.membership_fault:
+                _log.info("metering %s with the action %s", name, inventory.action)
         if PODS in self._inventories:
             self._inventories[PODS].devices = self._inventories.get(RESOURCE_CLAIMS)
         return bool(outdated or new)

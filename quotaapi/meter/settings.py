@@ -24,9 +24,9 @@ creates can't reach it.
 class MeterSettings:
     """The options of one meter process.
 
-    `cluster` is the cluster's name in claims and in the status of Meters. If the cluster is a Shoot, `shoot`
-    is that Shoot's namespace and name. If `observe` is set, every Meter is treated as if its action were
-    `Observe`.
+    `cluster` is the name of the MeteredCluster, and `cluster_uid` is the uid of the cluster's kube-system. If the
+    cluster is a Shoot, `shoot` is that Shoot's namespace and name. If `observe` is set, every Meter is treated as if
+    its action were `Observe`.
 
     Requests in `excluded_namespaces` are always admitted. The objects there aren't counted either, unless the
     cluster is a Shoot. An object is *pending* if it has been admitted, but doesn't exist yet. `max_pending`
@@ -46,3 +46,4 @@ class MeterSettings:
     unix_time: Callable[[], float] = lambda: datetime.now(UTC).timestamp()
     reads_device_classes: bool = True
     has_remote_server: bool = False
+    cluster_uid: str = ""

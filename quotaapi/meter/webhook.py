@@ -101,7 +101,8 @@ class Webhook:
     def _why_open(self, inventory: Inventory, namespace: str) -> str:
         """Returns the reason why a request is admitted if it can't be checked, or an empty string if it isn't."""
         if inventory.action == WARN:
-            return "the Meter's action is Warn"
+            owner = "Meter" if inventory.meter["spec"]["action"] == WARN else "cluster"
+            return f"the {owner}'s action is Warn"
         if not inventory.fails_closed:
             return "the Meter's failurePolicy is Ignore"
         return "the namespace's failure policy is Ignore" if self._is_open(inventory.name, namespace) else ""
@@ -116,7 +117,7 @@ class Webhook:
         This happens if either the webhook configuration or this replica is out of date. Raises ValueError if
         the Meter can't be read.
         """
-        if self._context.only_observes or self._is_open(name, namespace):
+        if self._context.only_observes or self._context.membership.only_warns or self._is_open(name, namespace):
             return _admitted([])
         try:
             async with asyncio.timeout(DEADLINE_SECONDS):
@@ -180,6 +181,8 @@ class Webhook:
 
     async def _apply_failure_policy(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
         """Waits for backlogs if a request fails closed. If it fails open, raises StatusError during an outage."""
+        if inventory.membership_fault:
+            raise refusals.unavailable(inventory.membership_fault)
         if not self._why_open(inventory, key.namespace):
             await self._wait_for_backlogs(inventory, key, amounts)
         elif self.detector.outage:

@@ -21,6 +21,7 @@ from admission.plugins.binding_rights import BindingRights
 from admission.plugins.child_quotas import ChildQuotas
 from admission.plugins.claim_owners import ClaimOwners
 from admission.plugins.claim_rights import ClaimRights
+from admission.plugins.cluster_lifecycle import ClusterLifecycle
 from admission.plugins.created_by import CreatedBy
 from admission.plugins.deletion_confirmation import DeletionConfirmation
 from admission.plugins.enforcement_warnings import EnforcementWarnings
@@ -30,7 +31,6 @@ from admission.plugins.expiration_annotation import ExpirationAnnotation
 from admission.plugins.limit_ranger import LimitRanger
 from admission.plugins.lookups import MeteredClusters
 from admission.plugins.meter_expressions import MeterExpressions
-from admission.plugins.meter_status_rights import MeterStatusRights
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.namespace_selectors import NamespaceSelectors
 from admission.plugins.omitted_quotas import OmittedQuotaWarnings
@@ -186,7 +186,7 @@ def _clients_only(
     usage = CurrentUsageReader(stack.reader, stack.transactor, metered, ViewCache(), server.clock)
     return _enabled(
         config,
-        MeterStatusRights(access.references),
+        ClusterLifecycle(access.references, metered),
         ClaimRights(access.references, access.namespaces, metered),
         DeletionConfirmation(access.namespaces, required=config.require_deletion_confirmation),
         ProtectedFinalizers(config.protected_finalizers, access.references),

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
 from typing import Final
 
@@ -12,8 +12,10 @@ from admission.enforcement.gaps import decode_gaps, encode_gaps, with_gap
 from admission.enforcement.heartbeats import Heartbeat, Sender
 from admission.interface import FencingToken
 from apis.garden.storage_keys import gaps_key, heartbeats_prefix
+from apis.garden.v1beta1.meteredcluster import HEARTBEAT_COLUMN, METERED_CLUSTER, entries_of
 from apis.meta import metrics
 from apis.meta.clock import Clock
+from apis.meta.resource import Resource
 from apis.meta.storage.transaction import (
     Delete,
     Put,
@@ -24,6 +26,8 @@ from apis.meta.storage.transaction import (
     Write,
 )
 from apis.meta.storage.transactor import Transactor
+from apis.meta.types.times import format_rfc3339
+from apis.meta.values import Object
 from storage.interface import Reader
 
 _MIN_INTERVAL: Final = timedelta(seconds=10)
@@ -56,27 +60,26 @@ class HeartbeatStore:
         self._clock = clock
         self._fencing_token = fencing_token
 
-    async def renew(self, sender: Sender) -> None:
-        """Stores a heartbeat with the current time. If the sender was silent, that ends its gap."""
+    async def renew(self, *senders: Sender) -> None:
+        """Stores the current time for one or more senders of the same cluster. That ends the gaps of silent ones."""
 
         def writes(stored: _Stored) -> Iterator[Write]:
             now = self._clock()
-            if record := stored[sender.key].record:
-                last = Heartbeat.of_record(record)
-                # A stored time in the future is replaced, because it would hide the next outage.
-                if abs(now - last.time) < _MIN_INTERVAL:
-                    return
-                yield from _end_gap(stored, last, now)
-            yield Put(sender.key, Heartbeat(sender, now).encode())
+            records = [stored[sender.key].record for sender in senders]
+            previous = [Heartbeat.of_record(record) for record in records if record]
+            yield from _end_gaps(stored, previous, now)
+            # A stored time in the future is replaced, because it would hide the next outage.
+            recent = {last.sender for last in previous if abs(now - last.time) < _MIN_INTERVAL}
+            yield from (Put(sender.key, Heartbeat(sender, now).encode()) for sender in senders if sender not in recent)
 
-        await self._update((_gaps_key(sender), sender.key), writes)
+        await self._update((_gaps_key(senders[0]), *(sender.key for sender in senders)), writes)
 
     async def forget(self, sender: Sender) -> None:
         """Stops expecting heartbeats from a sender. If it was silent, that ends its gap."""
 
         def writes(stored: _Stored) -> Iterator[Write]:
             if record := stored[sender.key].record:
-                yield from _end_gap(stored, Heartbeat.of_record(record), self._clock())
+                yield from _end_gaps(stored, [Heartbeat.of_record(record)], self._clock())
                 yield Delete(sender.key)
 
         await self._update((_gaps_key(sender), sender.key), writes)
@@ -113,11 +116,26 @@ def _gaps_key(sender: Sender) -> str:
     return gaps_key(sender.cluster, sender.namespace)
 
 
-def _end_gap(stored: _Stored, last: Heartbeat, now: datetime) -> Iterator[Write]:
-    if last.is_overdue(now):
-        key = _gaps_key(last.sender)
-        gaps = with_gap(decode_gaps(stored[key].record), last.gap._replace(end=now))
+def _end_gaps(stored: _Stored, previous: Sequence[Heartbeat], now: datetime) -> Iterator[Write]:
+    if silent := [last for last in previous if last.is_overdue(now)]:
+        key = _gaps_key(silent[0].sender)
+        gaps = decode_gaps(stored[key].record)
+        for last in silent:
+            gaps = with_gap(gaps, last.gap._replace(end=now))
         yield Put(key, encode_gaps(gaps))
+
+
+def cluster_table(transactor: Transactor) -> Resource:
+    """Returns the declaration from which Tables of MeteredClusters are rendered, with their last heartbeats."""
+
+    def last_heartbeat(cluster: Object, _header: object) -> str | None:
+        snapshots = (transactor.known(Sender.of_entry(cluster, entry).key) for entry in entries_of(cluster))
+        times = [Heartbeat.of_record(snapshot.record).time for snapshot in snapshots if snapshot and snapshot.record]
+        return format_rfc3339(max(times)) if times else None
+
+    filled = replace(HEARTBEAT_COLUMN, cell=last_heartbeat)
+    columns = (filled if column is HEARTBEAT_COLUMN else column for column in METERED_CLUSTER.columns)
+    return replace(METERED_CLUSTER, columns=tuple(columns))
 
 
 @dataclass(frozen=True, slots=True, eq=False)

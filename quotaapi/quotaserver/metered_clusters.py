@@ -4,18 +4,18 @@ That condition says whether the quota's limits are really enforced. `admission.e
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from datetime import datetime
-from functools import cache
+from functools import cache, partial
 from typing import TYPE_CHECKING, Final
 
 from admission.enforcement.heartbeats import overdue
 from admission.enforcement.metering import Metering, MeterState
 from admission.meter_pricing.limited_metrics import ignored_in, parse_quota
-from admission.parsed_records import ParsedRecords
 from admission.quota.selection import Selectors
 from apis.garden.storage_keys import (
     heartbeats_prefix,
+    namespace_of_ledger,
     object_key,
     resource_prefix,
     split_object_key,
@@ -29,6 +29,8 @@ from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.kube.discovery import discover_group, versions_of
 from quotaapi.kube.errors import KubeError
+from quotaapi.quotaserver.fleet import Fleet, claims_of_cluster
+from quotaapi.quotaserver.ledger_indexes import LEDGERS_BY_QUOTA
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.interface import ListOptions, Reader
 
@@ -59,7 +61,7 @@ class MeteredClusterReader:
         self._resolver = resolver
         self._clock = clock
         self._cluster = cluster
-        self._states = ParsedRecords(MeterState)
+        self._fleet = Fleet(reader, namespaces)
         self._matched: tuple[Selectors, Mapping[str, Object]] | None = None
         self._uncounted: dict[str, set[str]] = {}
         self.known_namespaces = namespaces.known_namespaces
@@ -71,11 +73,23 @@ class MeteredClusterReader:
         """
         page = await self._reader.list(resource_prefix(METER.plural), ListOptions(0 if cached else None))
         profiles = await self._reader.list(resource_prefix(CLOUD_PROFILE.plural), ListOptions(0))
-        meters = {state.name: state for state in map(self._states.of_record, page.records)}
+        meters = await self._fleet.meter_states(page.records)
         uncounted = await self._uncounted_by_quota(meters.values())
         now = self._clock()
         silent = overdue(self._reader.cached(heartbeats_prefix()) or (), now)
-        return Metering(meters, bool(profiles.records), now, cache(self._ignored), uncounted, silent)
+        clusters_under = cache(partial(self._clusters_under, cache(self._fleet.charged_namespaces)))
+        return Metering(meters, bool(profiles.records), now, cache(self._ignored), uncounted, silent, clusters_under)
+
+    def claim_count(self, cluster: str) -> int:
+        return len(claims_of_cluster(self._reader, cluster))
+
+    def _clusters_under(self, charged: Callable[[], Mapping[str, Set[str]]], quota: str, namespace: str) -> set[str]:
+        if namespace:
+            selected = {namespace}
+        else:
+            ledgers = self._reader.by_hidden_index(LEDGERS_BY_QUOTA, quota.removeprefix(resource_prefix(QUOTA.plural)))
+            selected = {namespace_of_ledger(ledger.key) for ledger in ledgers}
+        return {cluster for cluster, namespaces in charged().items() if not selected.isdisjoint(namespaces)}
 
     async def _uncounted_by_quota(self, meters: Iterable[MeterState]) -> dict[str, set[str]]:
         """Maps the storage keys of quotas to those of their namespaces that have a refused claim."""

@@ -24,6 +24,7 @@ from admission.shoots.reviewer import ShootReviewer
 from apis.garden.v1beta1.register import (
     APPLIED_QUOTA,
     DIVISIBLE_QUOTA,
+    METERED_CLUSTER,
     QUOTA_REVIEW,
     SHOOT,
     api_group,
@@ -42,7 +43,7 @@ from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
 from quotaapi.quotaserver.computed.divisible_quota_rest import DivisibleQuotaRest
 from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
 from quotaapi.quotaserver.config import QuotaConfig
-from quotaapi.quotaserver.heartbeat_store import HeartbeatCollector, HeartbeatStore
+from quotaapi.quotaserver.heartbeat_store import HeartbeatCollector, HeartbeatStore, cluster_table
 from quotaapi.quotaserver.lookups import (
     CacheReferenceIndex,
     LimitRangeTracker,
@@ -58,7 +59,7 @@ from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
 from quotaapi.quotaserver.restore_guard import GuardedClaimKind
 from quotaapi.quotaserver.subresources.approval import approval
-from quotaapi.quotaserver.subresources.heartbeat import HeartbeatHandler
+from quotaapi.quotaserver.subresources.heartbeat import heartbeat
 from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
 
 _VIEWS_PER_QUOTA = 10
@@ -157,6 +158,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
         post_start=partial(post_start, parts),
         subresources=_subresources(server, sources),
+        tables={METERED_CLUSTER.plural: cluster_table(transactor)},
         admission=partial(_run_admission, evaluator, recorder, sources.workloads),
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator), HeartbeatCollector(reader, server.clock)],
@@ -229,7 +231,7 @@ def _subresources(server: Server, sources: ReportSources) -> Mapping[str, Verb]:
     heartbeats = HeartbeatStore(server.storage.stack.transactor, server.clock)
     return {
         **{f"quotas/{rest.subresource.name}": rest.handle_subresource for rest in reports(sources).values()},
-        "meters/heartbeat": HeartbeatHandler(heartbeats, rights),
+        "meteredclusters/heartbeat": partial(heartbeat, heartbeats),
         "quotarequests/approval": partial(approval, rights),
     }
 

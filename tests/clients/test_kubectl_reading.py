@@ -35,6 +35,7 @@ def test_api_resources_shows_names_short_names_scope_and_kind(kubectl) -> None:
     assert {name for name, row in shown.items() if row["NAMESPACED"] == "false"} == {
         "cloudprofiles",
         "corrections",
+        "meteredclusters",
         "meters",
     }
     assert all(row["KIND"] == BY_PLURAL[name].kind for name, row in shown.items())

@@ -13,13 +13,15 @@ from pathlib import Path
 from uuid import uuid4
 
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER
-from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
+from apis.garden.v1beta1.cluster_reports import reports_for
+from apis.garden.v1beta1.meter_status import ready_condition
+from apis.meta.encoding.codec import encode
 from quotaapi.meter.installation.configuration import NAME, SHOOT_NAME
-from tests.builders import a_core, a_meter, a_pod, a_quota
+from tests.builders import a_core, a_meter, a_metered_cluster, a_pod, a_quota
 from tests.e2e.cluster import Object, RealCluster
 from tests.harness.api import Answer, Api
 from tests.harness.balancer import Balancer
-from tests.harness.meter import MeterProcess
+from tests.harness.meter import MeterProcess, cluster_in
 from tests.waiting import until
 
 WEBHOOKS = "validatingwebhookconfigurations"
@@ -50,6 +52,11 @@ def a_deployment(name: str, namespace: str, *, replicas: int = 0) -> Object:
         "metadata": {"name": name, "namespace": namespace},
         "spec": {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template},
     }
+
+
+def entries_for(home: RealCluster, meter: Object) -> list[Object]:
+    """Returns each cluster's entry for a stored Meter."""
+    return [report.entry for report in reports_for(meter, home.get("meteredclusters")["items"])]
 
 
 def pods_in(namespace: str) -> str:
@@ -123,6 +130,7 @@ class Metering:
         own = [f"{kind}/{name}" for kind in (WEBHOOKS, "secrets") for name in (NAME, SHOOT_NAME)]
         self._home.kubectl(*delete, "-n", "kube-system", *own)
         self._home.kubectl(*delete, "meters", "--all")
+        self._home.kubectl("delete", "meteredclusters", "--all")
         if namespaces := [name for team in self._teams for name in team.namespaces]:
             self._home.kubectl(*delete, "namespaces", *namespaces)
         claims = ("get", "quotaclaims", "--all-namespaces", "-o", "json")
@@ -150,8 +158,10 @@ class Metering:
         """Starts replicas at the same time, behind a balancer if there are several, and returns them when ready.
 
         They meter the home cluster as its admin, unless `kubeconfig` is given. For another cluster, also pass
-        `--quota-kubeconfig`. `address` makes the option that leads kube-apiserver to a port.
+        `--quota-kubeconfig` and `--cluster=NAME`. The MeteredCluster is created if it is missing. `address` makes the
+        option that leads kube-apiserver to a port.
         """
+        self._home.kubectl("create", "-f-", stdin=encode(a_metered_cluster(cluster_in(arguments))), check=False)
         started = [self._replica() for _ in range(replicas)]
         port = started[0].port
         if replicas > 1:
@@ -197,7 +207,7 @@ class Metering:
         meter = self._home.get("meters", name)
         return [
             ready_condition(entry)
-            for entry in clusters_of(meter)
+            for entry in entries_for(self._home, meter)
             if entry.get("observedGeneration") == meter["metadata"]["generation"]
         ]
 

@@ -5,11 +5,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
+from apis.garden.v1beta1.meter_status import ready_condition
 from apis.meta.encoding.codec import encode
 from tests.builders import a_core, a_pod
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Team, a_definition
+from tests.e2e.metering import Team, a_definition, entries_for
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -31,7 +31,7 @@ def wait_used(team: Team, metric: str, amount: str) -> None:
 
 
 def entry(cluster: RealCluster, name: str) -> Object:
-    return next(iter(clusters_of(cluster.get("meters", name))), {})
+    return next(iter(entries_for(cluster, cluster.get("meters", name))), {})
 
 
 def test_pods_are_admitted_up_to_the_limit_and_release_quota_when_they_go(cluster, metering) -> None:

@@ -118,7 +118,7 @@ async def test_exactly_five_pods_are_created_in_two_clusters_of_which_one_has_tw
     second_url = other_cluster.add_api_server()
     create_namespaces(team, other_cluster)
     at_home = f"--quota-kubeconfig={cluster.admin}"
-    replicas = metering.start() + metering.start(at_home, kubeconfig=other_cluster.admin, replicas=2)
+    replicas = metering.start() + metering.start(at_home, "--cluster=other", kubeconfig=other_cluster.admin, replicas=2)
     metering.enforce(team.meter(), clusters=2)
 
     async with other_cluster.session() as first, other_cluster.session(second_url) as second:

@@ -81,7 +81,7 @@ def test_the_shipped_rights_suffice_and_removal_leaves_nothing(cluster, turn_off
     cluster.wait(lambda: NAME.encode() not in cluster.kubectl(*own).stdout)
     assert meter.stop() == 0, meter.log()
     assert team.claims() == []
-    assert not cluster.get("meter", "pods")["status"].get("clusters")
+    assert not cluster.get("meteredcluster", "local")["status"].get("meters")
     cluster.apply(a_pod("two", team.namespaces[0]))
 
 

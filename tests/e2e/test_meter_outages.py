@@ -14,6 +14,7 @@ from apis.meta.clock import utc_now
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
+from quotaapi.cli.register.roles import cluster_roles
 from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.api import Api
 from tests.harness.etcd import Backup, current_revision, most_keys, running_etcd
@@ -33,8 +34,7 @@ async def test_heartbeats_pass_kube_apiserver_with_the_shipped_role(environment,
         return most_keys(url, "/registry/.heartbeats/clusters/pods/east", current_revision(url)) == 1
 
     cluster.kubectl("create", "serviceaccount", "heartbeat")
-    binding = ("--clusterrole=quotaapi:meter", "--serviceaccount=default:heartbeat")
-    cluster.kubectl("create", "clusterrolebinding", "heartbeat", *binding)
+    cluster.apply(*cluster_roles("east", {"kind": "ServiceAccount", "namespace": "default", "name": "heartbeat"}))
     token = cluster.kubectl("create", "token", "heartbeat").stdout.decode().strip()
     config = cluster.kubeconfig("heartbeat", token=token)
     async with MeteredCluster(api, api, tmp_path, f"--kubeconfig={cluster.admin}") as metered:

@@ -183,7 +183,7 @@ def test_uninstalling_removes_what_belongs_to_that_cluster(cluster, metering) ->
     gone = run_meter("--uninstall", f"--quota-kubeconfig={cluster.admin}", "--cluster=east")
     assert "claims of cluster east released: 1" in gone.stdout, gone.stderr
     assert (len(meter_webhooks(cluster)), team.claims(), team.used()) == (2, [], {"pods": "0"})
-    assert not cluster.get("meter", "pods")["status"].get("clusters")
+    assert not cluster.get("meteredcluster", "east")["status"].get("meters")
 
     _, documented = example("docs/tasks/meter.md", "uninstall").splitlines()
     assert mentions(run_meter(*uninstall).stdout, documented, "claims of cluster east released: 0")

@@ -16,7 +16,7 @@ from quotaapi.meter.installation.endpoints import Endpoints, Reviewer, ServingCe
 from quotaapi.meter.installation.reconciler import WebhookReconciler
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
-from tests.builders import a_pod
+from tests.builders import a_metered_cluster, a_pod
 from tests.harness.ports import reserved_port
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -24,6 +24,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 async def test_certificate_and_token_are_renewed_without_a_failed_request(cluster, metering) -> None:
     team = metering.team({"pods": "1"})
+    cluster.apply(a_metered_cluster())
     age = LEAF.lifetime - timedelta(days=1)
     port = reserved_port(cluster)
     url = f"https://127.0.0.1:{port}"

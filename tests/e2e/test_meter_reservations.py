@@ -11,14 +11,15 @@ from uuid import uuid4
 
 import pytest
 
-from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
+from apis.garden.v1beta1.meter_status import ready_condition
+from apis.garden.v1beta1.meteredcluster import entries_of
 from apis.group import GROUP
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
-from tests.builders import a_pod, a_quota
+from tests.builders import a_metered_cluster, a_pod, a_quota
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import Team
 from tests.waiting import until
@@ -69,6 +70,7 @@ class Bench:
         """Returns a service that has listed all that exists, and its link to the cluster."""
         link: Any = Link(self._client)
         name = settings.setdefault("cluster", uuid4().hex)
+        await self.apply(a_metered_cluster(name))
         service = MeterService(link, self._client, MeterSettings(**settings))
         task = asyncio.ensure_future(service.run())
         self._stack.push_async_callback(asyncio.wait, [task])
@@ -76,8 +78,8 @@ class Bench:
 
         async def is_watching() -> bool:
             meters = (await self.get(f"{API}/meters"))["items"]
-            own = [cluster for meter in meters for cluster in clusters_of(meter) if cluster["name"] == name]
-            reasons = [ready_condition(cluster)["reason"] for cluster in own]
+            own = entries_of(await self.get(f"{API}/meteredclusters/{name}"))
+            reasons = [ready_condition(entry)["reason"] for entry in own]
             return len(own) == len(meters) and {*reasons} <= {"WebhookNotInForce", "Charged"}
 
         await until(is_watching)

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import encode
-from tests.builders import a_core, a_meter, a_quota
+from tests.builders import a_core, a_meter, a_metered_cluster, a_quota
 from tests.e2e.cluster import Object
 from tests.e2e.people import refusal
 from tests.harness.api import have
@@ -29,7 +29,7 @@ def test_a_stand_alone_server_limits_the_objects_of_a_cluster(cluster, namespace
     meter = a_meter("podtemplates", namespaceSelector={"matchLabels": here})
     with ServerProcess(tmp_path / "data") as server:
         config = server.data_dir / "admin.kubeconfig"
-        have(server.request, quota, meter)
+        have(server.request, quota, meter, a_metered_cluster("local"))
         metering.start(f"--quota-kubeconfig={config}", "--reservation-timeout=1s")
         cluster.kubectl(*READY, config=config)
 

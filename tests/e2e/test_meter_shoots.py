@@ -1,4 +1,4 @@
-"""Meters with --shoot, for two real clusters of different projects on one cloud account."""
+"""The meters of Shoots, for two real clusters of different projects on one cloud account."""
 
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -9,10 +9,12 @@ import pytest
 import yaml
 
 from apis.meta.encoding.codec import encode
-from tests.builders import a_binding, a_core, a_quota, a_shoot
+from quotaapi.cli.register.roles import cluster_roles
+from quotaapi.meter.installation.configuration import SHOOT_NAME
+from tests.builders import a_binding, a_core, a_metered_cluster, a_quota, a_shoot
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import Metering
-from tests.e2e.people import user_with_role, wait_allowed
+from tests.e2e.people import wait_allowed
 from tests.harness.etcd import running_etcd
 from tests.harness.server import ROOT
 
@@ -62,13 +64,13 @@ def meter_as_shoot(garden: RealCluster, metering: Metering, inside: RealCluster,
     garden.apply(
         a_binding(namespace=project, quotas=["quota"], quota_namespace=account),
         a_shoot(namespace=project),
+        a_metered_cluster(project, shootRef={"namespace": project, "name": "shoot"}),
     )
     user = f"meter-{project}"
-    role = "--clusterrole=quotaapi:meter-reporter"
-    config = user_with_role(garden, project, "quotaapi:meter", user)
-    garden.kubectl("create", "clusterrolebinding", user, role, f"--user={user}")
-    wait_allowed(garden, config, "patch", "meters", "--subresource=status")
-    flags = (f"--quota-kubeconfig={config}", f"--shoot={project}/shoot", "--reservation-timeout=2s")
+    garden.apply(*cluster_roles(project, {"kind": "User", "name": user}, shoot=(project, "shoot")))
+    config = garden.kubeconfig(user, garden.users.client(user))
+    wait_allowed(garden, config, "create", "quotaclaims", "-n", project)
+    flags = (f"--quota-kubeconfig={config}", f"--cluster={project}", "--reservation-timeout=2s")
     metering.start(*flags, kubeconfig=inside.admin)
 
 
@@ -88,6 +90,7 @@ def test_two_shoots_share_the_limits_of_their_account_until_one_is_deleted(
     for inside, project in zip(clusters, projects, strict=True):
         meter_as_shoot(cluster, metering, inside, project, namespace)
     metering.enforce(*shipped_meters("kubernetes.yaml", "nodes.yaml"), clusters=2)
+    assert east.get("secret", SHOOT_NAME, "-n", "kube-node-lease")
 
     # Each Shoot is charged one load balancer, which is this one.
     east.apply(a_balancer("vpn-shoot", "kube-system"))

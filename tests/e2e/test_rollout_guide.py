@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import decode_json, decode_yaml_stream, encode
-from tests.builders import a_core, a_meter, a_pod
+from tests.builders import a_core, a_meter, a_metered_cluster, a_pod
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
@@ -105,6 +105,7 @@ def own_cluster(kube_bin: Path, tmp_path: Path) -> Iterator[RealCluster]:
         meter = MeterProcess(tmp_path / "meter.log")
         address = f"--url=https://127.0.0.1:{meter.port}"
         meter.arguments = [f"--kubeconfig={cluster.admin}", address, "--reservation-timeout=2s"]
+        cluster.apply(a_metered_cluster("local"))
         meter.launch()
         try:
             add_teams(cluster)

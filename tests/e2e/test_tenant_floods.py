@@ -15,6 +15,7 @@ import pytest
 
 from apis.group import GROUP
 from apis.meta.values import Object
+from quotaapi.cli.register.roles import cluster_roles
 from tests.builders import a_meter, a_pod, a_quota, an_object
 from tests.e2e.cluster import RealCluster
 from tests.e2e.conftest import Environment, served
@@ -63,7 +64,7 @@ def teams(environment: Environment, tmp_path_factory: pytest.TempPathFactory) ->
     chart = rendered({"meter": {"enabled": True}})
     cluster.apply(*(obj for (kind, _), obj in chart.items() if kind in FLOW_CONTROL))
     account = "system:serviceaccount:quotaapi:quotaapi-meter"
-    cluster.kubectl("create", "clusterrolebinding", "meter", "--clusterrole=quotaapi:meter", f"--user={account}")
+    cluster.apply(*cluster_roles("local", {"kind": "User", "name": account}))
     meter = cluster.kubeconfig("meter", cluster.users.client(account))
     wait_allowed(cluster, meter, "list", f"meters.{GROUP}")
     with closing(Metering(cluster, tmp_path_factory.mktemp("meters"))) as metering:

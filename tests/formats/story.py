@@ -16,6 +16,7 @@ from quotaapi.meter.rule import AdmittedRequest, Version
 from tests import builders
 from tests.formats.samples import NOW
 from tests.harness.api import Api, Object
+from tests.harness.cluster_reports import report_entries
 from tests.harness.etcd import current_revision
 from tests.harness.set_clock import SetClock
 from tests.harness.timed_installation import TimedInstallation
@@ -94,11 +95,8 @@ async def _have_shoots(api: Api) -> None:
 
 async def _send_heartbeat(api: Api) -> None:
     """Sends a heartbeat for a cluster with the reason `NotWatching`, which the leader never replaces."""
-    ready = {"type": "Ready", "status": "False", "reason": "NotWatching", "message": ""}
-    entry = {"name": "east", "conditions": [ready | {"lastTransitionTime": f"{START:%FT%TZ}"}]}
-    merge = {"Content-Type": "application/merge-patch+json"}
-    await api.request("PATCH", "meters/pods/status", {"status": {"clusters": [entry]}}, headers=merge)
-    assert (await api.request("PUT", "meters/pods/heartbeat", {"cluster": "east"})).status == 200
+    await report_entries(api, "east", builders.an_entry("NotWatching", since=f"{START:%FT%TZ}"))
+    assert (await api.request("PUT", "meteredclusters/east/heartbeat", {"meters": ["pods"]})).status == 200
 
 
 async def _have_metered_claims(api: Api) -> None:

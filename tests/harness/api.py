@@ -22,6 +22,7 @@ PLURALS = {
     "Correction": "corrections",
     "CrossSecretBinding": "crosssecretbindings",
     "Meter": "meters",
+    "MeteredCluster": "meteredclusters",
     "PrivateSecretBinding": "privatesecretbindings",
     "Quota": "quotas",
     "QuotaClaim": "quotaclaims",

@@ -10,6 +10,7 @@ from contextlib import closing
 from http.client import HTTPSConnection
 from pathlib import Path
 
+from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME
 from tests.harness.ports import reserved_port
 from tests.harness.python_process import Process, python
 from tests.harness.server import READY_SECONDS, STOP_SECONDS
@@ -20,6 +21,12 @@ COMMAND = ("-m", "quotaapi", "meter")
 def run_meter(*arguments: str) -> subprocess.CompletedProcess[str]:
     """Runs a `quotaapi meter` command that exits by itself, and returns the result."""
     return python.run(*COMMAND, *arguments)
+
+
+def cluster_in(arguments: Sequence[str]) -> str:
+    """Returns the name of the MeteredCluster that a meter with these arguments needs."""
+    names = [argument.removeprefix("--cluster=") for argument in arguments if argument.startswith("--cluster=")]
+    return names[-1] if names else DEFAULT_NAME
 
 
 class MeterProcess:

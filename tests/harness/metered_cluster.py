@@ -15,12 +15,14 @@ from contextlib import suppress
 from pathlib import Path
 from uuid import uuid4
 
-from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
+from apis.garden.v1beta1.cluster_reports import reports_for
+from apis.garden.v1beta1.meter_status import ready_condition
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
+from quotaapi.meter.keys import RELEASE_FINALIZER
 from quotaapi.meter.namespaces import CHARGE_TO
-from tests.builders import a_core, a_meter, a_pod, a_quota
+from tests.builders import a_core, a_meter, a_metered_cluster, a_pod, a_quota
 from tests.harness.api import Answer, Api, Object
-from tests.harness.meter import MeterProcess
+from tests.harness.meter import MeterProcess, cluster_in
 from tests.waiting import until
 
 
@@ -29,7 +31,7 @@ class MeteredCluster:
 
     `kube` is a client for the cluster, and `api` is a client for the quota server. `arguments` are the flags
     that connect a meter to both. On exit, the context manager kills the meters and removes all webhooks,
-    Meters and claims that the test created.
+    Meters, MeteredClusters and claims that the test created.
     """
 
     def __init__(self, kube: Api, api: Api, directory: Path, *arguments: str) -> None:
@@ -55,6 +57,8 @@ class MeteredCluster:
         for namespace in self._namespaces:
             await self.until_no_claims(namespace)
             await self.kube.request("DELETE", f"/api/v1/namespaces/{namespace}")
+        for obj in await self.api.items("MeteredCluster"):
+            await self.api.request("DELETE", f"meteredclusters/{obj['metadata']['name']}", params=RELEASE_FINALIZER)
 
     async def namespace(self, limits: Mapping[str, str]) -> str:
         """Creates a metered namespace with a quota named `quota` that has the given limits, and returns its name."""
@@ -72,10 +76,11 @@ class MeteredCluster:
         return name
 
     async def start_meter(self, *arguments: str) -> MeterProcess:
-        """Starts a meter, and returns it when it is ready."""
+        """Starts a meter, and returns it when it is ready. Its MeteredCluster is created if it is missing."""
         log = self._directory / f"meter-{len(self._meters)}.log"
         meter = MeterProcess(log, [*self._arguments, *arguments])
         self._meters.append(meter)
+        await self.api.create(a_metered_cluster(cluster_in(meter.arguments)))
         await asyncio.to_thread(meter.start)
         return meter
 
@@ -89,9 +94,10 @@ class MeteredCluster:
         await self.until_reason("EarlierWrites", "Charged", resource=resource)
 
     async def entry(self, resource: str = "pods") -> Object:
-        """Returns this cluster's entry in the Meter's status. The entry is empty until the meter first reports."""
+        """Returns this cluster's entry for a Meter. The entry is empty until the meter first reports."""
         meter = await self.api.request("GET", f"meters/{resource}")
-        return next(iter(clusters_of(meter.body)), {})
+        reports = reports_for(meter.body, await self.api.items("MeteredCluster")) if meter.status == 200 else []
+        return reports[0].entry if reports else {}
 
     async def until_reason(self, *reasons: str, resource: str = "pods") -> None:
         """Waits until the Ready condition in the cluster's entry has one of the given reasons."""

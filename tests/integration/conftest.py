@@ -19,6 +19,7 @@ from tests.waiting import until
 
 EMPTYING_ORDER = (
     "Meter",
+    "MeteredCluster",
     "QuotaRequest",
     "QuotaClaim",
     "Shoot",

@@ -7,7 +7,7 @@ from urllib.parse import urljoin
 
 import pytest
 
-from tests.builders import a_claim, a_meter
+from tests.builders import a_claim, a_meter, a_metered_cluster
 from tests.facts import mentions
 from tests.harness.set_clock import SetClock
 from tests.ui.installation import ADMIN, fetch, installed
@@ -23,12 +23,12 @@ CELL = f"{START}/{END} east"
 def test_a_gap_is_shown_wherever_the_bill_is(tmp_path: Path, capsys) -> None:
     clock = SetClock(tmp_path / "now", datetime.fromisoformat("2090-12-01T00:00:00Z"))
     with installed(tmp_path, program=clock.program(), arguments=["--currency=EUR"]) as site:
-        site.have(a_meter(), a_claim(metrics={"cost": "1"}, namespace="shop", binding=None))
-        meter = site.api("GET", "meters/pods").json() | {"status": {"clusters": [{"name": "east"}]}}
-        site.api("PUT", "meters/pods/status", meter).raise_for_status()
+        site.have(a_meter(), a_metered_cluster(), a_claim(metrics={"cost": "1"}, namespace="shop", binding=None))
+        cluster = site.api("GET", "meteredclusters/east").json() | {"status": {"meters": [{"name": "pods"}]}}
+        site.api("PUT", "meteredclusters/east/status", cluster).raise_for_status()
         for moment in (START, END):
             clock.set(datetime.fromisoformat(moment))
-            site.api("PUT", "meters/pods/heartbeat", {"cluster": "east"}).raise_for_status()
+            site.api("PUT", "meteredclusters/east/heartbeat", {"meters": ["pods"]}).raise_for_status()
 
         def report(*flags: str) -> tuple[str, str]:
             assert site.plugin(ADMIN, "report", "-A", "--from=2090-12-01", "--to=2090-12-03", *flags) == 0

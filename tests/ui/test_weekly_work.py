@@ -35,7 +35,7 @@ def cluster(name: str, namespace: str, hours: int = 0, **worker: object) -> Obje
 
 
 def inside(shoot: Object, resource: str, name: str, metrics: dict[str, str]) -> Object:
-    """Returns the claim of a meter with `--shoot`, for an object that does not run yet."""
+    """Returns the claim of a Shoot's meter, for an object that does not run yet."""
     return a_claim(
         f"{resource}-{uuid4().hex}",
         metrics,

@@ -5,6 +5,7 @@ If either owner is deleted, the server releases the claim.
 
 import hashlib
 import re
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from apis.garden.storage_keys import object_key
@@ -23,6 +24,9 @@ such names.
 
 OWNER_INDEX: Final = "owner"
 """The name of the watch cache index that finds objects by their `Owner`. Look an owner up as `str(owner)`."""
+
+CLUSTER_INDEX: Final = "cluster"
+"""The name of the watch cache index that finds a cluster's claims in one namespace, as `NAMESPACE/CLUSTER`."""
 
 SHARED_CLUSTERS_SPACE: Final = "shared clusters"
 SHOOTS_SPACE: Final = "shoots"
@@ -106,6 +110,25 @@ def owner_index(claim: Object) -> tuple[str, ...]:
     The index finds the claims to release when a Meter or a Shoot is deleted. A claim that is already
     terminating, and no longer has the meter's finalizer, doesn't need to be released. Its result is empty.
     """
-    if "deletionTimestamp" in claim["metadata"] and not is_metered(claim):
+    if _is_released(claim):
         return ()
     return tuple(str(owner) for owner in (meter_of(claim), shoot_of(claim)) if owner)
+
+
+def cluster_index(claim: Object) -> tuple[str, ...]:
+    """Returns a claim's value in `CLUSTER_INDEX`, unless it has no cluster or has already been released."""
+    cluster = text_at(claim, "spec", "objectRef", "cluster")
+    return (f"{own_namespace(claim)}/{cluster}",) if cluster and not _is_released(claim) else ()
+
+
+def namespaces_by_cluster(index_values: Iterable[str]) -> dict[str, set[str]]:
+    """Returns the namespaces in which each cluster has claims, given all values of `CLUSTER_INDEX`."""
+    namespaces: dict[str, set[str]] = {}
+    for value in index_values:
+        namespace, _, cluster = value.partition("/")
+        namespaces.setdefault(cluster, set()).add(namespace)
+    return namespaces
+
+
+def _is_released(claim: Object) -> bool:
+    return "deletionTimestamp" in claim["metadata"] and not is_metered(claim)

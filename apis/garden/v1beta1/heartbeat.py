@@ -1,13 +1,14 @@
-"""The Heartbeat kind, which a meter sends to the subresource `meters/NAME/heartbeat` to show that it is working.
+"""The Heartbeat kind, which a meter sends to `meteredclusters/NAME/heartbeat` to show that it is working.
 
 `admission.enforcement.heartbeats` explains what the server does with it.
 """
 
 from typing import Final
 
-from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
+from apis.garden.v1beta1.meteredcluster import MAX_METERS
+from apis.meta.schema.common_fields import object_name
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import String, Struct
+from apis.meta.schema.structural import ListOf, Struct
 
 KIND: Final = "Heartbeat"
 SUBRESOURCE: Final = "heartbeat"
@@ -17,15 +18,16 @@ TIMEOUT_SECONDS: Final = 90
 
 HEARTBEAT: Final = Schema(
     Struct(
-        doc="A Heartbeat says that a cluster's meter is watching the objects of a Meter. After "
+        doc="A Heartbeat says that a replica of a cluster's meter is working. After "
         f"{TIMEOUT_SECONDS} seconds without one, the cluster's `Ready` condition is Unknown, and bills list a gap.",
         fields={
-            "cluster": String(
-                doc="The name of an entry in the Meter's `status.clusters`.",
-                min_length=1,
-                max_length=CLUSTER_LENGTH,
+            "meters": ListOf(
+                doc="The Meters whose objects the replica is watching. Those without an entry in the cluster's "
+                "`status.meters` are ignored, and are left out of the response.",
+                items=object_name("The name of a Meter."),
+                max_items=MAX_METERS,
             ),
         },
-        required=("cluster",),
+        required=("meters",),
     )
 )

@@ -7,7 +7,6 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
-from apis.garden.v1beta1.claim_owners import OWNER_INDEX
 from apis.garden.v1beta1.claim_owners import meter_name as meter_name
 from apis.garden.v1beta1.label_selector import label_selector, selector_errors
 from apis.garden.v1beta1.meter_charges import (
@@ -19,12 +18,10 @@ from apis.garden.v1beta1.meter_charges import (
 )
 from apis.garden.v1beta1.meter_prices import PRICES, increase_errors, price_errors, price_warnings
 from apis.garden.v1beta1.meter_status import (
+    NO_CLUSTER,
     STATUS,
-    clusters_of,
-    derive_ready,
-    is_skipped,
+    derived_ready,
     ready_condition,
-    shoot_index,
 )
 from apis.garden.v1beta1.metered_resources import name_errors, name_warnings
 from apis.garden.v1beta1.metric_names import ACCELERATORS
@@ -151,7 +148,10 @@ def _defaults(meter: Object) -> None:
             spec.setdefault("version", "v1")
         if name == NODES:
             spec.setdefault("namespaceSelector", {})
-    derive_ready(meter)
+
+
+def _initial_status(_creator: str, created: str) -> Object:
+    return {"conditions": [derived_ready({"metadata": {"creationTimestamp": created}}, NO_CLUSTER, ())]}
 
 
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
@@ -207,28 +207,23 @@ def _ready(meter: Object, _header: Header) -> object:
 
     A cluster only counts as ready if it reports `Ready` for the Meter's current generation.
     """
-    clusters = clusters_of(meter)
-    generation = meter["metadata"].get("generation")
-    ready = sum(
-        ready_condition(cluster).get("status") == "True" and cluster.get("observedGeneration") == generation
-        for cluster in clusters
-    )
-    skipped = sum(map(is_skipped, clusters))
-    return f"{ready}/{len(clusters)}" + (f" ({skipped} skipped)" if skipped else "")
+    status = dict_at(meter, "status")
+    skipped = status.get("skippedClusters")
+    ready = f"{status.get('readyClusters', 0)}/{status.get('reportingClusters', 0)}"
+    return f"{ready} ({skipped} skipped)" if skipped else ready
 
 
 def _uncontrolled(meter: Object, _header: Header) -> object:
     """Formats the Uncontrolled column. It lists the first few metrics that are in use but have neither a
     limit nor a price.
     """
-    entries = (entry for cluster in clusters_of(meter) for entry in list_at(cluster, "uncontrolled"))
-    metrics = list(dict.fromkeys(entry["metric"] for entry in entries))
+    metrics = [entry["metric"] for entry in list_at(meter, "status", "uncontrolled")]
     shown = ",".join(metrics[:_SHOWN_METRICS])
     return f"{shown},..." if len(metrics) > _SHOWN_METRICS else shown or None
 
 
-def _sum_of(field: str) -> Callable[[Object, Header], object]:
-    return lambda meter, _header: sum(cluster.get(field, 0) for cluster in clusters_of(meter))
+def _count(field: str) -> Callable[[Object, Header], object]:
+    return lambda meter, _header: at(meter, "status", field) or 0
 
 
 METER = Resource(
@@ -259,13 +254,13 @@ METER = Resource(
         ),
         Column(
             "Objects",
-            _sum_of("objects"),
+            _count("objects"),
             type="integer",
             description="The number of metered objects in all clusters.",
         ),
         Column(
             "Unpriced",
-            _sum_of("unpricedObjects"),
+            _count("unpricedObjects"),
             type="integer",
             description="The number of objects that cannot be priced.",
         ),
@@ -289,12 +284,11 @@ METER = Resource(
         AGE,
     ),
     has_status=True,
-    server_status=frozenset({"conditions", "observedGeneration"}),
+    initial_status=_initial_status,
     defaults=_defaults,
     rules=bounded(_rules),
     warnings=_warnings,
     indexes={
-        OWNER_INDEX: shoot_index,
         # This lets a watcher distinguish a change of the spec or of `Ready` from the much more frequent count
         # updates.
         "state": lambda meter: (

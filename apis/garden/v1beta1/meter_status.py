@@ -1,24 +1,21 @@
-"""The status of a Meter.
+"""The state of a Meter, both in one cluster and overall.
 
-One Meter can apply to several clusters, each of which runs the `quotaapi meter` program. The status has one
-entry for each cluster. The program writes only its own cluster's entry, using server-side apply on /status
-with its own field manager.
+One Meter can apply to several clusters, each of which runs the `quotaapi meter` program. The program writes one
+*entry* for each Meter into the status of its MeteredCluster. If it stops sending heartbeats, the server replaces the
+conditions in its entries.
 
-The server derives an overall `Ready` condition from these entries. If a meter stops sending heartbeats, the server
-also replaces the condition in its entry.
+The Meter's own status only sums up these entries. The server writes it (see `cluster_reports`).
 """
 
-import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping
+from itertools import islice
 from typing import Any, Final
 
-from apis.garden.v1beta1.claim_owners import Owner, shoot_owner
 from apis.garden.v1beta1.metric_names import MAX_NAME_LENGTH
-from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
-from apis.meta.schema.structural import Boolean, Integer, ListOf, ListType, MapOf, String, Struct
-from apis.meta.unstructured import at, dict_at, find_condition, list_at, text_at
-from apis.meta.values import Object, ReadOnlyObject
+from apis.meta.schema.structural import Boolean, Integer, ListOf, MapOf, String, Struct
+from apis.meta.unstructured import at, find_condition, list_at, text_at
+from apis.meta.values import Object
 
 READY: Final = "Ready"
 
@@ -29,6 +26,9 @@ OBSERVING: Final = "Observing"
 """A reason for a cluster's `Ready` condition. It means that the cluster is ready, but that its meter runs
 with `--observe`, which overrides the Meter's action.
 """
+
+ONLY_WARNS: Final = "OnlyWarns"
+"""The `Ready` reason for a cluster that is ready, but whose `spec.action` weakens the Meter's action to `Warn`."""
 
 EARLIER_WRITES: Final = "EarlierWrites"
 """The `Ready` reason for a cluster whose webhook is active, while API requests that started earlier can still
@@ -63,9 +63,6 @@ MAX_UNPRICED_MESSAGE: Final = 512
 
 MAX_UNCONTROLLED: Final = 20
 
-MAX_SHOOT_ENTRY_BYTES: Final = 4096
-"""The maximum size of the entry that a Shoot's meter writes, as JSON."""
-
 MAX_UNCOUNTED: Final = 5000
 MAX_UNCOUNTED_LABELS: Final = 32
 """The maximum number of `uncountedNamespaces` in a cluster's status entry, and of the labels of each."""
@@ -73,7 +70,7 @@ MAX_UNCOUNTED_LABELS: Final = 32
 MAX_EXCLUDED: Final = 256
 """The maximum number of namespaces that a meter can exclude. Its status entry lists all of them."""
 
-_NAMED_CLUSTERS: Final = 5
+_MAX_NAMED: Final = 5
 _EPOCH: Final = "1970-01-01T00:00:00Z"
 
 _UNPRICED = Struct(
@@ -110,26 +107,13 @@ _UNCOUNTED = Struct(
 )
 
 ENTRY = Struct(
-    doc="The status reported by the meter in one cluster.",
+    doc="The state of one Meter in this cluster.",
+    atomic=True,
     fields={
-        "name": String(
-            doc="The name of the cluster, as in `spec.objectRef.cluster` of its claims.",
-            min_length=1,
-            max_length=CLUSTER_LENGTH,
-        ),
-        "shoot": Struct(
-            doc="The Shoot that this cluster's usage belongs to, if any. The server removes the "
-            "entry when that Shoot is deleted.",
-            fields={
-                "namespace": namespace_name("The namespace of the Shoot."),
-                "name": object_name("The name of the Shoot."),
-                "uid": String(doc="The uid of the Shoot.", min_length=1, max_length=63),
-            },
-            required=("namespace", "name", "uid"),
-            atomic=True,
-        ),
+        "name": object_name("The name of the Meter."),
+        "uid": String(doc="The uid of the Meter. The entry doesn't apply to a Meter with another uid.", max_length=63),
         "observedGeneration": Integer(
-            doc="The most recent metadata.generation that this cluster's meter has applied.",
+            doc="The most recent metadata.generation of the Meter that this cluster's meter has applied.",
             minimum=0,
         ),
         "conditions": conditions(
@@ -178,81 +162,57 @@ ENTRY = Struct(
 )
 
 STATUS = Struct(
-    doc="The state of metering in each cluster.",
+    doc="A summary of this Meter's entries in all MeteredClusters. Set by the server.",
     fields={
-        "clusters": ListOf(
-            doc="One entry for each cluster in which a meter runs.",
-            items=ENTRY,
-            semantics=ListType.MAP,
-            keys=("name",),
-        ),
         "conditions": conditions(
             "`Ready` is True if at least one cluster has reported, and all clusters are ready. "
-            "Shoots only count if there is no other cluster. Set by the server."
+            "Silent members and Shoots only count if there is no other cluster."
         ),
         "observedGeneration": Integer(
-            doc="The oldest metadata.generation that any cluster has applied. While it is lower "
-            "than metadata.generation, `Ready` describes an earlier spec. Set by the server.",
+            doc="The oldest metadata.generation that any of those clusters has applied. While it is lower "
+            "than metadata.generation, `Ready` describes an earlier spec.",
             minimum=0,
         ),
+        "reportingClusters": Integer(doc="The number of clusters in which a meter is installed.", minimum=0),
+        "readyClusters": Integer(doc="The number of clusters that are ready for the current spec.", minimum=0),
+        "skippedClusters": Integer(doc="The number of clusters that have nothing to meter.", minimum=0),
+        "objects": Integer(doc="The number of objects that are metered.", minimum=0),
+        "unpricedObjects": Integer(doc="The number of objects that cannot be priced.", minimum=0),
+        "uncontrolled": ENTRY.fields["uncontrolled"],
     },
 )
 
-
-def clusters_of(meter: ReadOnlyObject) -> list[Any]:
-    return list_at(meter, "status", "clusters")
-
-
-def excluded_namespaces(meter: ReadOnlyObject) -> frozenset[str]:
-    """Returns the namespaces that the meter ignores in at least one cluster, even if this Meter selects them.
-
-    Shoot clusters don't count, because their namespaces have nothing to do with the selectors of quotas.
-    """
-    clusters = [entry for entry in clusters_of(meter) if shoot_of_cluster(entry) is None]
-    return frozenset(name for entry in clusters for name in list_at(entry, "excludedNamespaces"))
-
-
-def shoot_of_cluster(cluster: object) -> Owner | None:
-    ref = at(cluster, "shoot")
-    return None if ref is None else shoot_owner(text_at(ref, "namespace"), ref)
-
-
-def shoot_index(meter: Object) -> tuple[str, ...]:
-    return tuple(str(shoot) for cluster in clusters_of(meter) if (shoot := shoot_of_cluster(cluster)))
+NO_CLUSTER: Final = ("False", "NoCluster", "no meter has reported yet: run `quotaapi meter` for a cluster")
+"""The status, reason and message of a new Meter's `Ready` condition."""
 
 
 def ready_condition(status: object) -> Mapping[str, Any]:
     """Returns the `Ready` condition, or an empty mapping if there is none.
 
-    `status` is either a Meter's whole status or the entry for one cluster.
+    `status` is an entry, or the status of a Meter or a MeteredCluster.
     """
     return find_condition(status, READY) or {}
 
 
-def is_skipped(cluster: object) -> bool:
-    return ready_condition(cluster).get("reason") == SKIPPED
+def is_skipped(entry: object) -> bool:
+    return ready_condition(entry).get("reason") == SKIPPED
 
 
-def is_silent(cluster: object) -> bool:
+def is_silent(entry: object) -> bool:
     """Returns whether the server has replaced a cluster's condition, because its meter has stopped."""
-    return ready_condition(cluster).get("reason") in (NO_HEARTBEAT, HIBERNATED)
+    return ready_condition(entry).get("reason") in (NO_HEARTBEAT, HIBERNATED)
 
 
-def field_manager(cluster: str) -> str:
-    """Returns the field manager for a cluster's entry. It has a hash, because the cluster's name can be too long."""
-    return f"quotaapi-meter-{hashlib.sha256(cluster.encode()).hexdigest()[:16]}"
-
-
-def is_partly_ready(cluster: object) -> bool:
+def is_partly_ready(entry: object) -> bool:
     """Returns whether a cluster isn't ready, but only because of its `uncountedNamespaces`."""
-    is_listed = bool(list_at(cluster, "uncountedNamespaces"))
-    return is_listed and ready_condition(cluster).get("reason") == NOT_CHARGED
+    is_listed = bool(list_at(entry, "uncountedNamespaces"))
+    return is_listed and ready_condition(entry).get("reason") == NOT_CHARGED
 
 
-def owes_heartbeats(entry: Object) -> bool:
+def owes_heartbeats(entry: Object, *, in_shoot: bool) -> bool:
     """Reports whether an entry's meter should be working. One that has never got that far causes no gap."""
     condition = ready_condition(entry)
-    if shoot_of_cluster(entry) is None:
+    if not in_shoot:
         has_worked = condition.get("status") != "False" or is_partly_ready(entry)
     else:
         # A Shoot's administrator can keep its meter from ever becoming ready.
@@ -260,72 +220,47 @@ def owes_heartbeats(entry: Object) -> bool:
     return has_worked and bool(entry.get("sendsHeartbeats"))
 
 
-def explains_silence(entry: object) -> bool:
+def explains_silence(entry: object, *, in_shoot: bool) -> bool:
     """Reports whether an entry's own condition says why its meter sends no heartbeats."""
     reason = ready_condition(entry).get("reason")
-    return reason in _CANNOT_WATCH or (reason == NOT_CHARGED and shoot_of_cluster(entry) is not None)
+    return reason in _CANNOT_WATCH or (reason == NOT_CHARGED and in_shoot)
 
 
-def derive_ready(meter: Object) -> None:
-    """Updates a Meter's `status.conditions` and `status.observedGeneration` in place, based on what its
-    clusters report.
+def is_ready(entry: object) -> bool:
+    return ready_condition(entry).get("status") == "True"
+
+
+def derived_ready(obj: object, verdict: tuple[str, str, str], entries: Iterable[object]) -> Object:
+    """Returns the `Ready` condition of a Meter or a MeteredCluster, given its status, reason and message.
+
+    If the status changes, the transition time is the latest one among the entries that it was derived from.
     """
-    status = dict_at(meter, "status")
-    clusters = _deciding(clusters_of(meter))
-    verdict, reason, message = _verdict(clusters)
-    before = ready_condition(status)
-    # No clock is available here, so the transition time is the latest one that any cluster reports.
-    times = [text_at(ready_condition(cluster), "lastTransitionTime") for cluster in clusters]
-    created = text_at(meter, "metadata", "creationTimestamp") or _EPOCH
-    since = text_at(before, "lastTransitionTime") or created
-    condition: Object = {
+    status, reason, message = verdict
+    before = ready_condition(at(obj, "status"))
+    times = [text_at(ready_condition(entry), "lastTransitionTime") for entry in entries]
+    since = text_at(before, "lastTransitionTime") or text_at(obj, "metadata", "creationTimestamp") or _EPOCH
+    return {
         "type": READY,
-        "status": verdict,
-        "lastTransitionTime": since if before.get("status") == verdict else max((since, *times)),
+        "status": status,
+        "lastTransitionTime": since if before.get("status") == status else max((since, *times)),
         "reason": reason,
         "message": message,
     }
-    observed = {"observedGeneration": min(map(_generation, clusters))} if clusters else {}
-    derived = ("observedGeneration", "conditions")
-    others = {field: value for field, value in status.items() if field not in derived}
-    meter["status"] = {**others, **observed, "conditions": [condition | observed]}
 
 
-def _deciding(clusters: Sequence[object]) -> Sequence[object]:
-    """Returns the entries that decide the overall status. Helm and Flux wait for it, so a tenant shouldn't block it."""
-    ordinary = [cluster for cluster in clusters if shoot_of_cluster(cluster) is None]
-    return ordinary or [shoot for shoot in clusters if not is_silent(shoot)] or clusters
+def complaints(noun: str, entries: Mapping[str, object]) -> str:
+    """Joins the messages of the first few entries, as in `cluster east: MESSAGE; and 2 more`."""
+    named = [f"{noun} {name}: {message_of(entry)}" for name, entry in islice(entries.items(), _MAX_NAMED)]
+    if len(entries) > _MAX_NAMED:
+        named.append(f"and {len(entries) - _MAX_NAMED} more")
+    return "; ".join(named)
 
 
-def _verdict(clusters: Sequence[object]) -> tuple[str, str, str]:
-    """Returns the status, reason and message for a Meter's overall `Ready` condition."""
-    if not clusters:
-        return "False", "NoCluster", "no meter has reported yet: run `quotaapi meter` for a cluster"
-    behind = [cluster for cluster in clusters if ready_condition(cluster).get("status") != "True"]
-    if not behind and all(map(is_skipped, clusters)):
-        return "True", SKIPPED, f"nothing is metered: {_complaint(clusters[0])}"
-    if not behind:
-        return "True", "AllClustersReady", "all reporting clusters are ready"
-    named = "; ".join(
-        f"cluster {text_at(cluster, 'name')[:CLUSTER_LENGTH]}: {_complaint(cluster)}"
-        for cluster in behind[:_NAMED_CLUSTERS]
-    )
-    more = len(behind[_NAMED_CLUSTERS:])
-    message = f"{named}; and {more} more" if more else named
-    if all(map(is_silent, behind)):
-        return "Unknown", NO_HEARTBEAT, message
-    return "False", "ClusterNotReady", message
-
-
-def _complaint(cluster: object) -> str:
-    condition = ready_condition(cluster)
-    text = text_at(condition, "message") or text_at(condition, "reason") or "no condition"
+def message_of(entry: object) -> str:
+    """Returns the message of an entry's `Ready` condition, shortened for use in a summary."""
+    condition = ready_condition(entry)
+    text = text_at(condition, "message") or text_at(condition, "reason") or "the meter has not reported yet"
     return text[:MAX_UNPRICED_MESSAGE]
-
-
-def _generation(cluster: object) -> int:
-    found = at(cluster, "observedGeneration")
-    return max(found, 0) if type(found) is int else 0
 
 
 def is_emergency(configuration: object) -> bool:

@@ -8,11 +8,20 @@ deleted cluster's claims are released even if the leader changes halfway. The ab
 anything, because a restore can bring back the claims first.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from apis.garden.v1beta1.meter import DENY, WARN
-from apis.garden.v1beta1.meter_status import ENTRY, ready_condition
+from apis.garden.v1beta1.meter_status import (
+    ENTRY,
+    READY,
+    complaints,
+    derived_ready,
+    is_ready,
+    is_silent,
+    message_of,
+    ready_condition,
+)
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell
@@ -21,7 +30,8 @@ from apis.meta.resource import Column, Resource
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, MapOf, QuantityText, String, Struct
-from apis.meta.unstructured import at, list_at, text_at
+from apis.meta.types.names import dns1123_label
+from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 
 DEFAULT_NAME: Final = "local"
@@ -32,6 +42,7 @@ CHARGE: Final = "charge"
 
 RETIREMENT_FINALIZER: Final = f"quota.{GROUP}/release-claims"
 
+MAX_CONTENT_BYTES: Final = 512 * 1024
 MAX_METERS: Final = 256
 MAX_ALLOCATABLE: Final = 64
 
@@ -61,8 +72,8 @@ _STATUS = Struct(
     doc="The state of metering, as reported by the cluster's meter.",
     fields={
         "conditions": conditions(
-            "`Ready` is True if all entries in `meters` are ready. It is Unknown if there are none, or if the "
-            "meter's heartbeats have stopped. The server sets it."
+            "`Ready` is True if all entries in `meters` are ready. It is absent if there are none, and Unknown if "
+            "the meter's heartbeats have stopped. The server sets it."
         ),
         "observedGeneration": Integer(doc="The most recent metadata.generation that the meter has seen.", minimum=0),
         "clusterUID": String(
@@ -114,13 +125,60 @@ def is_retiring(cluster: object) -> bool:
 
 def _defaults(cluster: Object) -> None:
     cluster.setdefault("spec", {"action": DENY})
+    finalizers = list_at(cluster, "metadata", "finalizers")
+    if RETIREMENT_FINALIZER not in finalizers and not is_retiring(cluster):
+        cluster.setdefault("metadata", {})["finalizers"] = [*finalizers, RETIREMENT_FINALIZER]
+    status = dict(dict_at(cluster, "status"))
+    status["conditions"] = [found for found in list_at(status, "conditions") if at(found, "type") != READY]
+    # Without a meter, there is no condition. Helm and Flux would otherwise wait for a cluster that hasn't joined yet.
+    if entries := entries_of(cluster):
+        ready = derived_ready(cluster, _verdict(entries), entries)
+        if "observedGeneration" in status:
+            ready["observedGeneration"] = status["observedGeneration"]
+        status["conditions"].insert(0, ready)
+    cluster["status"] = status
+
+
+def _verdict(entries: Sequence[Object]) -> tuple[str, str, str]:
+    """Returns the status, reason and message of a MeteredCluster's `Ready` condition."""
+    behind = {text_at(entry, "name"): entry for entry in entries if not is_ready(entry)}
+    if not behind:
+        return "True", "AllMetersReady", "all Meters are ready"
+    if all(map(is_silent, behind.values())):
+        first = next(iter(behind.values()))
+        return "Unknown", ready_condition(first)["reason"], message_of(first)
+    return "False", "MeterNotReady", complaints("Meter", behind)
+
+
+def _state(cluster: Object) -> tuple[str, ...]:
+    """Returns an index value that changes with a cluster's spec and readiness, but not with its counts."""
+    reasons = (text_at(ready_condition(entry), "reason") for entry in entries_of(cluster))
+    return (f"{cluster['metadata'].get('generation')}/{'/'.join(reasons)}",)
 
 
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
+    name = text_at(new, "metadata", "name")
+    for message in dns1123_label(name):
+        yield field_errors.invalid("metadata.name", name, message)
     if old is not None and shoot_of_cluster(new) != shoot_of_cluster(old):
         why = "cannot be updated, because the cluster's claims depend on it: delete the object and create it again"
         yield field_errors.forbidden("spec.shootRef", why)
 
+
+def _message(cluster: Object, _header: object) -> str:
+    if entries_of(cluster):
+        return message_of(cluster["status"])
+    needed = "a Meter and the Shoot exist" if shoot_of_cluster(cluster) else "a Meter exists"
+    return f"nothing is metered: check that the meter is installed, and that {needed}"
+
+
+HEARTBEAT_COLUMN: Final = Column(
+    "Last Heartbeat",
+    lambda _cluster, _header: None,
+    type="date",
+    description="Time since the cluster's meter last sent a heartbeat.",
+)
+"""Heartbeats aren't stored in the object, so the server replaces this column's `cell`."""
 
 METERED_CLUSTER = Resource(
     GARDEN_V1BETA1,
@@ -138,20 +196,24 @@ METERED_CLUSTER = Resource(
     columns=(
         Column(
             "Ready",
-            lambda cluster, _header: ready_condition(cluster.get("status")).get("status"),
+            lambda cluster, _header: ready_condition(cluster.get("status")).get("status", "Unknown"),
             description="Whether all Meters are ready in the cluster.",
         ),
         Column("Action", text_cell("spec", "action"), description="The strictest action of a Meter in the cluster."),
         Column("Version", text_cell("status", "version"), description="The version of the cluster's meter."),
+        HEARTBEAT_COLUMN,
         Column(
             "Message",
-            lambda cluster, _header: ready_condition(cluster.get("status")).get("message"),
+            _message,
             priority=1,
             description="The message of the Ready condition.",
         ),
         AGE,
     ),
     has_status=True,
+    max_content_bytes=MAX_CONTENT_BYTES,
+    released_finalizer=RETIREMENT_FINALIZER,
     defaults=_defaults,
     rules=bounded(_rules),
+    indexes={"state": _state},
 )

@@ -8,8 +8,10 @@ from apis.garden.v1beta1.amount_validation import amount_errors, amount_warnings
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.claim_owners import (
+    CLUSTER_INDEX,
     METER_FINALIZER,
     OWNER_INDEX,
+    cluster_index,
     is_metered,
     owner_index,
     resource_of,
@@ -364,6 +366,7 @@ QUOTA_CLAIM = Resource(
     indexes={
         "binding": _binding_keys,
         OWNER_INDEX: owner_index,
+        CLUSTER_INDEX: cluster_index,
         EVICTION_INDEX: _eviction_index,
         EXPIRING: lambda claim: (EXPIRING,) if text_at(claim, "spec", "expirationTime") else (),
     },

@@ -73,7 +73,7 @@ _HEARTBEAT = Subresource(
 API_GROUP = ApiGroup(
     RESOURCES,
     {
-        METER.plural: (_HEARTBEAT,),
+        METERED_CLUSTER.plural: (_HEARTBEAT,),
         QUOTA.plural: (BILL_OF_QUOTA, REFUSALS_OF_QUOTA, REQUESTS_OF_QUOTA, USAGE_OF_QUOTA),
         QUOTA_REQUEST.plural: (_APPROVAL,),
     },

@@ -28,6 +28,8 @@ rules:
 - apiGroups: [""]
   resources: ["nodes"]
   verbs: ["get", "list", "watch"]
+{{- end }}
+{{- if .Values.meter.enabled }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -46,9 +48,15 @@ metadata:
   {{- include "quotaapi.labels" (list $) | nindent 2 }}
 rules:
 - apiGroups: ["garden.sapcloud.io"]
+  resources: ["meteredclusters"]
+  resourceNames: [{{ quote .Values.meter.cluster }}]
+  verbs: ["create", "patch"]
+{{- with .Values.meter.builtIn }}
+- apiGroups: ["garden.sapcloud.io"]
   resources: ["meters"]
-  resourceNames: {{ toJson .Values.meter.builtIn }}
+  resourceNames: {{ toJson . }}
   verbs: ["get", "create", "patch"]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -65,7 +73,7 @@ subjects:
   namespace: {{ .Release.Namespace }}
 {{- if and .Values.replicas (not .Values.importMode) }}
 ---
-# Meters can only be created once the servers are running, so a Job waits for them.
+# Meters and the MeteredCluster can only be created once the servers are running, so a Job waits for them.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -78,6 +86,6 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   activeDeadlineSeconds: 1800
-  {{- include "quotaapi.metersJob" (list $ "quotaapi-install-meters") | nindent 2 }}
+  {{- include "quotaapi.metersJob" (list $ "quotaapi-install-meters" (print "--metered-cluster=" .Values.meter.cluster)) | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -409,6 +409,7 @@ rules:
 - apiGroups:
   - garden.sapcloud.io
   resources:
+  - meters
   - quotas
   - shoots
   verbs:
@@ -465,60 +466,9 @@ rules:
 - apiGroups:
   - garden.sapcloud.io
   resources:
-  - meters
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - garden.sapcloud.io
-  resources:
-  - meters/status
-  verbs:
-  - get
-  - update
-  - patch
-- apiGroups:
-  - garden.sapcloud.io
-  resources:
-  - meters/heartbeat
-  verbs:
-  - update
-- apiGroups:
-  - garden.sapcloud.io
-  resources:
   - tenantlimits
   verbs:
   - bypass
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  {{- include "quotaapi.labels" (list $) | nindent 2 }}
-  name: quotaapi:meter-reporter
-rules:
-- apiGroups:
-  - garden.sapcloud.io
-  resources:
-  - meters
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - garden.sapcloud.io
-  resources:
-  - meters/status
-  verbs:
-  - get
-  - update
-  - patch
-- apiGroups:
-  - garden.sapcloud.io
-  resources:
-  - meters/heartbeat
-  verbs:
-  - update
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

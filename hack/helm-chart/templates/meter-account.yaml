@@ -45,3 +45,33 @@ subjects:
 - kind: ServiceAccount
   name: quotaapi-meter
   namespace: {{ .Release.Namespace }}
+---
+# The meter can only speak for its own cluster.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: quotaapi:meter-identity
+  {{- include "quotaapi.labels" (list $) | nindent 2 }}
+rules:
+- apiGroups: ["garden.sapcloud.io"]
+  resources: ["meteredclusters"]
+  resourceNames: [{{ quote .Values.meter.cluster }}]
+  verbs: ["get", "list", "watch", "charge"]
+- apiGroups: ["garden.sapcloud.io"]
+  resources: ["meteredclusters/status", "meteredclusters/heartbeat"]
+  resourceNames: [{{ quote .Values.meter.cluster }}]
+  verbs: ["update", "patch"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: quotaapi:meter-identity
+  {{- include "quotaapi.labels" (list $) | nindent 2 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: quotaapi:meter-identity
+subjects:
+- kind: ServiceAccount
+  name: quotaapi-meter
+  namespace: {{ .Release.Namespace }}

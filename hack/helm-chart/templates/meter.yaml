@@ -36,6 +36,7 @@ spec:
         args:
         - meter
         - --listen=[::]:{{ .Values.meter.securePort }}
+        - --cluster={{ .Values.meter.cluster }}
         - --service=quotaapi-meter
         - --owner=quotaapi:meter-installation
         # kube-apiserver goes on calling this pod until it has heard that it is ending.
@@ -121,7 +122,7 @@ spec:
     resourceRules:
     - verbs: ["*"]
       apiGroups: ["garden.sapcloud.io"]
-      resources: ["quotaclaims", "quotaclaims/status", "quotaclaims/batch", "meters/heartbeat"]
+      resources: ["quotaclaims", "quotaclaims/status", "quotaclaims/batch", "meteredclusters/heartbeat"]
       namespaces: ["*"]
       clusterScope: true
     nonResourceRules:

@@ -23,7 +23,7 @@ import logging
 import random
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
 from typing import Any
@@ -33,6 +33,7 @@ from prometheus_client.registry import Collector
 
 from apis.meta.api_group import ApiGroup
 from apis.meta.clock import utc_now
+from apis.meta.resource import Resource
 from apis.meta.storage.keys import object_key
 from quotaapi.apiserver.composition.collectors import (
     EtcdCollector,
@@ -104,6 +105,7 @@ class Implementation:
 
     * `rests` maps each resource's plural name to the object that implements its API verbs.
     * `subresources` maps a name such as `deployments/scale` to its handler.
+    * `tables` adds to `ApiGroup.tables`, for columns that read more than the object.
     * `post_start` is called with the port number once the port is open. It is the first thing
       cancelled at shutdown.
     * `admission` runs in the background while the server runs. A group needs it if the last step of
@@ -116,6 +118,7 @@ class Implementation:
     rests: Mapping[str, Rest]
     post_start: Callable[[int], Coroutine[Any, Any, None]]
     subresources: Mapping[str, Verb] = field(default_factory=dict)
+    tables: Mapping[str, Resource] = field(default_factory=dict)
     admission: Callable[[], Coroutine[Any, Any, None]] = lambda: asyncio.sleep(0)
     close_admission: Callable[[], None] = lambda: None
     collectors: Sequence[Collector] = ()
@@ -176,7 +179,7 @@ def build_handler(server: Server, implementation: Implementation) -> WebHandler:
     for collector in (request_metrics, *implementation.collectors):
         collectors.register(collector)
     api = Api(
-        server.group,
+        replace(server.group, tables={**server.group.tables, **implementation.tables}),
         implementation.rests,
         implementation.subresources,
         server.mutations,

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.meter_status import ready_condition
+from apis.garden.v1beta1.meter_status import is_ready
 from apis.meta.clock import utc_now
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.story import namespaces, story
@@ -69,7 +69,7 @@ async def serve_demo(
                 await play(requests, users, partial(set_time, server))
                 await set_time(server, None)
                 tasks.create_task(run_controllers(server))
-                await _until_quotas_are_ready(users[requests[0].user])
+                await _until_ready(users[requests[0].user])
                 await _until_refusals_are_stored(users[requests[0].user], requests)
             finally:
                 await client.close()
@@ -108,12 +108,13 @@ def _configure(directory: Path, port: int, tokens: Mapping[str, str]) -> QuotaCo
     return configure(directory, port, namespaces(), *flags)
 
 
-async def _until_quotas_are_ready(client: KubeClient) -> None:
-    """Waits until all quotas are ready, so that the web UI doesn't open while the controllers are still catching up."""
+async def _until_ready(client: KubeClient) -> None:
+    """Waits until all quotas and Meters are ready, so that the web UI doesn't open before the controllers are done."""
     async with asyncio.timeout(_TIMEOUT_SECONDS):
         while True:
             quotas = (await client.request("GET", path_of("quotas"))).body["items"]
-            if all(ready_condition(quota["status"]).get("status") == "True" for quota in quotas):
+            meters = (await client.request("GET", path_of("meters"))).body["items"]
+            if all(is_ready(obj["status"]) for obj in (*quotas, *meters)):
                 return
             await asyncio.sleep(_POLL_SECONDS)
 

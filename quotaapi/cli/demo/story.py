@@ -40,7 +40,7 @@ def story(now: datetime) -> list[StoryRequest]:
     start = _ago(now, DAYS)
     pods = Pods(now, next(MeterPrices(obj["spec"]) for obj in catalog if "prices" in obj["spec"]))
     parts = chain(
-        (story_requests.create(start, ADMINISTRATOR, obj) for obj in catalog),
+        (story_requests.create(start, ADMINISTRATOR, obj) for obj in (story_requests.metered_cluster(), *catalog)),
         (story_requests.create(start, _admin_of(team), _quota(team)) for team in company.TEAMS if team.cpus),
         *map(pods.of_workload, company.WORKLOADS),
         *map(pods.of_batch_job, company.BATCH_JOBS),
@@ -164,5 +164,5 @@ def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
     claims = (request.body for request in past if request.body and "finalizers" in request.body.get("metadata", ()))
     counts = Counter(claim["spec"]["objectRef"]["resource"] for claim in claims)
     since = now - timedelta(hours=1)
-    yield story_requests.report(now, since, "pods", counts["pods"])
-    yield story_requests.report(now, since, "clusters.postgresql.cnpg.io", counts["clusters"])
+    objects = {"pods": counts["pods"], "clusters.postgresql.cnpg.io": counts["clusters"]}
+    yield story_requests.report(now, since, objects)

@@ -12,6 +12,7 @@ from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
+from quotaapi import __version__
 from quotaapi.console.calls import path_of
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import claim_name
@@ -143,9 +144,14 @@ def run(
     yield set_running(start, claim, claim["spec"]["metrics"], node_labels, parts)
 
 
-def report(at: datetime, since: datetime, meter: str, objects: int) -> StoryRequest:
-    """Returns the request that marks a Meter as ready. The request is sent at `at`, and says that the Meter
-    became ready at `since`.
+def metered_cluster() -> Object:
+    return {"kind": "MeteredCluster", "metadata": {"name": _CLUSTER}}
+
+
+def report(at: datetime, since: datetime, objects: Mapping[str, int]) -> StoryRequest:
+    """Returns the request that marks the cluster's Meters as ready since the time `since`.
+
+    `objects` maps each Meter's name to the number of its objects.
     """
     ready = {
         "type": "Ready",
@@ -154,6 +160,9 @@ def report(at: datetime, since: datetime, meter: str, objects: int) -> StoryRequ
         "reason": "Charged",
         "message": "all existing objects have been counted",
     }
-    cluster = {"name": _CLUSTER, "observedGeneration": 1, "conditions": [ready], "objects": objects}
-    path = f"{path_of('meters', name=meter)}/status"
-    return StoryRequest(at, _METER_USER, "PATCH", path, {"status": {"clusters": [cluster]}})
+    entries = [
+        {"name": meter, "observedGeneration": 1, "conditions": [ready], "objects": count}
+        for meter, count in objects.items()
+    ]
+    status = {"version": __version__, "meters": entries}
+    return StoryRequest(at, _METER_USER, "PATCH", f"{_path_of(metered_cluster())}/status", {"status": status})

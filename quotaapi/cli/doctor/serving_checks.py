@@ -8,10 +8,10 @@ from apis.garden.v1beta1.meter import OBSERVE
 from apis.garden.v1beta1.meter_status import (
     EMERGENCY_ANNOTATION,
     NO_HEARTBEAT,
-    clusters_of,
     is_emergency,
     ready_condition,
 )
+from apis.garden.v1beta1.meteredcluster import entries_of
 from apis.meta.unstructured import at, find_condition, text_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import (
@@ -233,7 +233,7 @@ def _is_silent(state: ClusterState) -> bool:
     """Reports whether the server misses the heartbeat of this cluster's meter."""
     cluster = text_at(state.webhook_configuration, "metadata", "annotations", CLUSTER_ANNOTATION)
     return any(
-        entry.get("name") == cluster and ready_condition(entry).get("reason") == NO_HEARTBEAT
-        for meter in state.meters
-        for entry in clusters_of(meter)
+        found["metadata"]["name"] == cluster and ready_condition(entry).get("reason") == NO_HEARTBEAT
+        for found in state.clusters
+        for entry in entries_of(found)
     )

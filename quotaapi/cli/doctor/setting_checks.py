@@ -5,12 +5,11 @@ from ipaddress import ip_address, ip_network
 from typing import Final
 
 from admission.plugins.meter_expressions import unused_prices
+from apis.garden.v1beta1.cluster_reports import excluded_namespaces, reports_for
 from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition, some_names
 from apis.garden.v1beta1.meter_prices import shadowed_prices
 from apis.garden.v1beta1.meter_status import (
     EARLIER_WRITES,
-    clusters_of,
-    excluded_namespaces,
     is_emergency,
     ready_condition,
 )
@@ -47,7 +46,7 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
             "in `kubectl get meters -o yaml` require."
         )
         yield warning("NoNamespaces", "No namespace is metered.", remedy)
-    if changed := [meter["metadata"]["name"] for meter in filter(_is_taking_effect, state.meters)]:
+    if changed := [meter["metadata"]["name"] for meter in state.meters if _is_taking_effect(state, meter)]:
         problem = f"These Meters are still taking effect: {some_names(changed)}."
         command = "kubectl wait meters --all --for=condition=Ready --timeout=2m"
         yield warning("MeterTakingEffect", problem, "Wait for them:", command)
@@ -63,7 +62,9 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
 def check_exclusions(state: ClusterState) -> Iterator[Finding]:
     """Yields a warning if a Meter selects namespaces that were passed to `--exclude-namespace`."""
     excluded = {
-        name for meter in state.meters for name in _selected_namespaces(state, meter) & excluded_namespaces(meter)
+        name
+        for meter in state.meters
+        for name in _selected_namespaces(state, meter) & excluded_namespaces(reports_for(meter, state.clusters))
     }
     if excluded:
         problem = (
@@ -212,13 +213,13 @@ def _is_interrupted(state: ClusterState) -> bool:
     return is_emergency(state.webhook_configuration) or is_meter_down(state) or bool(state.probe_error)
 
 
-def _is_taking_effect(meter: Object) -> bool:
+def _is_taking_effect(state: ClusterState, meter: Object) -> bool:
     """Reports whether a Meter is about to become ready.
 
     That is the case if its webhook is already active, but API requests that started before then
     can still complete.
     """
-    conditions = [ready_condition(cluster) for cluster in clusters_of(meter)]
+    conditions = [ready_condition(report.entry) for report in reports_for(meter, state.clusters)]
     reasons = {ready.get("reason") for ready in conditions if ready.get("status") != "True"}
     return reasons == {EARLIER_WRITES}
 
@@ -243,7 +244,7 @@ def _metered_namespaces(state: ClusterState, meters: Iterable[Object]) -> list[s
     """Returns the namespaces that any of the Meters selects, unless the meter excludes them."""
     metered: set[str] = set()
     for meter in meters:
-        metered |= _selected_namespaces(state, meter) - excluded_namespaces(meter)
+        metered |= _selected_namespaces(state, meter) - excluded_namespaces(reports_for(meter, state.clusters))
     return sorted(metered)
 
 

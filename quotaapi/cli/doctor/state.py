@@ -77,6 +77,7 @@ class ClusterState:
     api_service: Object | None = None
     api_error: str = ""
     meters: Sequence[Object] = ()
+    clusters: Sequence[Object] = ()
     quotas: Sequence[Object] = ()
     webhook_configuration: Object | None = None
     probe_error: str = ""
@@ -167,10 +168,11 @@ async def _installed_in(client: KubeClient) -> str:
 async def _with_api(client: KubeClient, state: ClusterState) -> ClusterState:
     try:
         meters = await _items(client, f"/apis/{GARDEN_V1BETA1}/meters")
+        clusters = await _items(client, f"/apis/{GARDEN_V1BETA1}/meteredclusters")
         quotas = await _items(client, f"/apis/{GARDEN_V1BETA1}/quotas")
     except (KubeUnavailable, NotFound) as error:
         return replace(state, api_error=error.message.strip())
-    return replace(state, meters=meters, quotas=quotas)
+    return replace(state, meters=meters, clusters=clusters, quotas=quotas)
 
 
 async def _with_own_namespace(client: KubeClient, state: ClusterState) -> ClusterState:

@@ -29,9 +29,10 @@ from quotaapi.meter.eviction.evictor import Evictor
 from quotaapi.meter.installation.configuration import Installation, InstallationError
 from quotaapi.meter.installation.endpoints import Endpoints, Reviewer, ServingCertificate, listening
 from quotaapi.meter.installation.reconciler import WebhookReconciler
-from quotaapi.meter.installation.uninstall import release_claims, withdraw_reports
+from quotaapi.meter.installation.uninstall import leave
 from quotaapi.meter.kueue.controller import WorkloadController
 from quotaapi.meter.kueue.webhook import WorkloadWebhook
+from quotaapi.meter.membership import ShootChanged
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
 
@@ -49,10 +50,14 @@ def run(arguments: Sequence[str]) -> int:
             code = try_out(options.try_files[0], options.try_files[1:], options.cluster)
         else:
             uvloop.run(uninstall(options) if options.uninstall else _meter(options))
-    except* (ClusterAccessError, InstallationError, InvalidFile, KubeError, OSError) as errors:
-        print(f"quotaapi meter: {errors.exceptions[0]}", file=sys.stderr)
+    except* (ClusterAccessError, InstallationError, InvalidFile, KubeError, OSError, ShootChanged) as errors:
+        print(f"quotaapi meter: {_first(errors)}", file=sys.stderr)
         code = 1
     return code
+
+
+def _first(error: BaseException) -> BaseException:
+    return _first(error.exceptions[0]) if isinstance(error, BaseExceptionGroup) else error
 
 
 async def _meter(options: argparse.Namespace) -> None:
@@ -70,9 +75,7 @@ async def _meter(options: argparse.Namespace) -> None:
         _announce(options, installation, cluster, server)
         await _serve(options, installation, cluster, server, stop)
         if not options.observe and await _is_uninstalled(cluster, installation):
-            namespace = options.shoot[0] if options.shoot else ""
-            released = await release_claims(server, installation.cluster, namespace)
-            await withdraw_reports(server, installation.cluster)
+            released = await leave(server, installation.cluster, installation.cluster_uid)
             _log.info("the meter was uninstalled; claims released: %d", released)
 
 
@@ -85,11 +88,12 @@ async def _serve(
 ) -> None:
     settings = MeterSettings(
         installation.cluster,
-        options.shoot,
+        installation.shoot,
         options.observe,
         installation.exempt,
         options.reservation_timeout,
         has_remote_server=bool(options.quota_kubeconfig),
+        cluster_uid=installation.cluster_uid,
     )
     service = MeterService(cluster, server, settings, lambda: reconciler.enqueue())
     # Health checks need a certificate before the shared one has been loaded. With --observe, this is the only
@@ -148,7 +152,7 @@ async def _is_uninstalled(cluster: KubeClient, installation: Installation) -> bo
 
 
 def _announce(options: argparse.Namespace, installation: Installation, cluster: KubeClient, server: KubeClient) -> None:
-    shoot = f" as Shoot {'/'.join(options.shoot)}" if options.shoot else ""
+    shoot = f" as Shoot {'/'.join(installation.shoot)}" if installation.shoot else ""
     _log.info(
         "metering cluster %s at %s%s, using the quotas and Meters at %s",
         *(installation.cluster, cluster.server, shoot, server.server),

@@ -8,6 +8,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from apis.garden.v1beta1.meter_status import MAX_EXCLUDED
+from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME
 from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.types import names
 from quotaapi.cli.parser import (
@@ -44,10 +45,13 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     files = {"--kubeconfig": options.kubeconfig, "--quota-kubeconfig": options.quota_kubeconfig}
     if faults := unreadable_files((flag, path) for flag, path in files.items() if path):
         parser.error(faults[0])
-    if options.shoot and not options.quota_kubeconfig:
-        parser.error("--shoot needs --quota-kubeconfig, because a Shoot is stored outside its own cluster")
-    if options.kueue and (options.shoot or options.observe):
-        parser.error("--kueue cannot be combined with --shoot or --observe")
+    if options.kueue and options.observe:
+        parser.error("--kueue cannot be combined with --observe")
+    # Claims may carry any name, and --uninstall must be able to release them.
+    if not options.uninstall:
+        options.cluster = options.cluster or DEFAULT_NAME
+        if names.dns1123_label(options.cluster):
+            parser.error(f"--cluster {options.cluster!r} is not a valid name for a MeteredCluster, such as eu-west-1")
     if (count := len(set(options.exclude_namespace))) > _MAX_EXCLUSIONS:
         parser.error(
             f"--exclude-namespace names {count} namespaces, but at most {_MAX_EXCLUSIONS} are "
@@ -98,12 +102,7 @@ def _add_what(parser: CommandParser) -> None:
     )  # fmt: skip
     add(
         "--cluster", type=_cluster, default="", metavar="NAME",
-        help="the cluster's name in claims and in the status of Meters (default: the uid of kube-system)",
-    )  # fmt: skip
-    add(
-        "--shoot", type=_shoot, metavar="NAMESPACE/NAME",
-        help="the Gardener Shoot that represents this cluster; all objects count against the "
-        "quotas of that Shoot's namespace and binding",
+        help=f"the name of the cluster's MeteredCluster, and its name on the bill (default {DEFAULT_NAME})",
     )  # fmt: skip
     add(
         "--exclude-namespace", type=_label, action="append", default=[], metavar="NAME",
@@ -155,7 +154,7 @@ def _add_webhook(parser: CommandParser) -> None:
     add(
         "--namespace", type=_label, metavar="NAME",
         help="the meter's namespace, where it stores its certificate in a Secret (default: the "
-        "namespace of its pod, or kube-system if it runs outside the cluster)",
+        "namespace of its pod, or outside the cluster kube-system, and for a Shoot kube-node-lease)",
     )  # fmt: skip
     add(
         "--reservation-timeout", type=interval, default=RESERVATION_SECONDS, metavar="DURATION",
@@ -193,13 +192,6 @@ def _cluster(text: str) -> str:
     if len(text) > CLUSTER_LENGTH or not text.isprintable():
         raise argparse.ArgumentTypeError(f"must be at most {CLUSTER_LENGTH} printable characters")
     return text
-
-
-def _shoot(text: str) -> tuple[str, str]:
-    namespace, _, name = text.partition("/")
-    if names.dns1123_label(namespace) or names.dns1123_subdomain(name):
-        raise argparse.ArgumentTypeError(f"{text!r} must have the form NAMESPACE/NAME, such as garden-blue/dev")
-    return namespace, name
 
 
 def _service(text: str) -> tuple[str, int]:

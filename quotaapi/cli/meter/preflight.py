@@ -8,6 +8,7 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Final
 
+from apis.garden.v1beta1.meteredcluster import shoot_of_cluster
 from apis.group import GROUP, VERSION
 from quotaapi.cli.connection_flags import kubeconfig_of
 from quotaapi.kube.api_client import KubeClient
@@ -24,12 +25,16 @@ from quotaapi.kube.kubeconfig import Kubeconfig
 from quotaapi.kube.objects import find_by_list
 from quotaapi.meter.installation import configuration
 from quotaapi.meter.installation.configuration import Installation, InstallationError
-from quotaapi.meter.keys import METERS
+from quotaapi.meter.installation.uninstall import installed_for
+from quotaapi.meter.keys import CLUSTERS, METERS
 
 _log = logging.getLogger(__name__)
 
 SYSTEM: Final = "kube-system"
 USUAL_NAMESPACE: Final = "quotaapi"
+
+SHOOT_NAMESPACE: Final = "kube-node-lease"
+"""Where a Shoot's meter keeps its Secret. Gardener won't hibernate a Shoot with a webhook for those in kube-system."""
 
 
 async def connect(stack: AsyncExitStack, given: Path | None) -> KubeClient:
@@ -44,21 +49,19 @@ def _kubeconfig(given: Path | None) -> Kubeconfig | None:
     return kubeconfig_of(argparse.Namespace(kubeconfig=given))
 
 
-def object_name(options: argparse.Namespace) -> str:
+def object_name(*, is_shoot: bool) -> str:
     """Returns the name that the meter uses for both its webhook configuration and its Secret."""
-    return configuration.SHOOT_NAME if options.shoot else configuration.NAME
+    return configuration.SHOOT_NAME if is_shoot else configuration.NAME
 
 
-def own_namespace(options: argparse.Namespace, cluster: KubeClient) -> str:
+def own_namespace(options: argparse.Namespace, cluster: KubeClient, *, is_shoot: bool) -> str:
     is_inside = options.service or _kubeconfig(options.kubeconfig) is None
-    return str(options.namespace or (cluster.namespace if is_inside else SYSTEM))
+    outside = SHOOT_NAMESPACE if is_shoot else SYSTEM
+    return str(options.namespace or (cluster.namespace if is_inside else outside))
 
 
-async def default_name(cluster: KubeClient) -> str:
-    """Returns the name that identifies the cluster if `--cluster` isn't given.
-
-    The name is the uid of the kube-system namespace. Raises InstallationError or KubeError.
-    """
+async def cluster_uid(cluster: KubeClient) -> str:
+    """Returns the uid of kube-system, which identifies a cluster. Raises InstallationError or KubeError."""
     system = await find_by_list(cluster, "/api/v1/namespaces", SYSTEM)
     if system is None:
         raise InstallationError(
@@ -77,31 +80,60 @@ async def discover(options: argparse.Namespace, cluster: KubeClient, server: Kub
     # The Helm chart, which sets --owner, starts the meter before it registers the API.
     is_expected = bool(server_namespace or options.owner) and not options.quota_kubeconfig
     await _check_server(server, is_expected=is_expected)
+    shoot = await _find_shoot(options, cluster, server)
+    if shoot and options.kueue:
+        raise InstallationError(f"--kueue cannot be used, because the MeteredCluster {options.cluster} is a Shoot")
+    name = object_name(is_shoot=bool(shoot))
     if options.observe:
-        await _warn_of_webhook(cluster, object_name(options))
-    namespace = own_namespace(options, cluster)
+        await _warn_of_webhook(cluster, name)
+    namespace = own_namespace(options, cluster, is_shoot=bool(shoot))
     service, port = options.service or ("", 443)
     return Installation(
-        object_name(options),
+        name,
         namespace,
-        cluster=options.cluster or uid,
+        cluster=options.cluster,
         url=options.url or "",
         service=service,
         port=port,
         exempt=frozenset({SYSTEM, namespace, server_namespace, *options.exclude_namespace} - {""}),
         owner=options.owner,
+        cluster_uid=uid,
+        shoot=shoot,
     )
 
 
+async def _find_shoot(options: argparse.Namespace, cluster: KubeClient, server: KubeClient) -> tuple[str, str] | None:
+    """Returns the namespace and name of the Shoot in the meter's MeteredCluster, if it has one.
+
+    A Shoot's meter installs different objects, so this waits for the MeteredCluster unless the answer is known: the
+    hub is no Shoot, and neither is a cluster in which the chart or an ordinary meter of this name is installed.
+    """
+    retry = RetryPauses(f"the MeteredCluster {options.cluster}")
+    while True:
+        try:
+            return shoot_of_cluster((await server.request("GET", f"{CLUSTERS.path()}/{options.cluster}")).body)
+        except KubeError as error:
+            if not options.quota_kubeconfig or options.owner or await _has_ordinary_meter(cluster, options.cluster):
+                return None
+            await asyncio.sleep(retry.failed(error))
+
+
+async def _has_ordinary_meter(cluster: KubeClient, name: str) -> bool:
+    try:
+        return await installed_for(cluster, f"{configuration.CONFIGURATIONS}/{configuration.NAME}") == name
+    except KubeError:
+        return False
+
+
 async def _ask_cluster(cluster: KubeClient, *, observes: bool) -> tuple[str, str]:
-    """Returns the default for `--cluster`, and the namespace in which the quota server runs.
+    """Returns the uid of the cluster's kube-system, and the namespace in which the quota server runs.
 
     It retries until the cluster responds.
     """
     retry = RetryPauses(f"the cluster at {cluster.server}")
     while True:
         try:
-            return await default_name(cluster), await _server_namespace(cluster, observes=observes)
+            return await cluster_uid(cluster), await _server_namespace(cluster, observes=observes)
         except Unauthorized as error:
             raise InstallationError(f"{cluster.server} does not accept the credentials") from error
         except KubeUnavailable as error:
@@ -147,8 +179,7 @@ async def _check_server(server: KubeClient, *, is_expected: bool) -> None:
         raise InstallationError(f"{server.server} does not accept the credentials") from error
     except Forbidden as error:
         raise InstallationError(
-            f"{error}; the meter needs the ClusterRole quotaapi:meter; if that is bound in only "
-            "one namespace, it also needs a ClusterRoleBinding for quotaapi:meter-reporter"
+            f"{error}; `quotaapi join` creates an account with the roles that a meter needs"
         ) from error
     except KubeError as error:
         if isinstance(error, NotFound) and not is_expected:

@@ -5,6 +5,7 @@ import asyncio
 from contextlib import AsyncExitStack
 from typing import Final
 
+from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME
 from quotaapi.cli.meter import preflight
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable, Refused
@@ -13,8 +14,7 @@ from quotaapi.meter.installation.configuration import CONFIGURATIONS, Installati
 from quotaapi.meter.installation.uninstall import (
     STILL_RUNNING,
     installed_for,
-    release_claims,
-    withdraw_reports,
+    leave,
 )
 
 _REPAIR_SECONDS: Final = 1.0
@@ -28,50 +28,55 @@ async def uninstall(options: argparse.Namespace) -> None:
     """Uninstalls the meter. Raises InstallationError, KubeError or ClusterAccessError.
 
     In the cluster, this removes the meter's webhook and Secret. On the quota server, it removes the meter's
-    claims. It also removes this cluster's entry from the status of each Meter.
+    claims, and its reports in the MeteredCluster.
     """
     async with AsyncExitStack() as stack:
         name = options.cluster
+        uid = ""
         # If only --cluster and --quota-kubeconfig are given, leave the default kubeconfig alone, because it
         # may point to an unrelated cluster.
         if options.kubeconfig or not (name and options.quota_kubeconfig):
-            name = await _clear(options, await preflight.connect(stack, options.kubeconfig))
+            name, uid = await _clear(options, await preflight.connect(stack, options.kubeconfig))
         server = await preflight.connect(stack, options.quota_kubeconfig or options.kubeconfig)
-        released = await release_claims(server, name, options.shoot[0] if options.shoot else "")
-        print(f"claims of cluster {name} released: {released}")
-        try:
-            print(f"Meters that no longer list it: {await withdraw_reports(server, name)}")
-        except (InstallationError, Refused) as error:
-            if not options.shoot:
-                raise
-            print(f"the Meters will list this cluster until its Shoot is deleted: {error}")
+        print(f"claims of cluster {name} released: {await leave(server, name, uid)}")
 
 
-async def _clear(options: argparse.Namespace, cluster: KubeClient) -> str:
-    """Removes the meter's objects from the cluster, and returns the cluster's name.
+async def _clear(options: argparse.Namespace, cluster: KubeClient) -> tuple[str, str]:
+    """Removes the meter's objects from the cluster, and returns the cluster's name and uid.
 
     If the cluster doesn't respond, it might have been deleted. If the user has passed both `--cluster` and
     `--quota-kubeconfig`, this then only prints a notice. Otherwise, it raises InstallationError.
     """
     try:
-        return await _remove_objects(options, cluster)
+        return await _remove_objects(options, cluster), await preflight.cluster_uid(cluster)
     except KubeUnavailable as error:
         if not (options.cluster and options.quota_kubeconfig):
             hint = "if the cluster no longer exists, pass --cluster NAME and --quota-kubeconfig"
             raise InstallationError(f"{cluster.server} does not respond ({error}); {hint}") from error
         print(f"{cluster.server} does not respond; if it still exists, its webhook has not been removed")
-        return str(options.cluster)
+        return options.cluster, ""
+
+
+def _possible_objects(options: argparse.Namespace, cluster: KubeClient) -> dict[str, str]:
+    """Returns the paths of the objects that a meter may have installed, by their description.
+
+    The server may be down, so it can't be asked whether the cluster is a Shoot. A Shoot's meter comes first, because
+    the Shoot may also contain a tenant's own installation.
+    """
+    paths = {}
+    for is_shoot in (True, False) if options.quota_kubeconfig else (False,):
+        own = preflight.object_name(is_shoot=is_shoot)
+        namespace = preflight.own_namespace(options, cluster, is_shoot=is_shoot)
+        paths[f"ValidatingWebhookConfiguration {own}"] = f"{CONFIGURATIONS}/{own}"
+        for candidate in (namespace, options.namespace or preflight.USUAL_NAMESPACE):
+            paths[f"Secret {candidate}/{own}"] = f"/api/v1/namespaces/{candidate}/secrets/{own}"
+    return paths
 
 
 async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> str:
-    own = preflight.object_name(options)
-    namespace = preflight.own_namespace(options, cluster)
-    paths = {f"ValidatingWebhookConfiguration {own}": f"{CONFIGURATIONS}/{own}"}
-    for candidate in (namespace, options.namespace or preflight.USUAL_NAMESPACE):
-        paths[f"Secret {candidate}/{own}"] = f"/api/v1/namespaces/{candidate}/secrets/{own}"
     name = options.cluster
     removed = []
-    for what, path in paths.items():
+    for what, path in _possible_objects(options, cluster).items():
         try:
             found = await installed_for(cluster, path)
         except Refused as error:
@@ -89,4 +94,4 @@ async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> s
         await asyncio.sleep(_REPAIR_SECONDS)
         if await installed_for(cluster, removed[0]) is not None:
             raise InstallationError(STILL_RUNNING)
-    return str(name or await preflight.default_name(cluster))
+    return str(name or DEFAULT_NAME)

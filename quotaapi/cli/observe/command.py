@@ -16,6 +16,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME
 from apis.meta.clock import utc_now
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
@@ -133,7 +134,9 @@ async def _show(
     if RESOURCE_CLAIMS in versions and not reads_classes:
         print("You can't read DeviceClasses, so any GPUs that one of them serves as an extended resource count twice.")
     # Nothing is refused, so there is no need to exclude kube-system.
-    settings = MeterSettings(name, observe=True, reads_device_classes=reads_classes, excluded_namespaces=frozenset())
+    settings = MeterSettings(
+        DEFAULT_NAME, observe=True, reads_device_classes=reads_classes, excluded_namespaces=frozenset()
+    )
     async with AsyncExitStack() as stack:
         server = await KubeClient.connect(admin.kubeconfig, time.monotonic)
         stack.push_async_callback(server.close)

@@ -17,17 +17,18 @@ from admission.meter_pricing.charged_metrics import meter_for
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
 from apis.garden.v1beta1.meter import METER, OBSERVE, PODS, VOLUME_CLAIMS
 from apis.garden.v1beta1.meter_prices import MAX_PRICES
-from apis.garden.v1beta1.meter_status import NOT_CHARGED, clusters_of, ready_condition
+from apis.garden.v1beta1.meter_status import NOT_CHARGED, ready_condition
+from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME, METERED_CLUSTER
 from apis.garden.v1beta1.metric_names import counts_as
 from apis.garden.v1beta1.quota import QUOTA
 from apis.meta.unstructured import list_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.cli.observe.preflight import NOUNS
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.console.calls import new_object, path_of
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import METERS
+from quotaapi.meter.keys import CLUSTERS, METERS
 from quotaapi.meter.service import MeterService
 
 QUOTA_KEY: Final = ("observed", "cluster")
@@ -55,10 +56,11 @@ _PROGRESS_SECONDS: Final = 3.0
 
 
 async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> None:
-    """Creates the Meters, and one quota that selects all namespaces. Raises KubeError.
+    """Creates the MeteredCluster, the Meters, and one quota that selects all namespaces. Raises KubeError.
 
     `versions` maps the name of each Meter to the API version of its resource.
     """
+    await server.request("POST", CLUSTERS.path(), new_object(METERED_CLUSTER.kind, name=DEFAULT_NAME, spec={}))
     namespace, name = QUOTA_KEY
     spec: Object = {"scope": "shared", "namespaceSelector": {}, "metrics": {}}
     quota = new_object(QUOTA.kind, name=name, spec=spec)
@@ -106,8 +108,8 @@ async def until_counted(server: KubeClient, service: MeterService) -> list[str]:
     while True:
         await asyncio.sleep(_POLL_SECONDS)
         meters = (await server.request("GET", METERS.path())).body["items"]
-        if not await price_new_devices(server, service) and all(map(_is_done, meters)):
-            conditions = (ready_condition(meter["status"]) for meter in meters)
+        conditions = [ready_condition(service.context.membership.entry(meter)) for meter in meters]
+        if not await price_new_devices(server, service) and all(map(_is_done, meters, conditions)):
             return [
                 f"Not counted: {condition['message']}." for condition in conditions if condition["status"] != "True"
             ]
@@ -117,12 +119,11 @@ async def until_counted(server: KubeClient, service: MeterService) -> list[str]:
             print(f"  {', '.join(map(_progress, inventories)) or 'reading namespaces'}", flush=True)
 
 
-def _is_done(meter: Object) -> bool:
+def _is_done(meter: Object, condition: ReadOnlyObject) -> bool:
     """Reports whether a Meter has finished counting, even if some objects couldn't be counted.
 
-    The result is False if the Meter's status still describes an older spec.
+    The result is False if its `Ready` condition still describes an older spec.
     """
-    condition = ready_condition(next(iter(clusters_of(meter)), None))
     is_current = condition.get("observedGeneration") == meter["metadata"]["generation"]
     is_over = condition.get("status") == "True" or condition.get("reason") == NOT_CHARGED
     return bool(is_current and is_over)

@@ -92,9 +92,7 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
             (_rule((f"{QUOTA_CLAIM.plural}/status",), ("update", "patch")),),
         ),
         # A Shoot's meter only has this role in one namespace, so it isn't exempt.
-        _role(f"{name}:meter", (*_meter_rules(), *_meter_reporter_rules(), exemption)),
-        # Meters are cluster-scoped, so a RoleBinding for the role above doesn't grant these rules.
-        _role(f"{name}:meter-reporter", _meter_reporter_rules()),
+        _role(f"{name}:meter", (*_meter_rules(), exemption)),
         _role(f"{name}:operator", (_rule(("*",), ("*",)),)),
         _role(f"{name}:exempt", (exemption,)),
         _binding(f"{name}:exempt-controllers", f"{name}:exempt", *_CLUSTER_CONTROLLERS),
@@ -226,7 +224,7 @@ def _meter_rules() -> Sequence[Object]:
     """Returns the RBAC rules that `quotaapi meter` needs in the namespaces that it meters."""
     claims = QUOTA_CLAIM.plural
     return (
-        _rule((QUOTA.plural, SHOOT.plural), _READ),
+        _rule((METER.plural, QUOTA.plural, SHOOT.plural), _READ),
         # Quotas select the hub's namespaces, so a member needs their labels.
         {"apiGroups": [""], "resources": ["namespaces"], "verbs": list(_READ)},
         _rule((APPLIED_QUOTA.plural,), ("get", "list")),
@@ -235,14 +233,6 @@ def _meter_rules() -> Sequence[Object]:
         _rule((claims,), (*_READ, "create", "update", "patch", "delete")),
         _rule((f"{claims}/status",), _REPORT),
         _rule((f"{claims}/{BATCH}",), ("create",)),
-    )
-
-
-def _meter_reporter_rules() -> Sequence[Object]:
-    return (
-        _rule((METER.plural,), _READ),
-        _rule((f"{METER.plural}/status",), _REPORT),
-        _rule((f"{METER.plural}/heartbeat",), ("update",)),
     )
 
 

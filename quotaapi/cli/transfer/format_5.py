@@ -13,9 +13,9 @@ from typing import Final
 from admission.enforcement.heartbeats import Heartbeat, Sender
 from admission.quota.spending import moment_of
 from apis.garden.storage_keys import refusal_index_key
-from apis.garden.v1beta1.meter_status import clusters_of, owes_heartbeats
+from apis.garden.v1beta1.meter_status import owes_heartbeats
 from apis.meta.storage.record import Record
-from apis.meta.unstructured import at
+from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 from quotaapi.cli.transfer.format_5_corrections import convert_corrections
 from quotaapi.cli.transfer.format_5_history import with_history_by_month
@@ -60,11 +60,16 @@ def _with_heartbeats(records: Iterable[Record]) -> Iterator[Record]:
         if record.header.spending is not None:
             last_write_millis = max(last_write_millis, record.header.spending["at"])
         if record.key.startswith("garden.sapcloud.io/meters/"):
-            meter = wire.decode(record.body)
-            senders += (Sender.of_entry(meter, entry) for entry in clusters_of(meter) if owes_heartbeats(entry))
+            senders += _working_senders(wire.decode(record.body))
     if last_write_millis:
         for sender in senders:
             yield Record(sender.key, 0, 0, Heartbeat(sender, moment_of(last_write_millis)).encode())
+
+
+def _working_senders(meter: Object) -> Iterator[Sender]:
+    for entry in at(meter, "status", "clusters") or ():
+        if owes_heartbeats({**entry, "sendsHeartbeats": True}, in_shoot="shoot" in entry):
+            yield Sender(meter["metadata"]["name"], entry["name"], text_at(entry, "shoot", "namespace"))
 
 
 def _with_named_periods(record: Record) -> Record:
@@ -111,14 +116,7 @@ def _convert_claim(claim: Object) -> None:
         _rename(claim, ("status", "eviction"), {"quota": "quotaRef", "time": "scheduledTime"})
 
 
-def _convert_meter(meter: Object) -> None:
-    """Makes the server expect heartbeats, so that a cluster whose meter never returns doesn't stay ready."""
-    for entry in at(meter, "status", "clusters") or ():
-        entry["sendsHeartbeats"] = True
-
-
 _CONVERTERS: Final[Mapping[str, Callable[[Object], None]]] = {
-    "garden.sapcloud.io/meters": _convert_meter,
     "garden.sapcloud.io/quotaclaims": _convert_claim,
     "garden.sapcloud.io/quotarequests": _convert_request,
     "garden.sapcloud.io/quotas": _convert_budget,

@@ -13,6 +13,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from admission.quota.usage import encode
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.budget import unit_suffix
+from apis.garden.v1beta1.cluster_reports import reports_for
 from apis.garden.v1beta1.common import enforced_condition, some_names
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, canonical_name
@@ -173,6 +174,7 @@ _TEMPLATES.filters.update(
     qualified=full_name,
     quota=quota_name_of,
     ready_condition=ready_condition,
+    reports_for=reports_for,
     relative_to=relative_time,
     secret=lambda binding: "/".join(secret_of(binding)),
     selector=selector_text,

@@ -18,7 +18,7 @@ from quotaapi.meter.service import MeteredResource
 
 NAME: Final = "quotaapi-meter"
 SHOOT_NAME: Final = "quotaapi-shoot-meter"
-"""The name of the webhook configuration when the meter runs with --shoot.
+"""The name of the webhook configuration in a Shoot.
 
 It differs from `NAME`, so that the cluster's administrator can also run a meter of their own.
 """
@@ -59,6 +59,8 @@ class Installation:
     port: int = 443
     exempt: frozenset[str] = frozenset()
     owner: str = ""
+    cluster_uid: str = ""
+    shoot: tuple[str, str] | None = None
 
     @property
     def host(self) -> str:

@@ -1,4 +1,4 @@
-"""Removes a meter's data from the quota server: its claims, and its entries in the status of each Meter."""
+"""Removes a meter's data from the quota server: its claims, and its reports in the MeteredCluster."""
 
 import asyncio
 from collections.abc import Iterator, Mapping
@@ -6,15 +6,15 @@ from contextlib import suppress
 from typing import Any, Final
 
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER
-from apis.garden.v1beta1.meter_status import clusters_of
+from apis.garden.v1beta1.meteredcluster import shoot_of_cluster
 from apis.meta.types.selectors import escape_field_value
-from apis.meta.values import Object
-from quotaapi.kube.api_client import JSON_PATCH, KubeClient
-from quotaapi.kube.errors import Conflict, Invalid, NotFound
+from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.kube.errors import Conflict, NotFound
 from quotaapi.kube.listing import list_all
-from quotaapi.kube.objects import find
+from quotaapi.kube.objects import find, find_by_list
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, InstallationError
-from quotaapi.meter.keys import CLAIMS, METERS, RELEASE_FINALIZER
+from quotaapi.meter.keys import CLAIMS, CLUSTERS, RELEASE_FINALIZER
+from quotaapi.meter.membership import belongs_elsewhere
 
 STILL_RUNNING: Final = "a meter is still running for this cluster: stop it, then uninstall again"
 
@@ -57,36 +57,24 @@ async def release_claims(server: KubeClient, cluster: str, namespace: str = "") 
     raise InstallationError(STILL_RUNNING)
 
 
-async def withdraw_reports(server: KubeClient, cluster: str) -> int:
-    """Removes a cluster's entry from the status of every Meter, and returns the number of entries removed.
+async def leave(server: KubeClient, name: str, uid: str) -> int:
+    """Releases a cluster's claims and clears its status, so that no more heartbeats are expected.
 
-    Raises InstallationError or KubeError.
+    Returns the number of claims. `uid` is the uid of the cluster's kube-system, or is empty if the cluster is gone.
+    Raises KubeError, or InstallationError if the name belongs to another cluster.
     """
-    withdrawn = 0
-    for meter in (await server.request("GET", METERS.path())).body["items"]:
-        withdrawn += await _withdraw(server, meter, cluster)
-    return withdrawn
-
-
-async def _withdraw(server: KubeClient, listed: Object, cluster: str) -> bool:
-    path = f"{METERS.path()}/{listed['metadata']['name']}"
-    meter: Object | None = listed
-    for _ in range(_PASSES):
-        names = [status["name"] for status in clusters_of(meter or {})]
-        if cluster not in names:
-            return False
-        entry = f"/status/clusters/{names.index(cluster)}"
-        # Unlike a resourceVersion precondition, this test doesn't fail whenever another cluster updates its
-        # entry.
-        patch = [
-            {"op": "test", "path": f"{entry}/name", "value": cluster},
-            {"op": "remove", "path": entry},
-        ]
-        with suppress(NotFound, Conflict, Invalid):
-            await server.request("PATCH", f"{path}/status", patch, content_type=JSON_PATCH)
-            return True
-        meter = await find(server, path)
-    raise InstallationError(f"the status of {path} keeps changing")
+    path = f"{CLUSTERS.path()}/{name}"
+    # Claims can carry a name that no MeteredCluster could have.
+    cluster = await find_by_list(server, CLUSTERS.path(), name)
+    if uid and belongs_elsewhere(cluster, uid):
+        raise InstallationError(f"the name {name} belongs to another cluster, so its claims are kept")
+    namespace, _ = shoot_of_cluster(cluster) or ("", "")
+    released = await release_claims(server, name, namespace)
+    if cluster is not None:
+        cleared = dict.fromkeys(cluster["status"].keys() - {"clusterUID"})
+        with suppress(NotFound):
+            await server.request("PATCH", f"{path}/status", {"status": cleared}, content_type=MERGE_PATCH)
+    return released
 
 
 async def _claims(server: KubeClient, cluster: str, namespace: str) -> list[_Listed]:

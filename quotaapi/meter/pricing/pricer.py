@@ -114,7 +114,7 @@ class Pricer:
     """Prices the objects of one Meter. `resources` lists the other resources that the Meter's expressions
     read.
 
-    `shoot` is the Shoot that the cluster belongs to, if the meter runs with --shoot. In a Shoot, pods and
+    `shoot` is the Shoot that the cluster belongs to, if it belongs to one. In a Shoot, pods and
     nodes have no `cost`, because the Shoot's own cost already includes its machines.
 
     `pods` is the spec of the Meter `pods`, whose prices and weights for GPUs also apply to ResourceClaims.

@@ -24,7 +24,7 @@ from quotaapi.meter.controller import ClaimController
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook import Webhook
-from tests.builders import a_core, a_meter, a_metered_claim, a_pod, restored
+from tests.builders import a_core, a_meter, a_metered_claim, a_metered_cluster, a_pod, restored
 from tests.fakes import kube_apiserver
 from tests.harness.api import path_of
 from tests.harness.metered_cluster import MeteredCluster
@@ -129,6 +129,7 @@ async def scene(metered: MeteredCluster, fake: RestorableCluster, server: Server
     team = await metered.namespace({"pods": "5"})
     selector = {"matchExpressions": [{"key": "exempt", "operator": "DoesNotExist"}]}
     meter = (await metered.api.create(a_meter(namespaceSelector=selector))).body
+    await metered.api.have(a_metered_cluster())
     async with AsyncExitStack() as stack:
         context = MeterContext(
             await connect(stack, fake.kubeconfig),

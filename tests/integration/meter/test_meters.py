@@ -13,14 +13,15 @@ from tests.builders import (
     a_claim,
     a_meter,
     a_metered_claim,
+    a_metered_cluster,
     a_profile,
     a_quota,
     a_shoot,
-    an_object,
 )
 from tests.documented import example
 from tests.facts import mentions
 from tests.harness.api import Api, Object
+from tests.harness.cluster_reports import report_entries
 from tests.harness.metered_cluster import MeteredCluster
 from tests.harness.server import ServerProcess
 from tests.waiting import until
@@ -34,7 +35,7 @@ APPLY = {"Content-Type": "application/apply-patch+yaml"}
 
 
 async def report(api: Api, cluster: str, ready: str | None, **entry: object) -> Object:
-    """Applies a cluster's entry as its meter does, or withdraws it if `ready` is None. Returns the status."""
+    """Writes a cluster's entry, or withdraws it if `ready` is None. Returns the Meter's status."""
     condition = {
         "type": "Ready",
         "status": ready,
@@ -42,12 +43,8 @@ async def report(api: Api, cluster: str, ready: str | None, **entry: object) -> 
         "message": "still listing",
         "lastTransitionTime": "2030-01-01T00:00:00Z",
     }
-    entry = {"name": cluster, "observedGeneration": 1, "conditions": [condition], **entry}
-    body = an_object("Meter", name="pods", status={"clusters": [entry] if ready else []})
-    answer = await api.request("PATCH", "meters/pods/status", body, headers=APPLY, params={"fieldManager": cluster})
-    assert answer.status == 200, answer
-    status: Object = answer.body["status"]
-    return status
+    entries = [{"name": "pods", "observedGeneration": 1, "conditions": [condition], **entry}] if ready else []
+    return await report_entries(api, cluster, *entries)
 
 
 @pytest.fixture(autouse=True)
@@ -70,7 +67,7 @@ async def test_a_meter_is_ready_if_all_clusters_that_report_are(api: Api) -> Non
 
     assert created.body["status"]["conditions"][0]["reason"] == "NoCluster"
     assert first["conditions"][0]["status"] == "True"
-    assert [cluster["name"] for cluster in both["clusters"]] == ["east", "west"]
+    assert (both["readyClusters"], both["reportingClusters"]) == (1, 2)
     assert both["conditions"][0]["message"] == "cluster west: still listing"
     assert withdrawn == first
 
@@ -142,10 +139,10 @@ async def test_the_largest_amounts_add_up_in_ledgers_budgets_and_reports(api: Ap
 async def test_a_deleted_shoot_returns_all_its_quota_and_lets_its_binding_go(api: Api, server: ServerProcess) -> None:
     await api.have(a_profile(), a_quota(), a_binding(quotas=["quota"]), a_meter())
     shoot = (await api.create(a_shoot())).body
-    await api.have(a_metered_claim(shoot=shoot))
-    ref = {key: shoot["metadata"][key] for key in ("namespace", "name", "uid")}
+    ref = {key: shoot["metadata"][key] for key in ("namespace", "name")}
+    await api.have(a_metered_cluster(shootRef=ref), a_metered_claim(shoot=shoot))
     await report(api, "west", "True")
-    await report(api, "east", "False", shoot=ref)
+    await report(api, "east", "False")
 
     await api.delete("CrossSecretBinding", "garden-dev", "binding")
     await api.delete_object(shoot)

@@ -4,7 +4,6 @@ import asyncio
 import time
 from collections.abc import AsyncIterator
 from typing import Any
-from uuid import uuid4
 
 import pytest
 
@@ -17,7 +16,7 @@ from quotaapi.meter.context import MeterContext
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook import Webhook
-from tests.builders import a_meter, a_pod
+from tests.builders import a_meter, a_metered_cluster, a_pod
 
 pytestmark = pytest.mark.slow
 
@@ -50,7 +49,8 @@ async def review(metered, client: Any, namespace: str) -> Object:
     """Returns the webhook's response to the create of a pod."""
     meter = (await metered.api.create(a_meter("pods"))).body
     callbacks: Any = dict.fromkeys(("relabelled", "limits_changed", "shoot_changed"))
-    context = MeterContext(client, client, MeterSettings(uuid4().hex), **callbacks)
+    context = MeterContext(client, client, MeterSettings("east"), **callbacks)
+    context.membership.informer.put((await metered.api.create(a_metered_cluster())).body)
     pod = a_pod("web", namespace)
     pod["metadata"]["uid"] = "1"
     request = {"operation": "CREATE", "resource": {"version": "v1", "resource": "pods"}}

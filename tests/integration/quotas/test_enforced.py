@@ -13,9 +13,10 @@ from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.quota import ready_condition
 from apis.meta.field_errors import go_quote
 from apis.meta.types.times import format_rfc3339
-from tests.builders import a_binding, a_core, a_meter, a_profile, a_quota, a_shoot, an_object
+from tests.builders import a_binding, a_core, a_meter, a_metered_cluster, a_profile, a_quota, a_shoot
 from tests.facts import mentions
 from tests.harness.api import Api, Object
+from tests.harness.cluster_reports import report_entries
 from tests.harness.server import ServerProcess
 from tests.harness.set_clock import SetClock
 from tests.waiting import until
@@ -60,16 +61,14 @@ def for_pods(selects: dict[str, str] = BLUE, **fields: str) -> Object:
     return quota
 
 
-async def report(api: Api, clock: SetClock, status: str, reason: str = "Reported", **entry: object) -> None:
+async def report(
+    api: Api, clock: SetClock, status: str, reason: str = "Reported", name: str = "east", **entry: object
+) -> None:
     """Reports for a cluster of the Meter pods, a second after whatever happened last."""
     clock.set(clock.now + timedelta(seconds=1))
     condition = {"type": "Ready", "status": status, "reason": reason, "message": "red/secret-pod"}
     condition["lastTransitionTime"] = format_rfc3339(clock.now)
-    entry = {"name": "east", "conditions": [condition], **entry}
-    body = an_object("Meter", name="pods", status={"clusters": [entry]})
-    params = {"fieldManager": entry["name"]}
-    answer = await api.request("PATCH", "meters/pods/status", body, headers=APPLY, params=params)
-    assert answer.status == 200, answer
+    await report_entries(api, name, {"name": "pods", "conditions": [condition], **entry})
 
 
 async def edit_meter(api: Api, **spec: object) -> None:
@@ -150,7 +149,8 @@ async def test_a_meter_may_be_unready_for_two_minutes_and_in_shoots_for_ever(api
     await api.have(a_profile(), a_binding())
     shoot = (await api.create(a_shoot())).body["metadata"]
     owner = {key: shoot[key] for key in ("namespace", "name", "uid")}
-    await report(api, clock, "False", name="shoot", shoot=owner)
+    await api.have(a_metered_cluster("shoot", shootRef=owner))
+    await report(api, clock, "False", name="shoot")
     clock.set(clock.now + timedelta(hours=1))
     await becomes(api, "True", "Metered")
 

@@ -6,14 +6,15 @@ import pytest
 
 from admission.enforcement.condition import judge
 from admission.enforcement.metering import Metering, MeterState
+from admission.enforcement.verdict import Verdict
 from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
-from apis.garden.v1beta1.meter_status import derive_ready
-from tests.builders import a_core, a_meter, a_quota, a_reporting_meter
+from tests.builders import a_core, a_metered_cluster, a_quota, an_entry
+from tests.fakes.meter_states import HUB_UID, a_meter_state, state_in
 
 
 def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -> None:
-    meter = a_reporting_meter()
-    metering = Metering({"pods": MeterState(meter)}, has_profiles=False, now=datetime.now(UTC))
+    meter = a_meter_state()
+    metering = Metering({"pods": meter}, has_profiles=False, now=datetime.now(UTC))
     quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
 
     assert judge(quota, None, metering)[:2] == ("Unknown", "NamespacesUnknown")
@@ -21,12 +22,11 @@ def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -
 
 
 def test_only_clusters_other_than_shoots_can_exclude_a_namespace() -> None:
-    meter = a_reporting_meter(excludedNamespaces=["etcd"])
-    shoot = {"namespace": "garden-dev", "name": "dev", "uid": "1"}
-    entry = {"name": "dev", "shoot": shoot, "excludedNamespaces": ["shop"]}
-    meter["status"]["clusters"].append(entry)
+    east = a_metered_cluster("east", an_entry(excludedNamespaces=["etcd"]))
+    shoot = {"namespace": "garden-dev", "name": "dev"}
+    meter = state_in(east, a_metered_cluster("dev", an_entry(excludedNamespaces=["shop"]), shootRef=shoot))
 
-    assert MeterState(meter).excluded == {"etcd", "kube-system"}
+    assert meter.excluded == {"etcd", "kube-system"}
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def test_a_quota_that_limits_nothing_is_not_enforced(metrics, status, reason) ->
 
 @pytest.mark.parametrize("prefix", ["requests.", "limits."])
 def test_a_limit_on_a_resource_in_the_domain_of_kubernetes_is_not_enforced(prefix: str) -> None:
-    meters = {"pods": MeterState(a_reporting_meter())}
+    meters = {"pods": a_meter_state()}
     metering = Metering(meters, has_profiles=False, now=datetime.now(UTC))
     limits = {f"{prefix}kubernetes.io/batch-cpu": "1"}
 
@@ -64,7 +64,7 @@ def test_a_limit_on_a_resource_in_the_domain_of_kubernetes_is_not_enforced(prefi
 
 @pytest.mark.parametrize("prefix", ["", "requests.", "limits."])
 def test_a_limit_on_the_resource_name_of_a_device_class_is_not_enforced(prefix: str) -> None:
-    meters = {"pods": MeterState(a_reporting_meter())}
+    meters = {"pods": a_meter_state()}
     metering = Metering(meters, has_profiles=False, now=datetime.now(UTC))
     metric = f"{prefix}deviceclass.resource.kubernetes.io/fpga"
 
@@ -93,16 +93,11 @@ def test_a_quota_that_only_warns_is_not_enforced_and_still_names_other_faults(me
     ],
 )
 def test_a_budget_that_evicts_is_enforced_only_if_the_meter_of_every_cluster_may_evict(rights, verdict) -> None:
-    meter = a_meter(action="Deny", failurePolicy="Fail")
-    meter["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
-    ready = {"type": "Ready", "status": "True"}
-    clusters = [
-        {"name": f"cluster-{number}", "conditions": [ready], "mayEvict": may_evict}
-        for number, may_evict in enumerate(rights)
-    ]
-    meter["status"] = {"clusters": clusters}
-    derive_ready(meter)
-    metering = Metering({"pods": MeterState(meter)}, has_profiles=False, now=datetime.now(UTC))
+    clusters = {
+        name: a_metered_cluster(name, an_entry(mayEvict=right)) for name, right in zip("ab", rights, strict=True)
+    }
+    meters = {"pods": state_in(*clusters.values())}
+    metering = Metering(meters, has_profiles=False, now=datetime.now(UTC), clusters_under=lambda *_: clusters.keys())
     quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
     quota["spec"]["budget"] = {"metrics": {"requests.cpu": "10"}}
     assert judge(quota, {}, metering).status == "True"
@@ -113,9 +108,8 @@ def test_a_budget_that_evicts_is_enforced_only_if_the_meter_of_every_cluster_may
 
 
 def test_a_meter_that_only_warns_does_not_hide_another_fault() -> None:
-    meter = a_reporting_meter()
-    meter["spec"]["action"] = "Warn"
-    metering = Metering({"pods": MeterState(meter)}, has_profiles=False, now=datetime.now(UTC))
+    meter = a_meter_state("Warn")
+    metering = Metering({"pods": meter}, has_profiles=False, now=datetime.now(UTC))
     quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
 
     assert judge(quota, {}, metering).reason == "OnlyWarns"
@@ -133,9 +127,9 @@ def test_a_meter_that_only_warns_does_not_hide_another_fault() -> None:
 )
 def test_a_refused_claim_spares_the_namespaces_that_are_known_to_be_fine(reason, uncounted, verdict) -> None:
     listed = [{"name": name} for name in uncounted]
-    meter = a_reporting_meter(reason=reason, uncountedNamespaces=listed)
+    meter = a_meter_state(reason=reason, uncountedNamespaces=listed)
     later = datetime(2026, 1, 2, tzinfo=UTC)
-    metering = Metering({"pods": MeterState(meter)}, has_profiles=False, now=later)
+    metering = Metering({"pods": meter}, has_profiles=False, now=later)
     quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
 
     assert judge(quota, {"shop": a_core("Namespace", "shop")}, metering)[:2] == verdict
@@ -144,20 +138,17 @@ def test_a_refused_claim_spares_the_namespaces_that_are_known_to_be_fine(reason,
 @pytest.mark.parametrize(
     ("metric", "cluster_reports", "reason"),
     [
-        ("requests.amd.com/gpu", "Ready", "OnlyWarns"),
-        ("cost", "Ready", "OnlyWarns"),
-        ("requests.cpu", "Ready", "Metered"),
+        ("requests.amd.com/gpu", "Charged", "OnlyWarns"),
+        ("cost", "Charged", "OnlyWarns"),
+        ("requests.cpu", "Charged", "Metered"),
         ("requests.amd.com/gpu", "Skipped", "Metered"),
     ],
 )
 def test_a_limit_on_gpus_depends_on_resource_claims_if_the_cluster_has_them(metric, cluster_reports, reason) -> None:
-    pods = a_reporting_meter()
-    pods["spec"]["prices"] = [{"metric": "requests.amd.com/gpu", "perHour": "1"}]
-    devices = a_reporting_meter()
-    devices["metadata"]["name"] = RESOURCE_CLAIMS
-    devices["spec"]["action"] = "Warn"
-    devices["status"]["clusters"][0]["conditions"][0]["reason"] = cluster_reports
-    meters = {"pods": MeterState(pods), RESOURCE_CLAIMS: MeterState(devices)}
+    cluster = a_metered_cluster("east", an_entry(), an_entry(cluster_reports, name=RESOURCE_CLAIMS))
+    pods = state_in(cluster, prices=[{"metric": "requests.amd.com/gpu", "perHour": "1"}])
+    devices = state_in(cluster, name=RESOURCE_CLAIMS, action="Warn")
+    meters = {"pods": pods, RESOURCE_CLAIMS: devices}
     quota = a_quota(scope="shared", metrics={metric: "1"}, selects={})
 
     assert judge(quota, {}, Metering(meters, has_profiles=False, now=datetime.now(UTC))).reason == reason
@@ -172,8 +163,38 @@ def test_a_limit_on_gpus_depends_on_resource_claims_if_the_cluster_has_them(metr
     ],
 )
 def test_gpus_with_a_device_class_need_the_meter_for_resource_claims(metric, reason) -> None:
-    pods = a_reporting_meter(deviceClassMetrics=["requests.amd.com/gpu"])
-    pods["spec"]["prices"] = [{"metric": "requests.amd.com/gpu", "perHour": "1"}]
-    metering = Metering({"pods": MeterState(pods)}, has_profiles=False, now=datetime.now(UTC))
+    cluster = a_metered_cluster("east", an_entry(deviceClassMetrics=["requests.amd.com/gpu"]))
+    pods = state_in(cluster, prices=[{"metric": "requests.amd.com/gpu", "perHour": "1"}])
+    metering = Metering({"pods": pods}, has_profiles=False, now=datetime.now(UTC))
 
     assert judge(a_quota(scope="shared", metrics={metric: "1"}, selects={}), {}, metering).reason == reason
+
+
+@pytest.mark.parametrize(
+    ("reason", "action", "verdict"),
+    [
+        ("NoHeartbeat", "Deny", ("Unknown", "NoHeartbeat")),
+        ("WebhookNotInForce", "Deny", ("False", "MeterNotReady")),
+        ("EmergencySwitch", "Deny", ("False", "EmergencySwitch")),
+        ("Observing", "Deny", ("False", "OnlyObserves")),
+        ("Charged", "Warn", ("False", "OnlyWarns")),
+        ("OnlyWarns", "Deny", ("False", "OnlyWarns")),
+    ],
+)
+def test_a_members_trouble_only_affects_the_quotas_under_which_it_has_claims(reason, action, verdict) -> None:
+    east = a_metered_cluster("east", an_entry())
+    west = a_metered_cluster("west", an_entry(reason), action=action)
+    quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
+
+    def judged(meter: MeterState, *with_claims: str) -> Verdict:
+        now = datetime(2026, 1, 2, tzinfo=UTC)
+        metering = Metering({"pods": meter}, has_profiles=False, now=now, clusters_under=lambda *_: set(with_claims))
+        return judge(quota, {}, metering)
+
+    spared = judged(state_in(east, west), "east")
+    assert spared[:2] == ("True", "Metered")
+    assert "west" in spared.message
+    assert judged(state_in(east, west), "west")[:2] == verdict
+    assert judged(state_in(west))[:2] == verdict
+    west["status"]["clusterUID"] = HUB_UID
+    assert judged(state_in(east, west), "east")[:2] == verdict

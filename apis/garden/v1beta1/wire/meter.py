@@ -53,12 +53,6 @@ class RawMeterSpec(TypedDict, total=False):
     pausedIf: str
 
 
-class RawClusterShoot(TypedDict):
-    namespace: str
-    name: str
-    uid: str
-
-
 class RawUnpricedObject(TypedDict, total=False):
     namespace: str
     name: Required[str]
@@ -77,7 +71,7 @@ class RawUncountedNamespace(TypedDict, total=False):
 
 class RawMeterEntry(TypedDict, total=False):
     name: Required[str]
-    shoot: RawClusterShoot
+    uid: str
     observedGeneration: int
     conditions: list[RawCondition]
     sendsHeartbeats: bool
@@ -92,9 +86,14 @@ class RawMeterEntry(TypedDict, total=False):
 
 
 class RawMeterStatus(TypedDict, total=False):
-    clusters: list[RawMeterEntry]
     conditions: list[RawCondition]
     observedGeneration: int
+    reportingClusters: int
+    readyClusters: int
+    skippedClusters: int
+    objects: int
+    unpricedObjects: int
+    uncontrolled: list[RawUncontrolledMetric]
 
 
 class RawMeter(RawObject, total=False):

@@ -16,6 +16,7 @@ from urllib.parse import urlencode
 
 from apis.garden.v1beta1.amounts import amount_phrase, metric_title
 from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
+from apis.garden.v1beta1.cluster_reports import reports_for
 from apis.garden.v1beta1.common import (
     CANNOT_EVICT,
     METER_ONLY_WARNS,
@@ -23,7 +24,7 @@ from apis.garden.v1beta1.common import (
     Action,
     enforced_condition,
 )
-from apis.garden.v1beta1.meter_status import HIBERNATED, clusters_of, ready_condition
+from apis.garden.v1beta1.meter_status import HIBERNATED, ready_condition
 from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotarequest import is_granted
@@ -284,16 +285,18 @@ def unenforced_items(quotas: Iterable[RawAnyQuota]) -> Iterator[Item]:
             yield Item(Topic.ENFORCEMENT, rank, badge, subject, link, message)
 
 
-def meter_items(meters: Iterable[RawMeter]) -> Iterator[Item]:
+def meter_items(meters: Iterable[RawMeter], clusters: Sequence[Object]) -> Iterator[Item]:
     """Yields an item for each Meter that is not ready. A Meter gets one item for each affected cluster."""
     for meter in meters:
         name = meter["metadata"]["name"]
-        clusters = clusters_of(meter)
-        faults = {} if clusters else {"": "No meter is running yet, so nothing is counted."}
-        for cluster in clusters:
-            condition = ready_condition(cluster)
+        reports = reports_for(meter, clusters)
+        # Without reports, either no meter is running, or the user may not list the clusters.
+        statuses = {report.cluster: report.entry for report in reports} or {"": dict(meter.get("status", {}))}
+        faults = {}
+        for cluster, status in statuses.items():
+            condition = ready_condition(status)
             if condition.get("status") != "True" and condition.get("reason") != HIBERNATED:
-                place = f" in {cluster['name']}" if len(clusters) > 1 else ""
+                place = f" in {cluster}" if len(reports) > 1 else ""
                 faults[place] = condition.get("message") or "The meter has not reported yet."
         for place, why in faults.items():
             subject = f"Meter {name}{place}"

@@ -27,7 +27,7 @@ from quotaapi.console.usage_reports import (
 )
 from quotaapi.console.web.models import attention
 from quotaapi.console.web.models.attention import MAX_LISTED, Item, Topic
-from quotaapi.console.web.readers.enforcement import MAX_REFUSALS
+from quotaapi.console.web.readers.enforcement import MAX_REFUSALS, metered_clusters
 from quotaapi.console.web.readers.overview import Overview
 from quotaapi.console.web.visit import Visit
 
@@ -82,7 +82,9 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
         *attention.expiring_items(expiring.objects, now),
         *attention.missing_totals(await reader.bindings(visit), quotas, may_bind=may_bind),
         *attention.unenforced_items(quotas),
-        *attention.meter_items(cast("list[RawMeter] | None", await if_allowed(visit.items("meters"))) or ()),
+        *attention.meter_items(
+            cast("list[RawMeter] | None", await if_allowed(visit.items("meters"))) or (), await metered_clusters(visit)
+        ),
     )
     return _chosen(visit, items, expiring.cut_off)
 

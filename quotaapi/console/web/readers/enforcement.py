@@ -1,10 +1,11 @@
-"""Reads the effects of quota enforcement on workloads: recent refusals and upcoming evictions."""
+"""Reads where quotas are enforced, and the effects on workloads: recent refusals and upcoming evictions."""
 
 from collections.abc import Iterable
 from typing import Final
 
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
-from quotaapi.console.calls import if_readable
+from apis.meta.values import Object
+from quotaapi.console.calls import if_allowed, if_readable
 from quotaapi.console.evictions import MAX_PODS, Eviction, read_evictions
 from quotaapi.console.refusals import Refusal, RefusalQuery, read_refusals
 from quotaapi.console.web.models.detail_columns import eviction_columns, refusal_columns
@@ -12,6 +13,11 @@ from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.visit import Visit
 
 MAX_REFUSALS: Final = 1000
+
+
+async def metered_clusters(visit: Visit) -> list[Object]:
+    """Returns the MeteredClusters, or none if the user may not list them."""
+    return list(await if_allowed(visit.items("meteredclusters")) or ())
 
 
 async def refusals(visit: Visit, query: RefusalQuery) -> Table[Refusal] | None:

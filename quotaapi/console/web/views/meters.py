@@ -23,6 +23,7 @@ from quotaapi.console.web.models.price_fields import (
     unconfirmed_prices,
 )
 from quotaapi.console.web.readers import pickers
+from quotaapi.console.web.readers.enforcement import metered_clusters
 from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.kube.api_client import MERGE_PATCH
 from quotaapi.kube.errors import Invalid
@@ -31,7 +32,12 @@ from quotaapi.kube.errors import Invalid
 async def index(visit: Visit) -> Screen:
     """Shows the list of Meters."""
     meters = await visit.items("meters")
-    return Screen("meters", meters=meters, may_edit=await visit.may("patch", "meters"))
+    return Screen(
+        "meters",
+        meters=meters,
+        metered_clusters=await metered_clusters(visit),
+        may_edit=await visit.may("patch", "meters"),
+    )
 
 
 async def detail(visit: Visit) -> Screen:
@@ -39,6 +45,7 @@ async def detail(visit: Visit) -> Screen:
     return Screen(
         "meter",
         meter=await visit.named("meters"),
+        metered_clusters=await metered_clusters(visit),
         may_edit=await visit.may("patch", "meters", name=visit.name),
     )
 

@@ -69,6 +69,7 @@ async def quota_detail(visit: Visit) -> Screen:
         "quota",
         selected=_selected(quota, namespaces, usages),
         unknown_labels=list(unknown_labels(selector_of(quota) or {}, namespaces)) if namespaces else [],
+        metered_clusters=await enforcement.metered_clusters(visit) if selects else (),
         meters=await _meters_of(visit, quota) if selects else None,
         trees=[(tree, await visit.may("divide", "quotas", *tree.root.key)) for tree in trees],
         may_divide=await _may_divide(visit, quota),

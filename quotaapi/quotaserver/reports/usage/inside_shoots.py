@@ -1,7 +1,7 @@
 """Finds the resource requests of pods that run inside Shoots, so that a report doesn't count the
 same hardware twice.
 
-A meter with `--shoot` counts a Shoot's pods in the namespace that contains the Shoot. The namespace's usage then
+A Shoot's meter counts its pods in the namespace that contains the Shoot. The namespace's usage then
 includes both the CPUs of the cluster's machines (`cpu`), and the CPUs that the pods request on those machines
 (`requests.cpu`).
 

@@ -14,7 +14,7 @@ import pytest
 
 from quotaapi.console.plugin.session import Session
 from quotaapi.kube.api_client import KubeClient
-from tests.builders import a_claim, a_meter
+from tests.builders import a_claim, a_meter, a_metered_cluster
 from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.etcd import running_etcd
 from tests.harness.evicting_meter import EvictingMeter
@@ -51,6 +51,7 @@ async def scene(
         for kubeconfig in (fake.kubeconfig, server.data_dir / "admin.kubeconfig"):
             clients.append(await KubeClient.connect(kubeconfig, time.monotonic))
             stack.push_async_callback(clients[-1].close)
+        await metered.api.have(a_metered_cluster("test"))
         meter = EvictingMeter(clients[0], clients[1], clock)
         scene = Scene(metered, meter, Session(clients[1], namespace=team), team)
         budget = {"metrics": {CPU: "10"}, "period": "Day", "gracePeriod": "5m"}

@@ -8,7 +8,6 @@ import pytest
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.chain import Chain
 from admission.cluster_lookups import NamespacePhase
-from admission.enforcement.metering import MeterState
 from admission.interface import ValidatingPlugin
 from admission.plugins.claim_rights import ClaimRights
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
@@ -26,7 +25,8 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import claim_name
 from quotaapi.meter.keys import ApiResource
 from tests.admission_examples import NAMESPACE, FakeLookups, a_binding
-from tests.builders import a_claim, a_reporting_meter
+from tests.builders import a_claim
+from tests.fakes.meter_states import a_meter_state
 from tests.status_errors import raises_status
 
 CLAIMANT = UserInfo("claimant", ())
@@ -61,7 +61,7 @@ def write(user: UserInfo, new: Object | None, old: Object | None = None) -> Attr
 
 
 async def validate(lookups: FakeLookups, attributes: Attributes, *more: ResourceQuota) -> None:
-    metering = Mock(meters={"pods": MeterState(a_reporting_meter())})
+    metering = Mock(meters={"pods": a_meter_state()})
     plugins: list[ValidatingPlugin] = [
         ClaimRights(lookups, lookups, Mock(metering=AsyncMock(return_value=metering))),
         NamespaceLifecycle(lookups),

@@ -15,8 +15,9 @@ from apis.garden.v1beta1.register import QUOTA, SHOOT
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.quotaserver.current_usage import CurrentUsageReader
-from tests.builders import a_binding, a_claim, a_quota, a_reporting_meter
+from tests.builders import a_binding, a_claim, a_metered_cluster, a_quota, an_entry
 from tests.facts import mentions, numbers_in
+from tests.fakes.meter_states import a_meter_state, state_in
 from tests.fakes.registry_rig import USER
 from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
 
@@ -54,7 +55,7 @@ async def warnings(
     change: Mapping[str, object] | None = None,
     *,
     may_see: bool = True,
-    meter: Object | None = None,
+    meter: MeterState | None = None,
 ) -> list[str]:
     """Returns the warnings for creating a quota, or for a `change` of a stored quota's spec."""
     registry = world.registry
@@ -74,7 +75,7 @@ async def warnings(
         changed["spec"] |= change
         attributes = UpdateAttributes(*names, changed, quota)
     rights = AsyncMock(may=AsyncMock(return_value=may_see))
-    meters = {"pods": MeterState(meter or a_reporting_meter())}
+    meters = {"pods": meter or a_meter_state()}
     clusters = AsyncMock(
         metering=AsyncMock(return_value=Metering(meters, has_profiles=False, now=world.now)),
         selected_by=registry.sources.metered.selected_by,
@@ -96,14 +97,14 @@ async def test_a_new_quota_is_compared_with_the_namespaces_that_it_will_select(
 @pytest.mark.parametrize(
     ("meter", "action", "cause"),
     [
-        (a_reporting_meter("Warn"), "Deny", ("Meter", "pods", "warns")),
-        (a_reporting_meter("Observe"), "Deny", ("Meter", "pods", "observes")),
-        (a_reporting_meter(reason="EmergencySwitch"), "Deny", ("emergency switch",)),
-        (a_reporting_meter("Observe"), "Warn", ("quota", "warns")),
+        (a_meter_state("Warn"), "Deny", ("Meter", "pods", "warns")),
+        (a_meter_state("Observe"), "Deny", ("Meter", "pods", "observes")),
+        (a_meter_state(reason="EmergencySwitch"), "Deny", ("emergency switch",)),
+        (a_meter_state("Observe"), "Warn", ("quota", "warns")),
     ],
 )
 async def test_no_refusal_is_promised_unless_the_quota_is_enforced(
-    world: World, meter: Object, action: str, cause: tuple[str, ...]
+    world: World, meter: MeterState, action: str, cause: tuple[str, ...]
 ) -> None:
     quota = await stored(world, limiting(100, action=action))
     world.wait(hours=10)
@@ -122,8 +123,12 @@ async def test_only_the_meters_of_shoots_matter_for_a_quota_with_bindings(
 ) -> None:
     quota = await stored(world, a_quota(metrics={"cost": "20"}))
     await world.have(a_binding(quotas=["quota"]), a_claim(metrics={"cost": "8"}))
-    shoot = {"namespace": "garden-dev", "name": "dev", "uid": "1"}
-    meter = a_reporting_meter("Warn", shoot=shoot) if in_shoot else a_reporting_meter("Warn")
+    shoot = {"namespace": "garden-dev", "name": "dev"}
+    meter = (
+        state_in(a_metered_cluster("dev", an_entry(), shootRef=shoot), action="Warn")
+        if in_shoot
+        else a_meter_state("Warn")
+    )
 
     (warning,) = await warnings(world, quota, {"metrics": {"cost": "4"}}, meter=meter)
 

@@ -2,12 +2,12 @@
 
 import pytest
 
+from apis.garden.v1beta1.cluster_reports import ClusterReport, meter_status, reports_for
 from apis.garden.v1beta1.meter import METER, count_metric
-from apis.garden.v1beta1.meter_status import derive_ready
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from tests.builders import a_meter, a_metered_claim, an_object
+from tests.builders import a_meter, a_metered_claim, a_metered_cluster, an_entry, an_object
 from tests.facts import mentions
 from tests.prepared import faults, settle
 
@@ -84,10 +84,10 @@ def test_likely_mistakes_get_a_warning(meter: Object, facts: list[str]) -> None:
 def test_a_meter_that_is_skipped_says_so(reasons: list[str], column: str, message: str) -> None:
     meter = settle(a_meter())
     ready = {"type": "Ready", "status": "True", "message": "it is absent"}
-    meter["status"]["clusters"] = [{"name": reason, "conditions": [ready | {"reason": reason}]} for reason in reasons]
+    reports = [ClusterReport(reason, {"conditions": [ready | {"reason": reason}]}) for reason in reasons]
     meter["metadata"].pop("generation", None)
 
-    derive_ready(meter)
+    meter["status"] = meter_status(meter, reports)
 
     assert METER.columns[1].cell(meter, Header()) == column
     assert meter["status"]["conditions"][0]["message"] == message
@@ -97,15 +97,8 @@ def test_ready_has_the_oldest_generation_and_changes_its_time_only_with_its_stat
     meter = settle(a_meter())
 
     def report(*clusters: tuple[int, str]) -> tuple[object, ...]:
-        meter["status"]["clusters"] = [
-            {
-                "name": f"cluster-{generation}",
-                "observedGeneration": generation,
-                "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": time}],
-            }
-            for generation, time in clusters
-        ]
-        derive_ready(meter)
+        reports = [ClusterReport(time, an_entry(since=time, observedGeneration=number)) for number, time in clusters]
+        meter["status"] = meter_status(meter, reports)
         (ready,) = meter["status"]["conditions"]
         assert meter["status"]["observedGeneration"] == ready["observedGeneration"]
         return ready["status"], ready["observedGeneration"], ready["lastTransitionTime"]
@@ -114,6 +107,29 @@ def test_ready_has_the_oldest_generation_and_changes_its_time_only_with_its_stat
     late = "2999-01-01T00:00:00Z"
     assert report((3, early)) == ("True", 3, early)
     assert report((3, early), (2, late)) == ("True", 2, early)
+
+
+@pytest.mark.parametrize(
+    ("entry", "is_hub", "ready", "generation"),
+    [
+        pytest.param(an_entry("NoHeartbeat", observedGeneration=1), False, "True", 2, id="a silent member"),
+        pytest.param(an_entry("NoHeartbeat", observedGeneration=1), True, "Unknown", 1, id="a silent hub"),
+        pytest.param(an_entry("NoHeartbeat", name="services"), False, "True", 2, id="silent before the Meter existed"),
+        pytest.param(an_entry("NotWatching", observedGeneration=1), False, "False", 2, id="silent for a reason"),
+        pytest.param(an_entry(name="services"), False, "False", 0, id="has not seen the Meter yet"),
+        pytest.param(an_entry(uid="old", observedGeneration=2), False, "False", 0, id="knows an earlier Meter"),
+    ],
+)
+def test_a_meter_waits_for_all_clusters_but_silent_members(entry, is_hub, ready, generation) -> None:
+    meter = a_meter()
+    west = a_metered_cluster("west", entry)
+    west["status"]["clusterUID"] = "hub" if is_hub else "member"
+    clusters = [a_metered_cluster("east", an_entry(observedGeneration=2)), west, a_metered_cluster("not-joined")]
+
+    (condition,) = meter_status(meter, reports_for(meter, clusters, "hub"))["conditions"]
+
+    assert (condition["status"], condition["observedGeneration"]) == (ready, generation)
+    assert "west" in condition["message"]
 
 
 @pytest.mark.parametrize("ref", [{"resource": "pods"}, {"cluster": "east"}, {"cluster": "east", "resource": "a/b"}])

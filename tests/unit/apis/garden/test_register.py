@@ -48,10 +48,11 @@ def test_every_kind_is_of_the_group_that_keys_are_built_for() -> None:
     assert {(r.group, r.version) for r in RESOURCES} == {(GROUP, VERSION)}
 
 
-def test_only_cloud_profiles_corrections_and_meters_have_no_namespace() -> None:
+def test_only_these_kinds_have_no_namespace() -> None:
     assert [r.kind for r in RESOURCES if not r.namespaced] == [
         "CloudProfile",
         "Correction",
+        "MeteredCluster",
         "Meter",
     ]
 

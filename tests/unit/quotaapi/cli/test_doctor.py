@@ -29,7 +29,7 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
-from tests.builders import a_meter, a_quota
+from tests.builders import a_meter, a_metered_cluster, a_quota, an_entry
 from tests.facts import mentions
 
 LABEL = {"quota.garden.sapcloud.io/metered": "true"}
@@ -41,15 +41,14 @@ def status(kind: str, value: str, reason: str = "Reason") -> Object:
 
 
 def unready_meter(*reasons: str) -> Object:
-    """Returns a Meter that has one cluster for each reason."""
-    clusters = [{"name": "east", **status("Ready", "False", reason)["status"]} for reason in reasons]
-    return PRICED | {"status": status("Ready", "False")["status"] | {"clusters": clusters}}
+    """Returns the changes that leave the Meter unready in one cluster for each reason."""
+    clusters = [a_metered_cluster("east", an_entry(reason)) for reason in reasons]
+    return {"meters": [PRICED | status("Ready", "False")], "clusters": clusters}
 
 
 def excluding(*namespaces: str) -> Object:
-    """Returns a ready Meter whose only cluster excludes these namespaces."""
-    clusters = [{"name": "east", "excludedNamespaces": ["kube-system", "quotaapi", *namespaces]}]
-    return PRICED | {"status": status("Ready", "True")["status"] | {"clusters": clusters}}
+    """Returns a ready MeteredCluster that excludes these namespaces."""
+    return a_metered_cluster("east", an_entry(excludedNamespaces=["kube-system", "quotaapi", *namespaces]))
 
 
 def webhook(namespace: str, policy: str = "Fail", group: str = "", **fields: object) -> Object:
@@ -236,12 +235,12 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
         ),
         ({"meters": []}, ["NoMeters"]),
         ({"meters": [PRICED | status("Ready", "False")]}, ["MeterNotReady"]),
-        ({"meters": [unready_meter(EARLIER_WRITES)]}, ["MeterTakingEffect"]),
-        ({"meters": [unready_meter(EARLIER_WRITES, "WebhookNotInForce")]}, ["MeterNotReady"]),
+        (unready_meter(EARLIER_WRITES), ["MeterTakingEffect"]),
+        (unready_meter(EARLIER_WRITES, "WebhookNotInForce"), ["MeterNotReady"]),
         ({"namespaces": {"quotaapi": LABEL}, "workloads": WORKLOADS}, ["NoNamespaces"]),
-        ({"meters": [excluding("vision")]}, ["NoNamespaces", "SelectedButExcluded"]),
-        ({"meters": [excluding()], "namespaces": {**SOUND.namespaces, "kube-system": LABEL}}, []),
-        ({"meters": [excluding("etcd")], "namespaces": {**SOUND.namespaces, "etcd": {}}}, []),
+        ({"clusters": [excluding("vision")]}, ["NoNamespaces", "SelectedButExcluded"]),
+        ({"clusters": [excluding()], "namespaces": {**SOUND.namespaces, "kube-system": LABEL}}, []),
+        ({"clusters": [excluding("etcd")], "namespaces": {**SOUND.namespaces, "etcd": {}}}, []),
         ({"network_policy": None}, ["OpenToAll"]),
         ({"network_policy": {"spec": {"ingress": [{"ports": []}]}}}, ["OpenToAll"]),
         (
@@ -325,7 +324,7 @@ OUTAGES: dict[str, tuple[Object, list[str]]] = {
         with_pods(pod(METER, 0, {"waiting": {"reason": "ErrImagePull"}})),
         ["quotaapi:typo"],
     ),
-    "meter silent": ({"meters": [unready_meter(NO_HEARTBEAT)]}, ["heartbeat", "rollout restart"]),
+    "meter silent": (unready_meter(NO_HEARTBEAT), ["heartbeat", "rollout restart"]),
 }
 
 

@@ -22,8 +22,7 @@ EXAMPLE_URL = "https://meter.example.com:8443"
         ("--service=meter:0", ["--service", "0", "port"]),
         ("--service=meter --url=https://meter", ["--service", "--url", "not allowed"]),
         ("--observe --uninstall", ["--observe", "--uninstall", "not allowed"]),
-        ("--observe --shoot=dev", ["--shoot", "NAMESPACE/NAME"]),
-        ("--observe --shoot=garden-blue/dev", ["--shoot", "--quota-kubeconfig"]),
+        ("--observe --cluster=East/1", ["--cluster", "MeteredCluster"]),
         ("--observe --quota-kubeconfig=/nowhere", ["--quota-kubeconfig", "/nowhere"]),
     ],
 )

@@ -3,6 +3,7 @@
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from datetime import timedelta
+from functools import partial
 from unittest.mock import patch
 
 import pytest
@@ -13,7 +14,9 @@ from admission.enforcement.heartbeats import Sender
 from admission.quota.history import KEPT_DAYS
 from apis.garden.storage_keys import GAPS, HEARTBEATS
 from apis.garden.v1beta1.heartbeat import INTERVAL_SECONDS
-from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
+from apis.garden.v1beta1.meter_status import ready_condition
+from apis.garden.v1beta1.meteredcluster import entries_of
+from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import NoSpace, Unavailable
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
@@ -21,8 +24,9 @@ from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.cli.transfer.stores import is_exported
 from quotaapi.controllers.history_pruning import history_pruning
 from quotaapi.controllers.meter_liveness import meter_liveness
+from quotaapi.controllers.meter_summary import meter_summary
 from quotaapi.quotaserver.heartbeat_store import HeartbeatCollector, HeartbeatStore
-from tests.builders import a_binding, a_meter, a_profile, a_quota, a_shoot
+from tests.builders import a_binding, a_meter, a_metered_cluster, a_profile, a_quota, a_shoot, an_entry
 from tests.facts import mentions
 from tests.fakes.controllers import reconcile_again, reconcile_all
 from tests.fakes.registry_rig import USER
@@ -44,21 +48,12 @@ def a_gap(start_seconds: int, end_seconds: int | None = None, sender: Sender = E
     }
 
 
-def an_entry(name: str = "east", reason: str = "Charged", **fields: object) -> Object:
-    ready = {
-        "type": "Ready",
-        "status": str(reason == "Charged"),
-        "reason": reason,
-        "message": "",
-        "lastTransitionTime": format_rfc3339(START),
-    }
-    return {"name": name, "conditions": [ready], "sendsHeartbeats": True, **fields}
-
-
-async def report(world: World, *entries: Object) -> None:
-    status = {"status": {"clusters": list(entries)}}
-    await world.registry.served["meters"].patch(
-        USER, "", "pods", lambda meter: meter | status, WriteOptions(), subresource="status"
+async def report(world: World, cluster: str = "east", reason: str = "Charged", **fields: object) -> None:
+    """Writes a cluster's entry, or without a `reason` removes it, as uninstalling does."""
+    entry = an_entry(reason, since=format_rfc3339(START), sendsHeartbeats=True) | fields
+    status = {"status": {"meters": [entry] if reason else []}}
+    await world.registry.served["meteredclusters"].patch(
+        USER, "", cluster, lambda stored: stored | status, WriteOptions(), subresource="status"
     )
 
 
@@ -77,11 +72,14 @@ async def run(world: World, seconds: int, *senders: Sender) -> None:
 
 
 async def stored_meter(world: World) -> Object:
+    with suppress(StatusError):
+        await reconcile_all(partial(meter_summary, namespaces=world.registry.sources.namespaces), world.leader())
     return (await world.registry.served["meters"].get("", "pods")).object()
 
 
-async def reasons(world: World) -> list[str]:
-    return [ready_condition(entry)["reason"] for entry in clusters_of(await stored_meter(world))]
+async def reasons(world: World, other: str = "dev") -> list[str]:
+    clusters = [(await world.registry.served["meteredclusters"].get("", name)).object() for name in ("east", other)]
+    return [ready_condition(entry)["reason"] for cluster in clusters for entry in entries_of(cluster)]
 
 
 async def ready_and_enforced(world: World) -> tuple[str, str]:
@@ -99,10 +97,11 @@ async def world() -> AsyncIterator[World]:
     async with a_world() as made:
         await made.have(
             a_meter(),
+            a_metered_cluster(),
             a_quota(name="sales", namespace="platform", scope="shared", selects={"team": "shop"}),
         )
         await made.create_namespace("shop", "1", team="shop")
-        await report(made, an_entry())
+        await report(made)
         await beat(made)
         yield made
 
@@ -111,11 +110,8 @@ async def world() -> AsyncIterator[World]:
 async def with_shoot(world: World) -> None:
     await world.create_namespace("garden-dev", "")
     await world.have(a_profile(), a_quota(), a_binding(quotas=["quota"]), a_shoot("dev"))
-    await report(
-        world,
-        an_entry(),
-        an_entry("dev", shoot={"namespace": "garden-dev", "name": "dev", "uid": "1"}),
-    )
+    await world.have(a_metered_cluster("dev", shootRef={"namespace": "garden-dev", "name": "dev"}))
+    await report(world, "dev")
     await beat(world, SHOOT)
 
 
@@ -133,7 +129,7 @@ async def test_a_dead_meter_is_unknown_until_it_is_back_and_leaves_a_gap(world: 
     assert [sample.value for sample in metric.samples] == [405]
 
     await beat(world)
-    await report(world, an_entry())
+    await report(world)
     await run(world, 120, EAST)
     assert await ready_and_enforced(world) == HEALTHY
     for scope in ({}, {"within": "shop"}, {"quota": "platform/sales"}):
@@ -198,7 +194,7 @@ async def test_normal_operation_leaves_no_gap_and_does_not_touch_the_meter(world
 
 async def test_a_gap_is_only_on_the_bills_of_its_days_and_is_pruned_with_them(world: World) -> None:
     world.wait(days=1)
-    await report(world)  # The cluster is retired.
+    await report(world, reason="")
     await run(world, 15)
     world.wait(days=5)
     days = [f"from=2026-01-{day}&to=2026-01-{day}" for day in (28, 29, 30, 31)]
@@ -216,21 +212,22 @@ async def test_a_gap_is_only_on_the_bills_of_its_days_and_is_pruned_with_them(wo
 @pytest.mark.parametrize(
     ("entry", "reason", "gap_count"),
     [
-        (an_entry("west"), "NoHeartbeat", 1),
-        (an_entry("west", sendsHeartbeats=False), "Charged", 0),
-        (an_entry("west", "WrongName"), "WrongName", 0),
+        ({}, "NoHeartbeat", 1),
+        ({"sendsHeartbeats": False}, "Charged", 0),
+        ({"reason": "WrongName"}, "WrongName", 0),
     ],
 )
 async def test_an_entry_without_a_first_heartbeat(world: World, entry, reason, gap_count) -> None:
-    await report(world, an_entry(), entry)
+    await world.have(a_metered_cluster("west"))
+    await report(world, "west", **entry)
     await run(world, 120, EAST)
 
-    assert await reasons(world) == ["Charged", reason]
+    assert await reasons(world, "west") == ["Charged", reason]
     assert len(await gaps(world)) == gap_count
 
 
 async def test_a_meter_that_cannot_watch_keeps_its_explanation(world: World) -> None:
-    await report(world, an_entry(reason="NotWatching"))
+    await report(world, reason="NotWatching")
     await run(world, 105)
 
     assert await ready_and_enforced(world) == ("False", "Unknown")
@@ -243,8 +240,7 @@ async def test_a_shoot_with_a_refused_claim_keeps_its_explanation_and_has_a_gap(
 ) -> None:
     if not has_sent_heartbeats:
         await HeartbeatStore(world.leader().transactor, lambda: world.now).forget(SHOOT)
-    refused = an_entry("dev", "NotCharged", shoot={"namespace": "garden-dev", "name": "dev", "uid": "1"})
-    await report(world, an_entry(), refused)
+    await report(world, "dev", "NotCharged")
     await run(world, 120, EAST)
 
     assert await reasons(world) == ["Charged", "NotCharged"]
@@ -257,8 +253,7 @@ async def test_a_shoot_that_was_never_ready_owes_heartbeats_if_it_can_watch(
     world: World, with_shoot, reason: str, gap_count: int
 ) -> None:
     await HeartbeatStore(world.leader().transactor, lambda: world.now).forget(SHOOT)
-    entry = an_entry("dev", reason, shoot={"namespace": "garden-dev", "name": "dev", "uid": "1"})
-    await report(world, an_entry(), entry)
+    await report(world, "dev", reason)
     await run(world, 120, EAST)
 
     assert len(await gaps(world)) == gap_count
@@ -296,7 +291,8 @@ async def test_a_quotas_bill_only_names_shoots_if_it_covers_their_whole_project(
 
 async def test_removing_an_entry_before_its_silence_is_noticed_leaves_a_gap(world: World, with_shoot) -> None:
     world.wait(hours=1)
-    await report(world)
+    for cluster in ("east", "dev"):
+        await report(world, cluster, reason="")
     await run(world, 30)
 
     assert await gaps(world) == [a_gap(0, 3615), a_gap(0, 3615, SHOOT)]

@@ -7,22 +7,26 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from apis.garden.v1beta1.heartbeat import INTERVAL_SECONDS
-from apis.garden.v1beta1.meter_status import MAX_SHOOT_ENTRY_BYTES, MAX_UNCOUNTED, is_partly_ready
+from apis.garden.v1beta1.meter_status import MAX_UNCOUNTED, is_partly_ready
+from apis.garden.v1beta1.meteredcluster import MAX_CONTENT_BYTES
 from apis.meta.encoding.codec import encode
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.meter import reporter
 from quotaapi.meter.backlog import Backlog
-from quotaapi.meter.status_entry import shorten_for_shoot
+from quotaapi.meter.cluster_status import within_size_limit
+from quotaapi.meter.heartbeats import Heartbeats
 from tests.background import run_during_test
+from tests.builders import an_entry
 from tests.fakes.clock import Clock
 
 
 def an_inventory(action: str, backlog: list[Key]) -> Mock:
     inventory = Mock(action=action, is_emergency=False, fault="", backlog=Backlog())
-    inventory.meter = {"metadata": {"generation": 1}, "spec": {"action": action}}
+    inventory.meter = {"metadata": {"generation": 1, "uid": "1"}, "spec": {"action": action}}
     inventory.changes.unsettled.return_value = backlog
     inventory.claims.values = {}
+    inventory.context.membership.entry.return_value = {"name": "pods"}
     inventory.context.labels.return_value = {}
     inventory.context.settings = Mock(shoot=None, reservation_seconds=45, excluded_namespaces=())
     inventory.context.settings.unix_time.return_value = 0
@@ -49,9 +53,9 @@ async def test_a_long_backlog_is_confined_to_its_namespaces(
     monkeypatch.setattr(reporter, "time", Mock(monotonic=clock))
     monkeypatch.setattr(reporter, "ROUND_SECONDS", 0)
     monkeypatch.setattr(reporter, "count_objects", AsyncMock(return_value=(1, {}, {})))
-    monkeypatch.setattr(reporter.Reporter, "_write", entries.put)
+    monkeypatch.setattr(reporter.Reporter, "_write", entries.put_nowait)
     backlog = [Key(f"team-{number}", "pod") for number in range(namespaces)]
-    reporting = reporter.Reporter(an_inventory(action, backlog), {}, lambda: None)
+    reporting = reporter.Reporter(an_inventory(action, backlog), {}, Mock(), ())
     reporting.set_in_force(1, "")
 
     async with asyncio.TaskGroup() as tasks:
@@ -67,6 +71,14 @@ async def test_a_long_backlog_is_confined_to_its_namespaces(
         assert entry["uncountedNamespaces"] == [{"name": key.namespace, "labels": {}} for key in sorted(backlog)]
 
 
+def start_heartbeats(inventory: Mock, refused: dict[Key, str]) -> None:
+    inventory.context.cluster = AsyncMock()
+    inventory.context.server = AsyncMock()
+    inventory.context.server.request.return_value.body = {"meters": ["pods"]}
+    reporting = reporter.Reporter(inventory, refused, Mock(), ())
+    run_during_test(Heartbeats(inventory.context, lambda: {"pods"} if reporting.is_working() else set()).run())
+
+
 async def is_beating(inventory: Mock, clock: Clock) -> bool:
     inventory.context.server.reset_mock()
     await clock.advance(INTERVAL_SECONDS + 1)
@@ -76,10 +88,8 @@ async def is_beating(inventory: Mock, clock: Clock) -> bool:
 async def test_only_a_lost_view_of_a_shared_cluster_stops_the_heartbeats(monkeypatch) -> None:
     clock = Clock.of_event_loop(monkeypatch)
     inventory = an_inventory("Deny", [Key("shop", "uncounted")])
-    inventory.context.server = AsyncMock()
-    inventory.context.cluster = AsyncMock()
     refused = {Key("shop", "odd"): "a policy refuses it"}
-    run_during_test(reporter.Reporter(inventory, refused, lambda: {"name": "east"}).heartbeats.run())
+    start_heartbeats(inventory, refused)
 
     assert await is_beating(inventory, clock)
     inventory.fault = "cannot read the pods"
@@ -94,10 +104,8 @@ async def test_a_shoots_meter_sends_no_heartbeats_while_a_claim_is_refused(monke
     clock = Clock.of_event_loop(monkeypatch)
     inventory = an_inventory("Deny", [])
     inventory.context.settings.shoot = ("garden-dev", "dev")
-    inventory.context.server = AsyncMock()
-    inventory.context.cluster = AsyncMock()
     refused: dict[Key, str] = {}
-    run_during_test(reporter.Reporter(inventory, refused, lambda: {"name": "dev"}).heartbeats.run())
+    start_heartbeats(inventory, refused)
 
     assert await is_beating(inventory, clock)
     refused[Key("kube-system", "large")] = "the project has no space left"
@@ -106,11 +114,12 @@ async def test_a_shoots_meter_sends_no_heartbeats_while_a_claim_is_refused(monke
     assert await is_beating(inventory, clock)
 
 
-def test_a_shoots_entry_is_shortened_to_what_the_server_accepts() -> None:
-    unpriced = [{"name": "pod", "message": "x" * 512}] * 10
-    entry: Any = {"name": "dev", "conditions": [{"message": "x" * 9000}], "unpriced": unpriced}
+def test_the_largest_entries_are_shortened_to_what_the_server_accepts() -> None:
+    large = an_entry("NotCharged", uncountedNamespaces=[{"name": "x" * 63}] * MAX_UNCOUNTED)
+    small = an_entry("NotCharged", uncountedNamespaces=[{"name": "shop"}])
 
-    shorten_for_shoot(entry)
+    entries = within_size_limit([small, large, large, large])
 
-    assert len(encode(entry)) <= MAX_SHOOT_ENTRY_BYTES
-    assert entry["unpriced"]
+    assert len(encode(entries)) < MAX_CONTENT_BYTES
+    assert entries[0] == small
+    assert not is_partly_ready(entries[1])

@@ -4,11 +4,12 @@ from unittest.mock import patch
 
 import pytest
 
-from admission.enforcement.metering import Metering, MeterState
+from admission.enforcement.metering import Metering
 from apis.garden.storage_keys import object_key
 from apis.meta.errors import StatusError
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
-from tests.builders import a_claim, a_meter, a_reporting_meter
+from tests.builders import a_claim, a_meter
+from tests.fakes.meter_states import a_meter_state
 from tests.unit.quotaapi.quotaserver.computed.world import World, costs
 from tests.unit.quotaapi.quotaserver.reports.departments import RESEARCH
 
@@ -32,7 +33,7 @@ async def test_a_meter_that_is_out_of_order_gets_a_warning_from_its_first_day(wo
 
 
 async def test_a_refused_claim_only_warns_in_the_reports_that_should_count_it(world: World) -> None:
-    meter = MeterState(a_reporting_meter(reason="NotCharged", uncountedNamespaces=[{"name": "shop"}]))
+    meter = a_meter_state(reason="NotCharged", uncountedNamespaces=[{"name": "shop"}])
     quotas = {object_key("quotas", "platform", "sales"): {"shop"}}
     metering = Metering({"pods": meter}, has_profiles=False, now=world.now, uncounted_by_quota=quotas)
     scopes = [

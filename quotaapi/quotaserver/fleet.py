@@ -1,0 +1,76 @@
+"""Reads the MeteredClusters and their claims from the watch cache.
+
+A fleet can have hundreds of clusters, and every read of an AppliedQuota needs their state. So each result is kept
+until the records that it was computed from change.
+"""
+
+from collections.abc import Mapping, Sequence, Set
+
+from admission.enforcement.metering import MeterState
+from apis.garden.storage_keys import resource_prefix
+from apis.garden.v1beta1.claim_owners import CLUSTER_INDEX, namespaces_by_cluster
+from apis.garden.v1beta1.cluster_reports import ClusterReport, reports_for
+from apis.garden.v1beta1.register import METERED_CLUSTER, QUOTA_CLAIM
+from apis.meta.storage.record import Record
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
+from quotaapi.kube.informer import without_managed_fields
+from storage.interface import ListOptions, Reader
+
+
+class Fleet:
+    """The state of the Meters in all clusters. Its coroutines leave storage errors to the caller."""
+
+    def __init__(self, reader: Reader, namespaces: NamespaceSource) -> None:
+        self._reader = reader
+        self._namespaces = namespaces
+        self._clusters: dict[bytes, Object] = {}
+        self._states: Mapping[str, MeterState] = {}
+        self._inputs: object = None
+        self._index_values: Sequence[str] = ()
+        self._charged: Mapping[str, Set[str]] = {}
+
+    async def reports(self, meter: Object) -> list[ClusterReport]:
+        """Returns what each cluster reports about a Meter."""
+        await self._refresh()
+        return reports_for(meter, self._clusters.values(), self._hub_uid())
+
+    async def meter_states(self, meters: Sequence[Record]) -> Mapping[str, MeterState]:
+        """Returns the states of the given Meters, by name."""
+        await self._refresh()
+        hub_uid = self._hub_uid()
+        inputs = [record.body for record in meters], list(self._clusters), hub_uid
+        if inputs != self._inputs:
+            self._states = {
+                meter["metadata"]["name"]: MeterState(meter, reports_for(meter, self._clusters.values(), hub_uid))
+                for meter in map(Record.object, meters)
+            }
+            self._inputs = inputs
+        return self._states
+
+    def charged_namespaces(self) -> Mapping[str, Set[str]]:
+        """Returns the namespaces in which each cluster has claims, including clusters without a MeteredCluster."""
+        values = self._reader.index_values(QUOTA_CLAIM.plural, CLUSTER_INDEX)
+        if values != self._index_values:
+            self._index_values = values
+            self._charged = namespaces_by_cluster(values)
+        return self._charged
+
+    async def _refresh(self) -> None:
+        page = await self._reader.list(resource_prefix(METERED_CLUSTER.plural), ListOptions(0))
+        known = self._clusters
+        self._clusters = {
+            record.body: known.get(record.body) or without_managed_fields(record.object()) for record in page.records
+        }
+
+    def _hub_uid(self) -> str:
+        known = self._namespaces.known_namespaces() or {}
+        return text_at(known.get("kube-system"), "metadata", "uid")
+
+
+def claims_of_cluster(reader: Reader, cluster: str) -> list[Record]:
+    """Returns the cached claims of a cluster."""
+    plural = QUOTA_CLAIM.plural
+    values = (value for value in reader.index_values(plural, CLUSTER_INDEX) if value.partition("/")[2] == cluster)
+    return [claim for value in values for claim in reader.by_index(plural, CLUSTER_INDEX, value)]

@@ -1,0 +1,125 @@
+"""The life of a MeteredCluster, with a real meter: reporting, a rollout, a handover and retirement."""
+
+import asyncio
+
+import pytest
+
+from apis.garden.v1beta1.meter_status import is_ready
+from quotaapi import __version__
+from tests.builders import a_core, a_metered_cluster
+from tests.facts import mentions
+from tests.harness.api import Answer, Object
+from tests.harness.meter import run_meter
+from tests.harness.metered_cluster import MeteredCluster
+from tests.waiting import until
+
+CLUSTER = "meteredclusters/local"
+MERGE = {"Content-Type": "application/merge-patch+json"}
+TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
+
+
+@pytest.fixture
+async def team(metered: MeteredCluster) -> str:
+    """A namespace that uses one of its two pods, in a cluster with two nodes."""
+    for name in ("a", "b"):
+        node = a_core("Node", name, status={"allocatable": {"cpu": "1500m", "memory": "2Gi"}})
+        await metered.kube.request("POST", "/api/v1/nodes", node)
+    namespace = await metered.namespace({"pods": "2"})
+    await metered.start_meter("--reservation-timeout=1s")
+    await metered.enforce()
+    await metered.until_reason("Charged")
+    assert (await metered.create_pod("first", namespace)).status == 201
+    return namespace
+
+
+async def status_of(metered: MeteredCluster) -> Object:
+    return dict((await metered.api.request("GET", CLUSTER)).body["status"])
+
+
+async def until_answered(metered: MeteredCluster, team: str, status: int) -> Answer:
+    """Repeats the dry run of a pod until it gets this status code."""
+    answers = []
+
+    async def is_answered() -> bool:
+        answers.append(await metered.create_pod("probe", team, dry_run=True))
+        return answers[-1].status == status
+
+    await until(is_answered)
+    return answers[-1]
+
+
+async def test_a_cluster_reports_its_state_and_follows_its_action(metered: MeteredCluster, team: str) -> None:
+    async def cells() -> list[object]:
+        return list((await metered.api.request("GET", CLUSTER, headers=TABLE)).body["rows"][0]["cells"])
+
+    async def has_heartbeat() -> bool:
+        return str((await cells())[4]).removesuffix("s").isdecimal()
+
+    await until(has_heartbeat)
+    assert (await cells())[:4] == ["local", "True", "Deny", __version__]
+    assert (await status_of(metered))["allocatable"] == {"cpu": "3", "memory": "4Gi"}
+    await metered.create_pod("second", team)
+
+    await metered.api.request("PATCH", CLUSTER, {"spec": {"action": "Warn"}}, headers=MERGE)
+    await metered.until_reason("OnlyWarns")
+    assert (await metered.create_pod("third", team)).status == 201
+    await metered.until_used(team, {"pods": "3"})
+
+    await metered.api.request("PATCH", CLUSTER, {"spec": {"action": "Deny"}}, headers=MERGE)
+    await metered.until_reason("Charged")
+    assert (await metered.create_pod("fourth", team)).status == 403
+    assert (await status_of(metered))["observedGeneration"] == 3
+
+
+@pytest.mark.usefixtures("verified")
+async def test_deleting_a_cluster_releases_its_claims_and_stops_its_meter(metered: MeteredCluster, team: str) -> None:
+    async def is_gone() -> bool:
+        return (await metered.api.request("GET", CLUSTER)).status == 404
+
+    preview = await metered.api.request("DELETE", CLUSTER, params={"dryRun": "All"})
+    assert mentions(" ".join(preview.warnings), "local", "1", "claims", "failurePolicy")
+    assert is_ready(await status_of(metered))
+
+    assert (await metered.api.request("DELETE", CLUSTER)).warnings == preview.warnings
+    await until(is_gone)
+    assert await metered.used(team) == {"pods": "0"}
+    assert mentions((await until_answered(metered, team, 503)).body["message"], "MeteredCluster", "local")
+
+    await metered.api.have(a_metered_cluster("local"))
+    await metered.until_used(team, {"pods": "1"})
+    await until_answered(metered, team, 201)
+
+
+async def test_a_meter_writes_nothing_under_another_clusters_name(metered: MeteredCluster, team: str) -> None:
+    async def hand_over(uid: str) -> None:
+        await metered.api.request("PATCH", f"{CLUSTER}/status", {"status": {"clusterUID": uid}}, headers=MERGE)
+
+    own = (await status_of(metered))["clusterUID"]
+    await hand_over("another")
+    refusal = await until_answered(metered, team, 503)
+    assert mentions(refusal.body["message"], "kubectl patch meteredcluster local", own)
+    before = await status_of(metered)
+
+    await metered.delete_pod("first", team)
+    await metered.start_meter()
+    assert await metered.used(team) == {"pods": "1"}
+    assert await status_of(metered) == before
+
+    await hand_over(own)
+    await metered.until_used(team, {"pods": "0"})
+
+
+async def test_only_the_owner_of_a_name_releases_its_claims_by_uninstalling(metered: MeteredCluster) -> None:
+    team = await metered.namespace({"pods": "2"})
+    meter = await metered.start_meter()
+    await metered.enforce()
+    await metered.create_pod("first", team)
+    meter.kill9()
+    own = (await status_of(metered))["clusterUID"]
+
+    for owner, code, pods in (("another", 1, "1"), (own, 0, "0")):
+        await metered.api.request("PATCH", f"{CLUSTER}/status", {"status": {"clusterUID": owner}}, headers=MERGE)
+        done = await asyncio.to_thread(run_meter, "--uninstall", *meter.arguments)
+        assert (done.returncode, await metered.used(team)) == (code, {"pods": pods}), done.stderr
+
+    assert await status_of(metered) == {"clusterUID": own, "conditions": []}
