@@ -27,12 +27,12 @@ possible to record observed usage, but a claim cannot be created with a status. 
 create a claim that asks for nothing, and then write its status. This works even if the claim's namespace or
 binding is being deleted, or the number of claims is at its limit.
 
-Some claims represent objects in a cluster. The same permission protects these claims, because deleting one
+Some claims represent objects in a cluster. Only that cluster's meter may write them, because deleting one
 would release quota that is still in use.
 
 **Spending.** An ordinary claim spends its whole charge from budgets. A claim that represents an object in a
 cluster spends `status.running` instead. That field is empty until an observer has seen the object run. The
-field `spec.objectRef.cluster` tells the two types of claim apart, and only observers can set it. A status
+field `spec.objectRef.cluster` tells the two types of claim apart, and only meters can set it. A status
 field wouldn't work for this, because a new claim has no status. `status.lineItems` explains the running
 cost on the bill (`admission.quota.line_items`).
 

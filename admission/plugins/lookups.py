@@ -152,3 +152,6 @@ class CurrentUsage(Protocol):
 class Owners(Protocol):
     async def exists(self, owner: Owner) -> bool:
         """Returns whether a Meter or Shoot exists. False is always confirmed with etcd, but True may be stale."""
+
+    async def metered_cluster(self, name: str) -> Object | None:
+        """Returns the metadata and spec of a MeteredCluster. Only None is confirmed with etcd."""

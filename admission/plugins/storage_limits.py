@@ -21,7 +21,7 @@ others have left, so something remains for the next one.
 The claims of meters are counted apart from other claims, because there are many more of them:
 
 * The meter of a shared cluster is trusted, so its claims have no limit and take nothing from tenants.
-* A Shoot's meter belongs to a tenant. The claims of all Shoots have a larger space, which is divided in the same way.
+* A tenant decides what runs in a Shoot. The claims of all Shoots have a larger space, which is divided in the same way.
 
 Such a meter may update the status of claims. So for claims, the status takes space too, and only users who may
 update it in all namespaces are exempt.

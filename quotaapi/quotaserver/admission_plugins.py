@@ -187,7 +187,7 @@ def _clients_only(
     return _enabled(
         config,
         ClusterLifecycle(access.references, metered),
-        ClaimRights(access.references, access.namespaces, metered),
+        ClaimRights(access.references, access.namespaces, newest),
         DeletionConfirmation(access.namespaces, required=config.require_deletion_confirmation),
         ProtectedFinalizers(config.protected_finalizers, access.references),
         QuotaRequests(newest, access.references),

@@ -25,6 +25,7 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.claim_owners import Owner
+from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quota import PARENT_INDEX, QUOTA, Scope, ready_condition
 from apis.garden.v1beta1.register import (
@@ -67,6 +68,7 @@ class NewestRecords:
         self._quota_keys = ParsedRecords(quota_keys)
         self._lifetimes: ParsedRecords[QuotaLifetime | None] = ParsedRecords(lifetime_of)
         self._uids: ParsedRecords[str] = ParsedRecords(lambda obj: obj["metadata"]["uid"])
+        self._clusters = ParsedRecords(_without_status, size=1024)
         self._views = ViewCache()
         self._ranges_written = 0
 
@@ -130,6 +132,12 @@ class NewestRecords:
         if known is not None and is_owner(known.record):
             return True
         return is_owner(await self._reader.get(owner.key))
+
+    async def metered_cluster(self, name: str) -> Object | None:
+        key = object_key(METERED_CLUSTER.plural, "", name)
+        known = self._transactor.known(key)
+        record = (known.record if known else None) or await self._reader.get(key)
+        return None if record is None else self._clusters.of_record(record)
 
     async def count(self, prefix: str) -> int:
         """Returns the number of objects under a key prefix."""
@@ -266,3 +274,7 @@ class PricedMetrics:
 
 def _priced_metrics(meter: Object) -> frozenset[str | None]:
     return frozenset(canonical_metric(price["metric"]) for price in meter["spec"].get("prices", ()))
+
+
+def _without_status(cluster: Object) -> Object:
+    return {"metadata": cluster["metadata"] | {"managedFields": []}, "spec": cluster.get("spec", {})}

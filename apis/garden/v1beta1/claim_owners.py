@@ -18,9 +18,7 @@ METER_FINALIZER: Final = f"quota.{GROUP}/metered"
 """The finalizer on the claims that a meter maintains. It ties a claim to the Meter for its `spec.objectRef`."""
 
 METERED_PREFIX: Final = "metered."
-"""The name prefix of the claims that a meter maintains. Only clients that may update claim status can use
-such names.
-"""
+"""The name prefix of the claims that a meter maintains. Only claims with a cluster can have such names."""
 
 OWNER_INDEX: Final = "owner"
 """The name of the watch cache index that finds objects by their `Owner`. Look an owner up as `str(owner)`."""

@@ -23,7 +23,7 @@ _OBJECT_REF = Struct(
     fields={
         "cluster": String(
             doc="The cluster that the object is in. To create, change or delete a claim with this "
-            "field, you also need permission to update quotaclaims/status. Such a claim spends "
+            "field, you also need the verb `charge` on that MeteredCluster. Such a claim spends "
             "only the amounts in `status.running`.",
             min_length=1,
             max_length=CLUSTER_LENGTH,

@@ -1,4 +1,4 @@
-"""What the plugins let claimants and observers do with claims."""
+"""What the plugins let claimants, observers and meters do with claims."""
 
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
@@ -15,42 +15,76 @@ from admission.plugins.reference_manager import ReferenceManager
 from admission.plugins.resource_quota import ResourceQuota
 from admission.plugins.storage_limits import StorageLimits
 from apis.garden.storage_keys import resource_prefix
+from apis.garden.v1beta1.claim_increase import INCREASE
 from apis.garden.v1beta1.register import QUOTA_CLAIM
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions
+from quotaapi.cli.register.roles import cluster_roles, roles
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import claim_name
 from quotaapi.meter.keys import ApiResource
 from tests.admission_examples import NAMESPACE, FakeLookups, a_binding
-from tests.builders import a_claim
-from tests.fakes.meter_states import a_meter_state
+from tests.builders import a_claim, a_metered_claim
 from tests.status_errors import raises_status
 
 CLAIMANT = UserInfo("claimant", ())
 OBSERVER = UserInfo("observer", ())
-SHARED_METER = UserInfo("meter", ())
+SHARED_METER = UserInfo("east", ())
+WEST = UserInfo("west", ())
+NARROWED = UserInfo("east, elsewhere", ())
+SHOOT_METER = UserInfo("dev", ())
+OPERATOR = UserInfo("operator", ())
 PLAIN = a_claim(namespace=NAMESPACE)
 EMPTY = a_claim(metrics={}, namespace=NAMESPACE)
 OF_CLUSTER = a_claim(namespace=NAMESPACE, objectRef={"cluster": "east"})
+OF_WEST = a_claim(namespace=NAMESPACE, objectRef={"cluster": "west"})
+RUNNING = OF_CLUSTER | {"status": {"running": {"cost": "1"}}}
+CLUSTERS: dict[str, Object] = {
+    "east": {},
+    "west": {},
+    "dev": {"spec": {"shootRef": {"namespace": NAMESPACE, "name": "dev"}}},
+}
+
+
+def a_role_binding(user: UserInfo, role: str, namespace: str = NAMESPACE) -> Object:
+    return {"metadata": {"namespace": namespace}, "roleRef": {"name": role}, "subjects": [{"name": user.name}]}
+
+
+RBAC = [
+    *roles("quotaapi", "quotaapi"),
+    *cluster_roles("east", {"name": SHARED_METER.name}),
+    *cluster_roles("east", {"name": NARROWED.name}, namespaces=["elsewhere"]),
+    *cluster_roles("west", {"name": WEST.name}),
+    *cluster_roles("dev", {"name": SHOOT_METER.name}, shoot=(NAMESPACE, "dev")),
+    a_role_binding(CLAIMANT, "quotaapi:claimant"),
+    a_role_binding(OBSERVER, "quotaapi:claimant"),
+    a_role_binding(OBSERVER, "quotaapi:claim-observer"),
+    a_role_binding(OPERATOR, "quotaapi:operator", ""),
+]
+
+
+class ShippedRoles(FakeLookups):
+    """Answers from the roles in `RBAC`. `tests/e2e/test_cluster_identity.py` asks a real kube-apiserver."""
+
+    async def may(self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:
+        own = (obj for obj in RBAC if {"name": user.name} in obj.get("subjects", ()))
+        bound = {obj["roleRef"]["name"] for obj in own if obj["metadata"].get("namespace", "") in ("", namespace)}
+        rules = (rule for obj in RBAC if obj["metadata"].get("name") in bound for rule in obj.get("rules", ()))
+        asked = {"verbs": verb, "apiGroups": group, "resources": resource, "resourceNames": name}
+        return any(all({value, "*"} & set(rule.get(field, "*")) for field, value in asked.items()) for rule in rules)
 
 
 @pytest.fixture
 def lookups() -> FakeLookups:
-    lookups = FakeLookups()
-    lookups.quota_owners = {
-        (OBSERVER.name, f"{NAMESPACE}/"),
-        (SHARED_METER.name, f"{NAMESPACE}/"),
-        (SHARED_METER.name, "/"),
-    }
-    return lookups
+    return ShippedRoles()
 
 
-def a_shoots_claim(cluster: str) -> Object:
+def a_shoots_claim(cluster: str, shoot: str = "dev") -> Object:
     ref = {"cluster": cluster, "namespace": NAMESPACE}
-    return a_claim(namespace=NAMESPACE, objectRef=ref, shootRef={"name": "dev", "uid": "1"})
+    return a_claim(namespace=NAMESPACE, objectRef=ref, shootRef={"name": shoot, "uid": "1"})
 
 
 def write(user: UserInfo, new: Object | None, old: Object | None = None) -> Attributes:
@@ -61,80 +95,75 @@ def write(user: UserInfo, new: Object | None, old: Object | None = None) -> Attr
 
 
 async def validate(lookups: FakeLookups, attributes: Attributes, *more: ResourceQuota) -> None:
-    metering = Mock(meters={"pods": a_meter_state()})
     plugins: list[ValidatingPlugin] = [
-        ClaimRights(lookups, lookups, Mock(metering=AsyncMock(return_value=metering))),
+        ClaimRights(lookups, lookups, Mock(metered_cluster=AsyncMock(side_effect=CLUSTERS.get))),
         NamespaceLifecycle(lookups),
         ReferenceManager(lookups, lookups, lookups),
     ]
     await Chain(validating=[*plugins, *more]).validate(attributes)
 
 
-@pytest.mark.parametrize(
-    ("new", "old"),
-    [(OF_CLUSTER, None), (OF_CLUSTER, PLAIN), (PLAIN, OF_CLUSTER), (None, OF_CLUSTER)],
-)
-async def test_only_an_observer_writes_a_claim_for_an_object_of_a_cluster(
-    lookups: FakeLookups, new: Object | None, old: Object | None
-) -> None:
-    await validate(lookups, write(OBSERVER, new, old))
-    with raises_status(403, "update", "quotaclaims/status"):
-        await validate(lookups, write(CLAIMANT, new, old))
-
-
-async def test_an_observer_of_one_namespace_reports_line_items_only_for_a_shoot(
-    lookups: FakeLookups,
-) -> None:
-    status = {"status": {"lineItems": [{"metric": "pods", "quantity": "1", "perHour": "1"}]}}
-    in_shoot = a_claim(namespace=NAMESPACE, objectRef={"cluster": "east"}, shootRef={"name": "dev", "uid": "1"})
-    moved = a_claim(namespace=NAMESPACE, objectRef={"cluster": "west"})
-    report = replace(write(OBSERVER, OF_CLUSTER | status, OF_CLUSTER), subresource="status")
-
-    await validate(lookups, replace(write(OBSERVER, in_shoot | status, in_shoot), subresource="status"))
-    for forged in (report, write(OBSERVER, moved | status, OF_CLUSTER | status)):
-        with raises_status(403, "status.lineItems", "all namespaces"):
-            await validate(lookups, forged)
-    lookups.quota_owners.add((OBSERVER.name, "/"))
-    await validate(lookups, report)
-
-
-async def test_a_claimant_cannot_plant_a_claim_under_the_name_that_a_meter_will_use(
-    lookups: FakeLookups,
-) -> None:
-    name = claim_name("east", ApiResource("", "v1", "pods"), Key(NAMESPACE, "web-0"))
-    common = (QUOTA_CLAIM, NAMESPACE, name)
-    claim = a_claim(name, namespace=NAMESPACE)
-
-    await validate(lookups, CreateAttributes(*common, SHARED_METER, claim))
-    with raises_status(403, "update", "quotaclaims/status"):
-        await validate(lookups, CreateAttributes(*common, CLAIMANT, claim))
-
-
+@pytest.mark.parametrize("user", [CLAIMANT, OBSERVER, WEST, SHOOT_METER])
 @pytest.mark.parametrize(
     ("new", "old", "subresource"),
-    [
-        pytest.param(OF_CLUSTER, OF_CLUSTER, "status", id="stop its spending"),
-        pytest.param(OF_CLUSTER, OF_CLUSTER, "", id="lower it"),
-        pytest.param(None, OF_CLUSTER, "", id="release it"),
-        pytest.param(OF_CLUSTER, None, "", id="plant it"),
-        pytest.param(a_shoots_claim("east"), None, "", id="plant it for a Shoot"),
-        pytest.param(a_shoots_claim(""), None, "", id="plant it without a cluster"),
-    ],
+    [(OF_CLUSTER, None, ""), (OF_CLUSTER, OF_CLUSTER, ""), (OF_CLUSTER, RUNNING, "status"), (None, OF_CLUSTER, "")],
 )
-async def test_a_shoots_meter_cannot_write_the_claim_of_a_shared_cluster(
-    lookups: FakeLookups, new: Object | None, old: Object | None, subresource: str
-) -> None:
-    attempt = replace(write(OBSERVER, new, old), name="metered.pod", subresource=subresource)
+async def test_only_a_clusters_meter_writes_its_claims(lookups, user, new, old, subresource) -> None:
+    attempt = replace(write(user, new, old), subresource=subresource)
 
-    with raises_status(403, "quotaclaims/status", "all namespaces"):
+    with raises_status(403, "charge", "meteredclusters/east"):
         await validate(lookups, attempt)
     await validate(lookups, replace(attempt, user=SHARED_METER))
 
 
-async def test_a_shoots_meter_writes_its_own_claims(lookups: FakeLookups) -> None:
-    own = a_shoots_claim("dev")
-    for new, old in ((own, None), (own, own), (None, own)):
-        await validate(lookups, replace(write(OBSERVER, new, old), name="metered.pod"))
+@pytest.mark.parametrize("other", [PLAIN, OF_WEST])
+async def test_a_meter_neither_touches_nor_adopts_other_claims_nor_gives_its_own_away(lookups, other) -> None:
+    for new, old in ((other, None), (other, other), (None, other), (OF_CLUSTER, other), (other, OF_CLUSTER)):
+        with raises_status(403, "deletecollection" if other is PLAIN else "meteredclusters/west"):
+            await validate(lookups, write(SHARED_METER, new, old))
+        await validate(lookups, write(OPERATOR, new, old))
+
+
+async def test_a_meter_that_may_not_charge_a_namespace_can_only_lower_and_release(lookups: FakeLookups) -> None:
+    observed = OF_CLUSTER | {"status": {"observed": {"pods": "1"}}}
+    reused = OF_CLUSTER | {"metadata": {"annotations": {INCREASE: "1:pods"}}}
+
+    for more in (RUNNING, observed, reused):
+        await validate(lookups, write(NARROWED, OF_CLUSTER, more))
+        await validate(lookups, write(NARROWED, None, more))
+        for old in (OF_CLUSTER, None):
+            with raises_status(403, "charge", NAMESPACE):
+                await validate(lookups, write(NARROWED, more, old))
+
+
+async def test_a_claimant_cannot_plant_a_claim_under_the_name_that_a_meter_will_use(lookups: FakeLookups) -> None:
+    name = claim_name("east", ApiResource("", "v1", "pods"), Key(NAMESPACE, "web-0"))
+
+    with raises_status(403, "spec.objectRef.cluster"):
+        await validate(lookups, replace(write(CLAIMANT, PLAIN), name=name))
+
+
+async def test_a_claim_names_the_same_shoot_as_its_cluster(lookups: FakeLookups) -> None:
+    await validate(lookups, write(SHOOT_METER, a_shoots_claim("dev")))
+
+    for attempt in (
+        write(SHOOT_METER, a_shoots_claim("dev", "sibling")),
+        write(SHOOT_METER, a_claim(namespace=NAMESPACE, objectRef={"cluster": "dev"})),
+        replace(write(OPERATOR, a_shoots_claim("dev")), namespace="other"),
+        write(SHARED_METER, a_shoots_claim("east")),
+    ):
+        with raises_status(422, causes=[("spec.shootRef", "FieldValueInvalid")]):
+            await validate(lookups, attempt)
+
+
+@pytest.mark.parametrize("cluster", [None, {"metadata": {"deletionTimestamp": "2030-01-01T00:00:00Z"}}])
+async def test_a_retired_cluster_gets_no_new_claims_but_can_release_old_ones(lookups, monkeypatch, cluster) -> None:
+    monkeypatch.setitem(CLUSTERS, "east", cluster)
+
+    for attempt in (write(SHARED_METER, OF_CLUSTER), write(OPERATOR, a_metered_claim())):
+        with raises_status(422, causes=[("spec.objectRef.cluster", "FieldValueNotFound")]):
+            await validate(lookups, attempt)
+    await validate(lookups, write(SHARED_METER, None, OF_CLUSTER))
 
 
 async def test_a_shoots_meter_cannot_fill_the_memory(lookups: FakeLookups) -> None:
@@ -167,13 +196,15 @@ async def test_a_terminating_namespace_can_be_emptied_but_finalizers_stay_protec
 
     await validate(lookups, write(CLAIMANT, None, OF_CLUSTER))
     await validate(lookups, replace(write(CLAIMANT, None, OF_CLUSTER), name="metered.pod"))
-    with raises_status(403, "update", "quotaclaims/status"):
+    with raises_status(403, "charge", "meteredclusters/east"):
         await validate(lookups, write(CLAIMANT, OF_CLUSTER, OF_CLUSTER))
     unchanged = DeleteOptions(resource_version="7")
     await validate(lookups, replace(write(CLAIMANT, None, OF_CLUSTER), options=unchanged))
     release = DeleteOptions(release_finalizer=True)
-    await validate(lookups, replace(write(OBSERVER, None, OF_CLUSTER), options=release))
-    with raises_status(403, "update", "quotaclaims/status"):
+    await validate(lookups, replace(write(NARROWED, None, OF_CLUSTER), options=release))
+    with raises_status(403, "charge", "meteredclusters/east"):
+        await validate(lookups, write(WEST, None, OF_CLUSTER))
+    with raises_status(403, "charge", "meteredclusters/east"):
         await validate(lookups, replace(write(CLAIMANT, None, OF_CLUSTER), options=release))
 
 
@@ -193,7 +224,7 @@ async def test_a_claim_that_has_outlived_its_namespace_can_be_released(
 ) -> None:
     lookups.phases[NAMESPACE] = None
 
-    await validate(lookups, write(OBSERVER, OF_CLUSTER, OF_CLUSTER))
+    await validate(lookups, write(NARROWED, OF_CLUSTER, OF_CLUSTER))
     with raises_status(404, "namespaces", NAMESPACE):
         await validate(lookups, write(OBSERVER, EMPTY))
 
