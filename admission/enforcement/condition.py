@@ -30,6 +30,7 @@ refused claims.
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from admission.enforcement.member_checks import member_namespaces
 from admission.enforcement.meter_checks import (
     METERED,
     fail_open_namespaces,
@@ -81,6 +82,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
         found += meter_problems(quota, meter, metering)
         found += uncounted_objects(quota, meter, namespaces or {}, metering)
         found += unselected_namespaces(meter, namespaces) if meter.uses_selector else ()
+        found += member_namespaces(quota, meter, namespaces or {}, metering)
     found += ignored_namespaces(quota, meters, namespaces or {})
     found += fail_open_namespaces(meters, namespaces or {})
     found += _eviction_problems(quota, meters, namespaces, metering)

@@ -80,6 +80,7 @@ class MeterState:
             for entry in entries
             for namespace in list_at(entry, "uncountedNamespaces")
         }
+        self.member_findings = _member_findings(shared)
         created = meter["metadata"]["creationTimestamp"]
         overall = ready_condition(meter["status"])
         # Without any report, the Meter is unready even if its status hasn't caught up yet.
@@ -106,6 +107,17 @@ class MeterState:
 
 def _with_reason(reports: Iterable[ClusterReport], reason: str) -> set[str]:
     return {report.cluster for report in reports if ready_condition(report.entry).get("reason") == reason}
+
+
+def _member_findings(reports: Iterable[ClusterReport]) -> dict[str, dict[str, set[str]]]:
+    """Returns the clusters that list a namespace, by reason, and then by the quota's key or the hub's namespace."""
+    found: dict[str, dict[str, set[str]]] = {}
+    for report in reports:
+        for finding in report.namespaces:
+            quota = finding.get("quotaRef")
+            subject = object_key(QUOTA.plural, quota["namespace"], quota["name"]) if quota else finding["chargedTo"]
+            found.setdefault(finding["reason"], {}).setdefault(subject, set()).add(report.cluster)
+    return found
 
 
 def quota_key(quota: Object) -> str:

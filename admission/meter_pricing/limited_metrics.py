@@ -48,14 +48,11 @@ Key = TypeVar("Key", bound=tuple[str, str])
 
 @valueclass
 class Quota:
-    """The fields of a quota that the meter keeps in memory.
-
-    `shared_by` is the quota's namespace selector if it has `scope: shared`, and None otherwise.
-    """
+    """The fields of a quota that the meter keeps in memory."""
 
     metrics: frozenset[str]
-    selects: bool
-    shared_by: LabelSelector | None
+    selector: LabelSelector | None
+    is_shared: bool
     parent: tuple[str, str] | None
     created: str
     evicts: bool
@@ -69,11 +66,10 @@ def parse_quota(obj: Object) -> Quota:
     quota = cast("RawQuota", obj)
     spec = quota["spec"]
     selector = spec.get("namespaceSelector")
-    is_shared = spec.get("scope") == "shared"
     return Quota(
         metrics=frozenset(limited_metrics(spec)),
-        selects=selector is not None,
-        shared_by=LabelSelector.of_object(selector) if is_shared and selector is not None else None,
+        selector=None if selector is None else LabelSelector.of_object(selector),
+        is_shared=spec.get("scope") == "shared",
         parent=parent_of(quota),
         created=quota["metadata"].get("creationTimestamp", ""),
         evicts=selector is not None and when_spent_of(quota) is WhenSpent.EVICT,
@@ -112,7 +108,7 @@ def _trees(quotas: Mapping[Key, Quota]) -> Iterator[tuple[Quota, list[list[Quota
         if parent := quotas[key].parent:
             children[parent].append(key)
     for key, root in quotas.items():
-        if root.selects and root.parent is None:
+        if root.selector is not None and root.parent is None:
             branches = (_branch(child, children) for child in children.get(key, ()))
             yield root, [[quotas[member] for member in branch] for branch in branches]
 

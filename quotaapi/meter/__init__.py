@@ -19,7 +19,8 @@ Start with `rule`, which explains the design. The other modules are:
     claims             reads and writes claims
     claim_informer     watches claims
     namespaces         finds the hub's namespace that a namespace is charged to
-    moves              moves claims when that namespace changes
+    namespace_check    reports the namespaces of a member that differ from those on the hub
+    moves              moves claims when a namespace is charged to another one
     batches            sends the API requests for claims in batches
     live_reads         reads objects consistently, bypassing all caches
     eviction           evicts pods that keep spending an exhausted budget

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, NoReturn
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.meteredcluster import MAX_CONTENT_BYTES, entries_of
 from apis.garden.v1beta1.wire.meter import RawMeterEntry
+from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
 from apis.meta.encoding import codec
 from apis.meta.token_bucket import TokenBucket
 from apis.meta.types.times import format_rfc3339
@@ -52,7 +53,7 @@ class ClusterStatus:
     """Stores this replica's view of its cluster while `run` runs.
 
     `inventories` contains the current Meters by name. `conditions` contains the conditions to report by their type,
-    except for `Ready`, which the server derives.
+    except for `Ready`, which the server derives. A member sets `namespaces`, the field of the same name.
     """
 
     def __init__(self, context: MeterContext, inventories: Mapping[str, Inventory]) -> None:
@@ -67,6 +68,7 @@ class ClusterStatus:
         self._refresh_at = 0.0
         self._has_conflicted = False
         self.conditions: dict[str, Readiness] = {}
+        self.namespaces: list[RawMemberNamespace] | None = None
 
     async def run(self) -> NoReturn:
         self._loop.add(self._context.settings.cluster)
@@ -106,10 +108,12 @@ class ClusterStatus:
         if uid := self._context.settings.cluster_uid:
             status["clusterUID"] = uid
         is_due = time.monotonic() >= self._refresh_at
-        view = set(self._inventories), dict(self.conditions)
+        view = set(self._inventories), dict(self.conditions), self.namespaces
         if is_due or view != self._reported or "version" not in status:
             entries = {name: entry for name, entry in entries.items() if name in self._inventories}
             status |= {"version": __version__, "conditions": self._conditions(cluster)}
+            if self.namespaces is not None and self.namespaces != status.get("namespaces", []):
+                status["namespaces"] = self.namespaces
         pods = self._inventories.get(PODS)
         if pods and not pods.nodes.informer.fault and (is_due or "allocatable" not in status):
             status["allocatable"] = pods.nodes.allocatable()

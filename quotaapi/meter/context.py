@@ -123,6 +123,10 @@ class MeterContext:
         action = OBSERVE if self.only_observes else meter["spec"]["action"]
         return WARN if action == DENY and self.membership.only_warns else action
 
+    @property
+    def quotas(self) -> Mapping[Key, Quota]:
+        return self._quotas.values
+
     def labels(self, namespace: str) -> Labels | None:
         return self.namespaces.labels(namespace)
 
@@ -135,13 +139,17 @@ class MeterContext:
 
         The guess is based on the cached labels of the hub's namespace, which the server may not have applied yet.
         """
-        if (on_hub := self.namespaces.on_hub(namespace)) is None:
-            return False
+        found = self.quotas.get(quota)
+        on_hub = self.namespaces.on_hub(namespace)
+        return bool(found and found.is_shared and on_hub and self.quota_selects(quota, on_hub.labels))
+
+    def quota_selects(self, quota: Key, labels: Labels) -> bool:
+        """Reports whether a cached quota selects a namespace with these labels."""
         # Check the parents too, because a child quota's selector may match namespaces that its author has no
         # authority over.
         for _ in range(MAX_DEPTH):
             found = self._quotas.values.get(quota)
-            if found is None or found.shared_by is None or not found.shared_by.matches(on_hub.labels):
+            if found is None or found.selector is None or not found.selector.matches(labels):
                 return False
             if found.parent is None:
                 return True

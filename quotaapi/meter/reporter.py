@@ -41,6 +41,7 @@ from apis.garden.v1beta1.wire.meter import (
     RawUnpricedObject,
 )
 from apis.meta import metrics
+from apis.meta.types.names import dns1123_label
 from apis.meta.types.times import format_rfc3339
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
@@ -250,14 +251,21 @@ class Reporter:
         """Lists the namespaces with refused claims or an overdue backlog, or none if others may be affected too."""
         if readiness.ready or self._settings.shoot or self._ready is _OBSERVING:
             return []
-        names = {key.namespace for key in self._refused}
-        names.update(self._overdue_namespaces())
+        context = self._inventory.context
+        own = sorted({*(key.namespace for key in self._refused), *self._overdue_namespaces()})
+        labels = {self._name_on_hub(name): context.labels(name) for name in own}
+        names = set(labels)
         if readiness.reason != NOT_CHARGED and (stored := self._stored()):
             # This replica may not have tried all claims yet.
             names.update(namespace["name"] for namespace in stored.get("uncountedNamespaces", ()))
         if len(names) > MAX_UNCOUNTED:
             return []
-        return uncounted_namespaces(names, self._inventory.context.labels)
+        return uncounted_namespaces(names, lambda name: labels.get(name) or context.labels(name))
+
+    def _name_on_hub(self, namespace: str) -> str:
+        name = self._inventory.context.namespaces.charged_to(namespace)
+        # A label can have a value that isn't a valid name, and the server would refuse the whole status for it.
+        return namespace if dns1123_label(name) else name
 
     def _condition(self, readiness: Readiness) -> RawCondition:
         status = str(readiness.ready)

@@ -18,6 +18,7 @@ from quotaapi.meter.failure_policy import NamespaceLabel, open_namespaces
 from quotaapi.meter.heartbeats import Heartbeats
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
+from quotaapi.meter.namespace_check import NamespaceCheck
 from quotaapi.meter.runner import MeterRunner
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.update_conditions import update_condition
@@ -177,6 +178,7 @@ class MeterService:
                 # With the wrong Shoot, the remaining informers would lack permission, and never sync.
                 self._context.membership.check_shoot()
             tasks.create_task(self.status.run())
+            tasks.create_task(NamespaceCheck(self._context, self._inventories, self.status).run())
             tasks.create_task(self._heartbeats.run())
             while True:
                 self._outdated.clear()

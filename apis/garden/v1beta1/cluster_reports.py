@@ -33,6 +33,7 @@ class ClusterReport(NamedTuple):
     is_hub: bool = False
     is_shoot: bool = False
     only_warns: bool = False
+    namespaces: Sequence[Object] = ()
 
 
 def reports_for(meter: ReadOnlyObject, clusters: Iterable[Object], hub_uid: str = "") -> list[ClusterReport]:
@@ -50,6 +51,7 @@ def reports_for(meter: ReadOnlyObject, clusters: Iterable[Object], hub_uid: str 
                 is_hub=bool(hub_uid) and text_at(cluster, "status", "clusterUID") == hub_uid,
                 is_shoot=shoot_of_cluster(cluster) is not None,
                 only_warns=cluster["spec"]["action"] == WARN or ready_condition(entry).get("reason") == ONLY_WARNS,
+                namespaces=list_at(cluster, "status", "namespaces"),
             )
             reports.append(report)
     return reports

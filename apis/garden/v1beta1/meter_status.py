@@ -95,7 +95,7 @@ _UNCONTROLLED = Struct(
 _UNCOUNTED = Struct(
     doc="A namespace with an object whose claim is refused or overdue.",
     fields={
-        "name": namespace_name("The name of the namespace."),
+        "name": namespace_name("The name of the namespace on the hub."),
         "labels": MapOf(
             doc="The namespace's labels in this cluster. They show which quotas are affected if "
             "the server's cluster has no such namespace.",

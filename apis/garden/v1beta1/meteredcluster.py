@@ -11,6 +11,7 @@ anything, because a restore can bring back the claims first.
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from apis.garden.v1beta1.member_namespaces import MEMBER_NAMESPACES
 from apis.garden.v1beta1.meter import DENY, WARN
 from apis.garden.v1beta1.meter_status import (
     ENTRY,
@@ -90,6 +91,7 @@ _STATUS = Struct(
             keys=("name",),
             max_items=MAX_METERS,
         ),
+        "namespaces": MEMBER_NAMESPACES,
         "allocatable": MapOf(
             doc="The sum of the nodes' allocatable resources. It is updated at most once a minute.",
             values=QuantityText(doc="The amount of one resource, such as `cpu`.", minimum="0"),

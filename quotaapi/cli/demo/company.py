@@ -64,6 +64,11 @@ class Database(NamedTuple):
     age: float
 
 
+HUB: Final = "production"
+MEMBER: Final = "lab"
+MEMBER_NAMESPACES: Final = frozenset({"climate", "genomics", "chemistry"})
+"""The company's two clusters, and the namespaces that run in the second one."""
+
 ADMINISTRATOR: Final = "fatima"
 """The user who creates the Meters and the departments' quotas. These quotas are in the `finance` namespace."""
 

@@ -31,6 +31,7 @@ DAYS: Final = 63
 """The length of the history in days. It covers all of last month, even on the 31st."""
 
 _METERED: Final = {"quota.garden.sapcloud.io/metered": "true"}
+_CLUSTERS: Final = (company.HUB, company.MEMBER)
 _DATABASES: Final = ApiResource("postgresql.cnpg.io", "v1", "clusters")
 
 
@@ -39,8 +40,9 @@ def story(now: datetime) -> list[StoryRequest]:
     catalog = codec.decode_yaml((files(__package__) / "catalog.yaml").read_bytes()).value
     start = _ago(now, DAYS)
     pods = Pods(now, next(MeterPrices(obj["spec"]) for obj in catalog if "prices" in obj["spec"]))
+    clusters = map(story_requests.metered_cluster, _CLUSTERS)
     parts = chain(
-        (story_requests.create(start, ADMINISTRATOR, obj) for obj in (story_requests.metered_cluster(), *catalog)),
+        (story_requests.create(start, ADMINISTRATOR, obj) for obj in (*clusters, *catalog)),
         (story_requests.create(start, _admin_of(team), _quota(team)) for team in company.TEAMS if team.cpus),
         *map(pods.of_workload, company.WORKLOADS),
         *map(pods.of_batch_job, company.BATCH_JOBS),
@@ -162,7 +164,9 @@ def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
     still exist after the requests in `past`.
     """
     claims = (request.body for request in past if request.body and "finalizers" in request.body.get("metadata", ()))
-    counts = Counter(claim["spec"]["objectRef"]["resource"] for claim in claims)
+    references = (claim["spec"]["objectRef"] for claim in claims)
+    counts = Counter((reference["cluster"], reference["resource"]) for reference in references)
     since = now - timedelta(hours=1)
-    objects = {"pods": counts["pods"], "clusters.postgresql.cnpg.io": counts["clusters"]}
-    yield story_requests.report(now, since, objects)
+    for cluster in _CLUSTERS:
+        objects = {"pods": counts[cluster, "pods"], "clusters.postgresql.cnpg.io": counts[cluster, "clusters"]}
+        yield story_requests.report(now, since, cluster, objects)

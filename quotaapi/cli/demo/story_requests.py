@@ -13,13 +13,13 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi import __version__
+from quotaapi.cli.demo.company import HUB, MEMBER, MEMBER_NAMESPACES
 from quotaapi.console.calls import path_of
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import claim_name
 from quotaapi.meter.keys import ApiResource
 
 _METER_USER: Final = "system:serviceaccount:quotaapi:quotaapi-meter"
-_CLUSTER: Final = "production"
 
 _PLURALS: Final = {resource.kind: resource.plural for resource in RESOURCES}
 
@@ -85,12 +85,13 @@ def correction(name: str, namespace: str, day: date, metrics: Mapping[str, str],
 
 def metered(resource: ApiResource, key: Key, metrics: Mapping[str, str]) -> Object:
     """Builds the claim that a meter would create for an object, but without the meter's finalizer."""
-    reference = {"cluster": _CLUSTER, "group": resource.group, "resource": resource.plural}
+    cluster = MEMBER if key.namespace in MEMBER_NAMESPACES else HUB
+    reference = {"cluster": cluster, "member": cluster == MEMBER, "group": resource.group, "resource": resource.plural}
     spec = {
         "objectRef": {name: text for name, text in (reference | key._asdict()).items() if text},
         "metrics": {f"count/{resource.plural}.{resource.group}".rstrip("."): "1", **metrics},
     }
-    return _object("QuotaClaim", key.namespace, claim_name(_CLUSTER, resource, key), spec=spec)
+    return _object("QuotaClaim", key.namespace, claim_name(cluster, resource, key), spec=spec)
 
 
 def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryRequest]:
@@ -144,11 +145,11 @@ def run(
     yield set_running(start, claim, claim["spec"]["metrics"], node_labels, parts)
 
 
-def metered_cluster() -> Object:
-    return {"kind": "MeteredCluster", "metadata": {"name": _CLUSTER}}
+def metered_cluster(name: str) -> Object:
+    return {"kind": "MeteredCluster", "metadata": {"name": name}}
 
 
-def report(at: datetime, since: datetime, objects: Mapping[str, int]) -> StoryRequest:
+def report(at: datetime, since: datetime, cluster: str, objects: Mapping[str, int]) -> StoryRequest:
     """Returns the request that marks the cluster's Meters as ready since the time `since`.
 
     `objects` maps each Meter's name to the number of its objects.
@@ -164,5 +165,5 @@ def report(at: datetime, since: datetime, objects: Mapping[str, int]) -> StoryRe
         {"name": meter, "observedGeneration": 1, "conditions": [ready], "objects": count}
         for meter, count in objects.items()
     ]
-    status = {"version": __version__, "meters": entries}
-    return StoryRequest(at, _METER_USER, "PATCH", f"{_path_of(metered_cluster())}/status", {"status": status})
+    status = {"observedGeneration": 1, "version": __version__, "meters": entries}
+    return StoryRequest(at, _METER_USER, "PATCH", f"{_path_of(metered_cluster(cluster))}/status", {"status": status})

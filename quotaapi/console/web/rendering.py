@@ -15,6 +15,7 @@ from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.cluster_reports import reports_for
 from apis.garden.v1beta1.common import enforced_condition, some_names
+from apis.garden.v1beta1.member_namespaces import namespaces_condition
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, canonical_name
 from apis.garden.v1beta1.period import Period
@@ -171,6 +172,7 @@ _TEMPLATES.filters.update(
     noun=metric_noun,
     only=only_metrics,
     plain_unit=PlainUnit.of,
+    namespaces_match=namespaces_condition,
     qualified=full_name,
     quota=quota_name_of,
     ready_condition=ready_condition,

@@ -2,7 +2,7 @@
 
 from typing import Required, TypedDict
 
-from apis.garden.v1beta1.wire.common import RawCondition, RawObject
+from apis.garden.v1beta1.wire.common import RawCondition, RawObject, RawQuotaRef
 from apis.garden.v1beta1.wire.meter import RawMeterEntry
 
 
@@ -16,12 +16,20 @@ class RawMeteredClusterSpec(TypedDict, total=False):
     shootRef: RawShootReference
 
 
+class RawMemberNamespace(TypedDict, total=False):
+    name: Required[str]
+    chargedTo: Required[str]
+    reason: Required[str]
+    quotaRef: RawQuotaRef
+
+
 class RawMeteredClusterStatus(TypedDict, total=False):
     conditions: list[RawCondition]
     observedGeneration: int
     clusterUID: str
     version: str
     meters: list[RawMeterEntry]
+    namespaces: list[RawMemberNamespace]
     allocatable: dict[str, str]
 
 

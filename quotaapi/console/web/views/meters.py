@@ -10,7 +10,7 @@ from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION, confirmed
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.calls import if_allowed, path_of
+from quotaapi.console.calls import path_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.price_fields import (
     PriceRow,
@@ -77,7 +77,7 @@ async def prices(visit: Visit) -> Screen:
 async def _cluster_choices(visit: Visit, rows: Sequence[PriceRow]) -> list[str]:
     """Returns the clusters that a price can name, or none if the form doesn't need that column."""
     named = {row["cluster"] for row in rows if "cluster" in row}
-    existing = {cluster["metadata"]["name"] for cluster in await if_allowed(visit.items("meteredclusters")) or ()}
+    existing = {cluster["metadata"]["name"] for cluster in await metered_clusters(visit)}
     return sorted(named | existing) if named or len(existing) > 1 else []
 
 

@@ -1,0 +1,39 @@
+"""Finds the reasons, in the members' `status.namespaces`, why a quota doesn't apply as the hub's labels suggest."""
+
+from collections.abc import Container, Iterator
+
+from admission.enforcement.meter_checks import METERED, named_clusters
+from admission.enforcement.metering import Metering, MeterState, quota_key
+from admission.enforcement.verdict import Verdict
+from apis.garden.v1beta1.member_namespaces import NamespaceReason
+from apis.meta.values import Object
+
+
+def member_namespaces(
+    quota: Object, meter: MeterState, namespaces: Container[str], metering: Metering
+) -> Iterator[Verdict]:
+    """Yields a verdict for each way in which members' namespaces can exceed a quota. `namespaces` are the hub's."""
+
+    def clusters_with(reason: NamespaceReason) -> set[str]:
+        by_namespace = meter.member_findings.get(reason, {})
+        return {cluster for name, clusters in by_namespace.items() if name in namespaces for cluster in clusters}
+
+    if bypassing := meter.member_findings.get(NamespaceReason.LABELS_DIFFER, {}).get(quota_key(quota)):
+        message = (
+            f"a namespace in {named_clusters(bypassing)} has the quota's labels, but doesn't count against it, "
+            f"because its namespace on the hub lacks them: {_see(bypassing)}"
+        )
+        yield Verdict("False", NamespaceReason.LABELS_DIFFER.value, message)
+    if unmetered := clusters_with(NamespaceReason.NOT_METERED):
+        message = f"one of the quota's namespaces is not metered in {named_clusters(unmetered)}: {_see(unmetered)}"
+        if metering.affecting(quota, meter, unmetered):
+            yield Verdict("False", "NamespacesNotMetered", message)
+        else:
+            yield Verdict("True", METERED, message)
+    if failing_open := clusters_with(NamespaceReason.FAILS_OPEN):
+        message = f"a namespace in {named_clusters(failing_open)} admits all API requests during an outage"
+        yield Verdict("True", NamespaceReason.FAILS_OPEN.value, message)
+
+
+def _see(clusters: set[str]) -> str:
+    return f"run `kubectl describe meteredcluster {min(clusters)}` for details"
