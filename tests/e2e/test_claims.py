@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.builders import a_claim, a_core, a_meter, a_metered_claim
+from quotaapi.cli.register.roles import cluster_roles
+from tests.builders import a_claim, a_core, a_meter, a_metered_claim, a_metered_cluster
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.people import person, refusal, user_with_role, wait_allowed
 from tests.e2e.test_roles import Hands, hands
@@ -59,13 +60,14 @@ def test_a_claimant_can_neither_observe_nor_touch_the_claims_of_a_cluster(cluste
         may("delete", "--raw", collection),
     ]
 
-    assert [text for text in denied if "quotaclaims/status" not in text] == []
+    assert "quotaclaims/status" in denied[0]
+    assert [text for text in denied[1:] if "meteredclusters/east" not in text] == []
     assert may("get", "qc/pod") == ""
 
 
 def test_an_observer_counts_what_exists_until_a_deleted_namespace_is_gone(cluster, namespace) -> None:
     may = holder(cluster, namespace, "claim-observer", "claimant")
-    held = of_a_pod(namespace)
+    held = a_claim("pod", namespace=namespace)
     held["metadata"]["finalizers"] = ["example.com/exists"]
     assert may.create(held) == ""
     assert may("patch", "qc/pod", *OBSERVE) == ""
@@ -84,14 +86,18 @@ def test_an_observer_counts_what_exists_until_a_deleted_namespace_is_gone(cluste
 
 def test_a_meter_with_a_role_binding_keeps_the_claims_of_one_namespace(cluster, namespace) -> None:
     cluster.apply(a_meter("podtemplates", action="Observe"))
+    cluster.apply(a_metered_cluster(namespace))
+    user = {"kind": "User", "name": f"meter-{namespace}"}
+    cluster.apply(*(obj for obj in cluster_roles(namespace, user) if obj["metadata"]["name"].endswith(":charge")))
     meter = holder(cluster, namespace, "meter")
     claimant = holder(cluster, namespace, "claimant")
     claim = a_metered_claim(resource="podtemplates")
     claim["metadata"]["namespace"] = namespace
+    claim["spec"]["objectRef"]["cluster"] = namespace
     release = ("patch", "qc/claim", "--type=merge", "-p", '{"metadata":{"finalizers":null}}')
 
     assert meter.create(claim) == meter("patch", "qc/claim", *OBSERVE) == ""
-    assert meter("get", "shoots,squota,aq,qc") == ""
+    assert meter("get", "squota,aq,qc") == ""
     denied = [
         meter("get", "meters"),
         claimant(*release),
@@ -104,6 +110,7 @@ def test_a_meter_with_a_role_binding_keeps_the_claims_of_one_namespace(cluster, 
     cluster.kubectl("delete", "meter/podtemplates")
     assert [text for text in denied if "cannot" not in text] == []
     cluster.kubectl("wait", "--for=delete", "qc/claim", "-n", namespace, "--timeout=120s")
+    cluster.kubectl("delete", "meteredcluster", namespace)
 
 
 def test_a_user_cannot_read_meters_whose_status_names_other_namespaces(cluster, namespace) -> None:

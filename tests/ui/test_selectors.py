@@ -1,6 +1,7 @@
 """Quotas with a selector, their own metrics, and claims, in a browser. Each test has its own namespace."""
 
 from collections.abc import Iterator
+from functools import partial
 from typing import cast
 from uuid import uuid4
 
@@ -11,7 +12,7 @@ from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from apis.garden.v1beta1.wire.quota import RawQuota
 from quotaapi.console.web.models.attention import Rank, unenforced_items
 from quotaapi.console.web.models.object_columns import enforcement
-from tests.builders import a_claim, a_meter, a_quota, a_request
+from tests.builders import a_claim, a_meter, a_metered_cluster, a_quota, a_request, an_entry
 from tests.facts import mentions, numbers_in
 from tests.harness.api import Object
 from tests.ui.installation import ADMIN, OPERATOR, Installation
@@ -198,6 +199,27 @@ def test_prices_are_added_changed_and_removed(site, prices) -> None:
     ]
     prices.shows("tr", "GPUs", "0.35", "gpu=t4, zone=a")
     prices.shows("tr", "GPUs", 3, "others")
+
+
+def test_with_two_clusters_the_meters_page_lists_them_and_a_price_can_name_one(site, prices, request) -> None:
+    for name, action in {"east": "Deny", "west": "Warn"}.items():
+        site.have(a_metered_cluster(name, action=action))
+        request.addfinalizer(partial(site.api, "DELETE", f"meteredclusters/{name}"))
+    differs = an_entry("MissingOnHub")["conditions"][0] | {"type": "NamespacesMatch", "message": "staging is missing"}
+    status = {"version": "1.2.3", "meters": [an_entry(objects=17)], "conditions": [differs]}
+    site.api("PATCH", "meteredclusters/west/status", {"status": status}).raise_for_status()
+
+    Reader(site.url, ADMIN, "/meters").shows("#clusters tr", "west", "warns", "staging", 17, "1.2.3")
+    form = Reader(site.url, ADMIN, "/meters/pods/prices")
+    form.fill({"Metric 3": GPU, "Price per hour 3": "2", "Cluster 3": "west"})
+    form.press("Save")
+
+    assert stored_prices(site) == [
+        {"metric": "requests.cpu", "perHour": "0.04"},
+        {"metric": GPU, "perHour": "2", "cluster": "west"},
+        {"metric": GPU, "perHour": "2.50"},
+    ]
+    form.shows("tr", "GPUs", "west")
 
 
 def test_a_refused_price_is_explained_at_its_field_although_rows_have_moved(prices) -> None:

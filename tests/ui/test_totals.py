@@ -169,7 +169,9 @@ def test_the_hourly_cost_on_the_overview_is_the_total_of_the_usage_table(site) -
     assert number_in(text_of(hourly)) == number_in(page.rows()[-1]["Cost"]) > 0
 
 
-@pytest.mark.parametrize("by", ["namespace", "label:department", "workload", "creator", "object-label:owner"])
+@pytest.mark.parametrize(
+    "by", ["namespace", "label:department", "workload", "creator", "cluster", "object-label:owner"]
+)
 def test_usage_counts_only_running_pods_and_shows_pending_ones_beside_them(site, by: str) -> None:
     total = Reader(site.url, ADMIN, f"/usage?by={by}").rows()[-1]
 

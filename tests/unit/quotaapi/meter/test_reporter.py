@@ -27,6 +27,7 @@ def an_inventory(action: str, backlog: list[Key]) -> Mock:
     inventory.changes.unsettled.return_value = backlog
     inventory.claims.values = {}
     inventory.context.membership.entry.return_value = {"name": "pods"}
+    inventory.context.namespaces.charged_to = lambda namespace: namespace
     inventory.context.labels.return_value = {}
     inventory.context.settings = Mock(shoot=None, reservation_seconds=45, excluded_namespaces=())
     inventory.context.settings.unix_time.return_value = 0
