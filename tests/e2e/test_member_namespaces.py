@@ -11,6 +11,7 @@ from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.member_namespaces import namespaces_condition
 from apis.garden.v1beta1.meter import FAILURE_POLICY_LABEL
 from apis.meta.encoding.codec import decode_json
+from apis.meta.unstructured import text_at
 from quotaapi.meter.namespaces import CHARGE_TO
 from tests.builders import a_core, a_meter, a_pod
 from tests.e2e.cluster import RealCluster
@@ -69,14 +70,14 @@ async def test_the_status_names_the_namespaces_that_do_not_match(cluster, meteri
     }
     cluster.wait(lambda: listed() == mistakes | {"open": "FailsOpen"})
     assert mentions(namespaces_condition(cluster.get("meteredcluster/east"))["message"], *mistakes)
-    cluster.wait(lambda: enforced_condition(team.quota()).get("reason") == "LabelsDiffer")
-    cluster.wait(lambda: enforced_condition(other.quota()).get("reason") == "NamespacesNotMetered")
+    cluster.wait(lambda: text_at(enforced_condition(team.quota()), "reason") == "LabelsDiffer")
+    cluster.wait(lambda: text_at(enforced_condition(other.quota()), "reason") == "NamespacesNotMetered")
 
     east.cluster.kubectl("label", "namespace", "--overwrite", *mistakes, f"{CHARGE_TO}={home}", "fleet=metered")
 
     cluster.wait(lambda: listed() == {"open": "FailsOpen"})
     assert namespaces_condition(cluster.get("meteredcluster/east"))["status"] == "True"
-    cluster.wait(lambda: enforced_condition(team.quota()).get("reason") == "FailsOpen")
+    cluster.wait(lambda: text_at(enforced_condition(team.quota()), "reason") == "FailsOpen")
     await team.until_used(api, {"pods": "1"})
     await other.until_used(api, {"pods": "0"})
 

@@ -102,13 +102,14 @@ async def _send_heartbeat(api: Api) -> None:
 async def _have_metered_claims(api: Api) -> None:
     """Creates the claims of a running pod, and of a pod that has only reserved its quota."""
     shoot = (await api.get("Shoot", "garden-dev", "shoot")).body
+    await api.have(builders.a_metered_cluster("shoot", shootRef={"namespace": "garden-dev", "name": "shoot"}))
     amounts = {"requests.cpu": "500m", "cost": "20m"}
     names = {}
     for pod in ("running", "reserved"):
-        names[pod] = claim_name("east", ApiResource("", "v1", "pods"), Key("shop", pod))
+        names[pod] = claim_name("shoot", ApiResource("", "v1", "pods"), Key("shop", pod))
         claim = builders.a_metered_claim(names[pod], shoot=shoot)
         claim["spec"]["metrics"] = amounts
-        claim["spec"]["objectRef"] |= {"namespace": "shop", "name": pod, "uid": pod}
+        claim["spec"]["objectRef"] |= {"cluster": "shoot", "namespace": "shop", "name": pod, "uid": pod}
         claim["spec"]["objectRef"] |= {"workload": "Deployment/web", "labels": {"app": "web"}}
         if pod == "reserved":
             request = AdmittedRequest("5f0c", Version(pod, "4711"), {"requests.cpu": nanos_of("500m")})

@@ -112,6 +112,10 @@ class Api:
     def __init__(self, session: aiohttp.ClientSession) -> None:
         self._session = session
 
+    @property
+    def session(self) -> aiohttp.ClientSession:
+        return self._session
+
     async def request(self, method: str, path: str, body: object = None, **options: Any) -> Answer:
         where = path if path.startswith("/") else f"{GROUP_PATH}/{path}"
         async with self._session.request(method, where, json=body, **options) as response:

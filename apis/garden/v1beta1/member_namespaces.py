@@ -6,7 +6,7 @@ from typing import Final
 from apis.garden.v1beta1.common import quota_reference
 from apis.meta.schema.common_fields import namespace_name
 from apis.meta.schema.structural import ListOf, String, Struct
-from apis.meta.unstructured import list_at
+from apis.meta.unstructured import at, find_condition
 from apis.meta.values import Object
 
 NAMESPACES_MATCH: Final = "NamespacesMatch"
@@ -50,5 +50,4 @@ MEMBER_NAMESPACES: Final = ListOf(
 
 def namespaces_condition(cluster: object) -> Object:
     """Returns a MeteredCluster's condition `NamespacesMatch`, which is empty unless the cluster is a member."""
-    conditions = list_at(cluster, "status", "conditions")
-    return next((condition for condition in conditions if condition["type"] == NAMESPACES_MATCH), {})
+    return find_condition(at(cluster, "status"), NAMESPACES_MATCH) or {}

@@ -411,7 +411,6 @@ rules:
   resources:
   - meters
   - quotas
-  - shoots
   verbs:
   - get
   - list

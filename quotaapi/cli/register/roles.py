@@ -224,7 +224,7 @@ def _meter_rules() -> Sequence[Object]:
     """Returns the RBAC rules that `quotaapi meter` needs in the namespaces that it meters."""
     claims = QUOTA_CLAIM.plural
     return (
-        _rule((METER.plural, QUOTA.plural, SHOOT.plural), _READ),
+        _rule((METER.plural, QUOTA.plural), _READ),
         # Quotas select the hub's namespaces, so a member needs their labels.
         {"apiGroups": [""], "resources": ["namespaces"], "verbs": list(_READ)},
         _rule((APPLIED_QUOTA.plural,), ("get", "list")),

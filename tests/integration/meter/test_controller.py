@@ -209,7 +209,7 @@ async def test_the_backlog_pauses_between_conflicts(scene: Scene, monkeypatch: p
 async def test_only_an_explicit_option_removes_the_finalizer(metered: MeteredCluster) -> None:
     api = metered.api
     team = await metered.namespace({"pods": "5"})
-    await api.have(a_meter())
+    await api.have(a_meter(), a_metered_cluster())
     new = a_metered_claim()
     new["metadata"]["namespace"] = team
     new["spec"] = {"objectRef": new["spec"]["objectRef"], "metrics": {"pods": "1"}}

@@ -95,7 +95,7 @@ async def test_the_status_of_a_changed_meter_is_behind_until_every_cluster_follo
 @pytest.mark.usefixtures("verified")
 async def test_a_metered_claim_is_charged_and_grows_until_its_meter_is_deleted(api: Api, server: ServerProcess) -> None:
     await api.have(a_quota(metrics={LICENSES: "5"}), a_binding(quotas=["quota"]))
-    await api.have(a_meter(), a_metered_claim(), a_metered_claim("other"))
+    await api.have(a_meter(), a_metered_cluster(), a_metered_claim(), a_metered_claim("other"))
     await api.delete("QuotaClaim", "garden-dev", "claim")
 
     asked = await api.request("PATCH", CLAIM, {"spec": {"metrics": {LICENSES: 2}}}, headers=MERGE)
@@ -119,7 +119,7 @@ async def test_the_largest_amounts_add_up_in_ledgers_budgets_and_reports(api: Ap
     quota["spec"]["budget"] = {"metrics": limits}
     await api.have(quota, a_binding(quotas=["quota"]), a_meter())
     claims = "claim", "other", "third"
-    await api.have(*map(a_metered_claim, claims))
+    await api.have(a_metered_cluster(), *map(a_metered_claim, claims))
 
     for name in claims:
         path = f"namespaces/garden-dev/quotaclaims/{name}/status"
@@ -155,6 +155,7 @@ async def test_a_deleted_shoot_returns_all_its_quota_and_lets_its_binding_go(api
 
 async def test_a_claim_for_an_earlier_shoot_of_the_same_name_is_refused(api: Api) -> None:
     await api.have(a_profile(), a_binding(), a_meter(), a_shoot())
+    await api.have(a_metered_cluster(shootRef={"namespace": "garden-dev", "name": "shoot"}))
 
     earlier = {"metadata": {"name": "shoot", "uid": "earlier"}}
     refused = await api.create(a_metered_claim(shoot=earlier))
