@@ -127,7 +127,9 @@ async def test_churn_in_one_shoot_gets_no_pod_of_another_refused(
     async with AsyncExitStack() as stack:
 
         async def start_shoot(project: str) -> tuple[Api, Api]:
-            cluster.apply(a_binding(namespace=project, quotas=[]), a_shoot(namespace=project))
+            cluster.apply(
+                a_binding(namespace=project, quotas=["quota"], quota_namespace=namespace), a_shoot(namespace=project)
+            )
             client = await identity(project, shoot=(project, "shoot"))
             (tmp_path / project).mkdir()
             fake = FakeKubeApiserver(tmp_path / project)
