@@ -31,7 +31,8 @@ def generated_files() -> dict[Path, str]:
     """Returns the text that each generated file should have."""
     objects = registration(ServiceLocation(_NAMESPACE), b"")
     templates = [_template(obj) for obj in objects if obj["kind"] not in ("Namespace", "APIService")]
-    return {TEMPLATE: _NOTICE + "".join(templates), README: _readme()}
+    on_the_hub = "{{- if not .Values.hub.url }}\n" + "".join(templates) + "{{- end }}\n"
+    return {TEMPLATE: _NOTICE + on_the_hub, README: _readme()}
 
 
 def _template(obj: Object) -> str:

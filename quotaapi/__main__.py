@@ -16,6 +16,7 @@ _COMMANDS = {
     "observe": "see what your cluster uses, without changing anything in it",
     "serve": "run the API server",
     "meter": "count a cluster's pods and other objects against quotas",
+    "join": "add another cluster to this installation, and print its Helm values",
     "ui": "serve the web UI",
     "doctor": "check an installation in a cluster, and say how to fix its problems",
     "verify": "check that the recorded usage is correct at every revision in etcd's history",
@@ -33,6 +34,7 @@ _MODULES = {
     "observe": "observe.command",
     "serve": "serve.command",
     "meter": "meter.command",
+    "join": "join.command",
     "ui": "ui",
     "doctor": "doctor.command",
     "verify": "verify.command",
@@ -78,7 +80,7 @@ def _run(command: str, arguments: Sequence[str]) -> int:
     gc.set_threshold(*GC_THRESHOLDS)
     # Each command imports only what it needs, since imports are most of the start-up time.
     run: Callable[..., int] = import_module(f"quotaapi.cli.{_MODULES[command]}").run
-    if command in ("demo", "doctor", "install-meters", "observe", "serve", "meter", "ui", "verify"):
+    if command in ("demo", "doctor", "install-meters", "join", "observe", "serve", "meter", "ui", "verify"):
         return run(arguments)
     return run(command, arguments)  # These modules implement two commands each.
 

@@ -204,6 +204,14 @@ meter:
   securityContext: {}
   containerSecurityContext: {}
 
+hub:
+  # The URL of another cluster's kube-apiserver. If set, this cluster is [a member of that hub](docs/tasks/clusters.md), and runs only the meter. `quotaapi join` prints this value and the next.
+  url: ""
+  # The text of the kubeconfig with which the meter connects to the hub.
+  kubeconfig: ""
+  # Name of [your own Secret](docs/tasks/clusters.md#join-from-git) with that kubeconfig in the key `kubeconfig`, instead of `hub.kubeconfig`.
+  kubeconfigSecret: ""
+
 ui:
   # Run [the web UI](docs/tasks/ui.md#run-the-web-ui-in-a-cluster). Users sign in with a token.
   enabled: false

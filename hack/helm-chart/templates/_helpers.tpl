@@ -120,6 +120,9 @@ spec:
 {{- range (lookup "discovery.k8s.io/v1" "EndpointSlice" "default" "kubernetes").ports }}
 {{- $ports = append $ports .port }}
 {{- end }}
+{{- with .Values.hub.url }}
+{{- $ports = append $ports (regexFind ":[0-9]+$" (urlParse .).host | trimPrefix ":" | default "443") }}
+{{- end }}
 {{- include "quotaapi.dnsEgress" . }}
 - ports:
   {{- range toStrings $ports | uniq }}

@@ -29,7 +29,8 @@ rules:
   resources: ["nodes"]
   verbs: ["get", "list", "watch"]
 {{- end }}
-{{- if .Values.meter.enabled }}
+{{- /* A hub without a meter of its own still needs the Meters for its members. */}}
+{{- if and (or .Values.meter.enabled .Values.meter.builtIn) (not .Values.hub.url) }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -86,6 +87,7 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   activeDeadlineSeconds: 1800
-  {{- include "quotaapi.metersJob" (list $ "quotaapi-install-meters" (print "--metered-cluster=" .Values.meter.cluster)) | nindent 2 }}
+  {{- $cluster := .Values.meter.enabled | ternary .Values.meter.cluster "" }}
+  {{- include "quotaapi.metersJob" (list $ "quotaapi-install-meters" (print "--metered-cluster=" $cluster)) | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -3,7 +3,7 @@ helm.sh/hook: pre-install,pre-upgrade
 helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end }}
 
-{{- if and .Values.meter.enabled .Values.meter.builtIn }}
+{{- if and .Values.meter.builtIn (not .Values.hub.url) }}
 # Checks the prices before Helm changes anything. The chart's other accounts may not exist yet, so it has its own.
 apiVersion: batch/v1
 kind: Job

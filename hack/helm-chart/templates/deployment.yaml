@@ -1,3 +1,4 @@
+{{- if not .Values.hub.url }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -139,3 +140,4 @@ spec:
       resources: ["*"]
       clusterScope: true
       namespaces: ["*"]
+{{- end }}

@@ -1,4 +1,4 @@
-{{- if not .Values.etcd.servers }}
+{{- if not (or .Values.etcd.servers .Values.hub.url) }}
 {{- $members := int .Values.etcd.members }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "quotaapi-etcd" }}
 {{- $old := get (.metadata.annotations | default dict) "quota.garden.sapcloud.io/members" }}

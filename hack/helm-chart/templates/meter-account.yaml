@@ -31,6 +31,7 @@ subjects:
 - kind: ServiceAccount
   name: quotaapi-meter
   namespace: {{ .Release.Namespace }}
+{{- if not .Values.hub.url }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -75,3 +76,4 @@ subjects:
 - kind: ServiceAccount
   name: quotaapi-meter
   namespace: {{ .Release.Namespace }}
+{{- end }}

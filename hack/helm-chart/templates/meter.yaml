@@ -13,7 +13,12 @@ spec:
   {{- include "quotaapi.strategy" $.Values.meter | nindent 2 }}
   template:
     metadata:
-      {{- include "quotaapi.podMetadata" (list $ $.Values.meter "quotaapi-meter") | nindent 6 }}
+      {{- $settings := deepCopy .Values.meter }}
+      {{- with .Values.hub.kubeconfig }}
+      {{- /* A new token replaces the pods one by one. If the hub refuses it, the old pods keep running. */}}
+      {{- $settings = merge $settings (dict "podAnnotations" (dict "checksum/hub" (sha256sum .))) }}
+      {{- end }}
+      {{- include "quotaapi.podMetadata" (list $ $settings "quotaapi-meter") | nindent 6 }}
     spec:
       serviceAccountName: quotaapi-meter
       priorityClassName: {{ quote .Values.priorityClassName }}
@@ -41,6 +46,9 @@ spec:
         - --owner=quotaapi:meter-installation
         # kube-apiserver goes on calling this pod until it has heard that it is ending.
         - --shutdown-delay=5s
+        {{- if .Values.hub.url }}
+        - --quota-kubeconfig=/hub/kubeconfig
+        {{- end }}
         {{- if .Values.meter.kueue }}
         - --kueue
         {{- end }}
@@ -77,7 +85,18 @@ spec:
         volumeMounts:
         - name: tmp
           mountPath: /tmp
+        {{- if .Values.hub.url }}
+        - name: hub
+          mountPath: /hub
+          readOnly: true
+        {{- end }}
       volumes:
+      {{- if .Values.hub.url }}
+      - name: hub
+        secret:
+          secretName: {{ .Values.hub.kubeconfigSecret | default "quotaapi-hub" }}
+          defaultMode: 0440
+      {{- end }}
       # The private key passes through a file.
       - name: tmp
         emptyDir:

@@ -1,4 +1,5 @@
 {{- if .Values.monitoring.enabled }}
+{{- if not .Values.hub.url }}
 # Lets Prometheus scrape /metrics, with a right of its own and a token for it.
 apiVersion: v1
 kind: ServiceAccount
@@ -40,7 +41,9 @@ subjects:
 - kind: ServiceAccount
   name: quotaapi-metrics
   namespace: {{ .Release.Namespace }}
+{{- end }}
 {{- if .Values.monitoring.prometheusOperator }}
+{{- if not .Values.hub.url }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -66,6 +69,7 @@ spec:
       credentials:
         name: quotaapi-metrics
         key: token
+{{- end }}
 ---
 # Finds nothing unless the meter is installed.
 apiVersion: monitoring.coreos.com/v1
@@ -85,7 +89,7 @@ spec:
     tlsConfig:
       # No credentials are sent, and a replica that cannot read its Secret has to be scraped, too.
       insecureSkipVerify: true
-{{- if not .Values.etcd.servers }}
+{{- if not (or .Values.etcd.servers .Values.hub.url) }}
 ---
 apiVersion: v1
 kind: Service
@@ -126,7 +130,17 @@ metadata:
   namespace: {{ .Release.Namespace }}
   {{- include "quotaapi.labels" (list $ (dict "app.kubernetes.io/name" "quotaapi") .Values.monitoring.labels) | nindent 2 }}
 spec:
+  {{- if .Values.hub.url }}
+  {{- /* The other groups would report that the servers are missing. */}}
+  groups:
+  {{- range (.Files.Get "monitoring/alerts.yaml" | fromYaml).groups }}
+  {{- if eq .name "quotaapi-meter" }}
+  {{- list . | toYaml | nindent 2 }}
+  {{- end }}
+  {{- end }}
+  {{- else }}
   {{- .Files.Get "monitoring/alerts.yaml" | nindent 2 }}
+  {{- end }}
 {{- end }}
 ---
 apiVersion: v1
@@ -136,5 +150,6 @@ metadata:
   namespace: {{ .Release.Namespace }}
   {{- include "quotaapi.labels" (list $ (dict "grafana_dashboard" "1")) | nindent 2 }}
 data:
-  {{- (.Files.Glob "monitoring/*-dashboard.json").AsConfig | nindent 2 }}
+  {{- $dashboards := empty .Values.hub.url | ternary "*" "operator" }}
+  {{- (.Files.Glob (printf "monitoring/%s-dashboard.json" $dashboards)).AsConfig | nindent 2 }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if and .Values.networkPolicy (not .Values.hostNetwork) }}
+{{- if and .Values.networkPolicy (not .Values.hostNetwork) (not .Values.hub.url) }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -23,6 +23,7 @@ template:
     {{- include "quotaapi.pod" (list $root $root.Values.jobs) | nindent 4 }}
 {{- end }}
 
+{{- if not .Values.hub.url }}
 {{- $wait := or .Values.importMode (not .Values.replicas) | ternary 0 3600 }}
 {{- $spec := include "quotaapi.registerJob" (list $ $wait) -}}
 # Issues the certificates, and creates the APIService once a server is ready. This can't be a post-install hook,
@@ -121,3 +122,4 @@ subjects:
 - kind: ServiceAccount
   name: quotaapi-register
   namespace: {{ .Release.Namespace }}
+{{- end }}

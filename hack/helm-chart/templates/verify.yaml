@@ -1,4 +1,4 @@
-{{- if and .Values.verify (not .Values.importMode) }}
+{{- if and .Values.verify (not .Values.importMode) (not .Values.hub.url) }}
 # Checks all balances at every revision (docs/tasks/verify.md). There is an alert for failed jobs.
 apiVersion: batch/v1
 kind: CronJob
