@@ -22,6 +22,7 @@ import pytest
 from apis.group import GROUP
 from tests.builders import a_binding, a_core, a_profile, a_quota
 from tests.e2e.cluster import RealCluster
+from tests.e2e.fleet import Fleet
 from tests.e2e.metering import Metering
 from tests.frontproxy.pki import Pair
 from tests.harness.api import Api
@@ -192,6 +193,12 @@ async def api(cluster: RealCluster) -> AsyncIterator[Api]:
 @pytest.fixture
 def metering(cluster: RealCluster, tmp_path: Path) -> Iterator[Metering]:
     with Metering(cluster, tmp_path) as started:
+        yield started
+
+
+@pytest.fixture
+def fleet(cluster: RealCluster, kube_bin: Path, tmp_path: Path) -> Iterator[Fleet]:
+    with closing(Fleet(cluster, kube_bin, tmp_path)) as started:
         yield started
 
 

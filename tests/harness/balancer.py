@@ -6,6 +6,7 @@ import socketserver
 import threading
 from contextlib import suppress
 from itertools import count
+from weakref import WeakSet
 
 
 class Balancer(socketserver.ThreadingTCPServer):
@@ -22,13 +23,24 @@ class Balancer(socketserver.ThreadingTCPServer):
         self.port = self.server_address[1]
         self.backends: list[int] = []
         self._turns = count()
+        self._clients: WeakSet[socket.socket] = WeakSet()
+        self._lock = threading.Lock()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def close(self) -> None:
         self.shutdown()
         self.server_close()
 
+    def cut(self) -> None:
+        """Ends all current connections."""
+        with self._lock:
+            for client in self._clients:
+                with suppress(OSError):
+                    client.shutdown(socket.SHUT_RDWR)
+
     def finish_request(self, request, client_address) -> None:
+        with self._lock:
+            self._clients.add(request)
         backends = self.backends
         turn = next(self._turns)
         for offset in range(len(backends)):

@@ -1,0 +1,1 @@
+"""The command `quotaapi join`, which gives a member cluster its identity on the hub."""

@@ -1,0 +1,69 @@
+"""Reads from the hub what a member needs there. All functions raise JoinFailed or KubeError."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from apis.garden.v1beta1.meteredcluster import is_retiring, shoot_of_cluster
+from apis.group import GROUP, VERSION
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+from quotaapi.cli.join.member import NAMESPACES, JoinFailed, Member
+from quotaapi.cli.register.objects import path_of
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.objects import find
+
+_RBAC: Final = "rbac.authorization.k8s.io/v1"
+
+
+async def find_member(client: KubeClient, name: str) -> Member:
+    """Returns the member with this name, whether or not it has joined, after checking that the cluster is a hub."""
+    registered = await find(client, f"/apis/apiregistration.k8s.io/v1/apiservices/{VERSION}.{GROUP}")
+    if not (home := text_at(registered, "spec", "service", "namespace")):
+        raise JoinFailed(f"quotaapi's servers are not registered at {client.server}: pass the --context of the hub")
+    return Member(name, home)
+
+
+async def desired_objects(client: KubeClient, member: Member, namespaces: Sequence[str] | None) -> list[Object]:
+    """Returns the objects that the member should have on the hub, apart from tokens.
+
+    The member may charge `namespaces`, or all of them if the list is empty. With None, it keeps the namespaces that
+    it was given before, so that rotating a token never widens its permissions.
+    """
+    stored = await find(client, path_of(member.metered_cluster()))
+    system = await find(client, "/api/v1/namespaces/kube-system")
+    if stored and text_at(stored, "status", "clusterUID") == text_at(system, "metadata", "uid"):
+        raise JoinFailed(f"{member.name} is the hub's own name: choose another one for the member")
+    if is_retiring(stored):
+        raise JoinFailed(f"{member.name} is being retired: try again once `kubectl get meteredclusters` omits it")
+    shoot = shoot_of_cluster(stored)
+    if shoot and namespaces is not None:
+        raise JoinFailed(f"{member.name} is a Shoot, so it charges only {shoot[0]}: leave out --namespaces")
+    allowed = await _earlier_namespaces(client, member) if namespaces is None else namespaces
+    missing = [name for name in allowed if not await _is_active(client, name)]
+    if missing and namespaces:
+        raise JoinFailed(f"--namespaces: create these namespaces on the hub first: {', '.join(missing)}")
+    identity = member.identity(allowed, shoot)
+    return [member.metered_cluster(), *(obj for obj in identity if obj["metadata"].get("namespace") not in missing)]
+
+
+async def surplus_bindings(client: KubeClient, member: Member, desired: Sequence[Object]) -> list[Object]:
+    """Returns the member's stored bindings that are not among the `desired` objects."""
+    paths = set(map(path_of, desired))
+    stored = [*await _list(client, member, "ClusterRoleBinding"), *await _list(client, member, "RoleBinding")]
+    return [binding for binding in stored if path_of(binding) not in paths]
+
+
+async def _earlier_namespaces(client: KubeClient, member: Member) -> list[str]:
+    for role in await _list(client, member, "ClusterRole"):
+        if names := text_at(role, "metadata", "annotations", NAMESPACES):
+            return names.split(",")
+    return []
+
+
+async def _is_active(client: KubeClient, namespace: str) -> bool:
+    return text_at(await find(client, f"/api/v1/namespaces/{namespace}"), "status", "phase") == "Active"
+
+
+async def _list(client: KubeClient, member: Member, kind: str) -> list[Object]:
+    listed = await client.request("GET", f"/apis/{_RBAC}/{kind.lower()}s", query=member.selection)
+    return [{"apiVersion": _RBAC, "kind": kind, **item} for item in listed.body["items"]]

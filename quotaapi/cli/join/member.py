@@ -1,0 +1,86 @@
+"""Builds the objects that a member has on the hub, and the kubeconfig with which it connects."""
+
+from base64 import b64encode
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from apis.group import GARDEN_V1BETA1, GROUP
+from apis.meta.values import Object
+from quotaapi.cli.register.roles import cluster_roles
+
+LABEL: Final = f"quota.{GROUP}/member"
+"""The label of a member's account, roles and tokens. Its value is the member's name.
+
+They have no owner reference instead, because restoring an older snapshot of quotaapi's etcd would then revoke them.
+"""
+
+NAMESPACES: Final = f"quota.{GROUP}/namespaces"
+"""The annotation of a member's ClusterRoles that remembers `--namespaces`. The RoleBindings can't, because they are
+deleted with their namespaces.
+"""
+
+
+class JoinFailed(Exception):
+    """Raised when the command can't do what it was asked to. The message tells the user why."""
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """A member cluster. `home` is the namespace of the hub's servers, which also contains the member's account."""
+
+    name: str
+    home: str
+
+    @property
+    def account(self) -> str:
+        return f"quotaapi-member-{self.name}"
+
+    @property
+    def selection(self) -> dict[str, str]:
+        """The query that selects the member's objects in a list."""
+        return {"labelSelector": f"{LABEL}={self.name}"}
+
+    def metered_cluster(self) -> Object:
+        """Returns the MeteredCluster without a spec, so that applying it keeps an administrator's settings."""
+        return {"apiVersion": str(GARDEN_V1BETA1), "kind": "MeteredCluster", "metadata": {"name": self.name}}
+
+    def identity(self, namespaces: Sequence[str], shoot: tuple[str, str] | None) -> list[Object]:
+        """Returns the account with its roles and bindings. See `cluster_roles` for the arguments."""
+        named = {"name": self.account, "namespace": self.home}
+        account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": named}
+        subject = {"kind": "ServiceAccount", **named}
+        objects: list[Object] = [account, *cluster_roles(self.name, subject, namespaces=namespaces, shoot=shoot)]
+        for obj in objects:
+            obj["metadata"]["labels"] = {LABEL: self.name}
+            if namespaces and obj["kind"] == "ClusterRole":
+                obj["metadata"]["annotations"] = {NAMESPACES: ",".join(namespaces)}
+        return objects
+
+    def kubeconfig(self, cluster: Object, token: str) -> Object:
+        """Returns the member's kubeconfig. `cluster` is the result of `hub_entry`."""
+        return {
+            "apiVersion": "v1",
+            "kind": "Config",
+            "clusters": [{"name": "hub", "cluster": cluster}],
+            "users": [{"name": self.name, "user": {"token": token}}],
+            "contexts": [{"name": "hub", "context": {"cluster": "hub", "user": self.name}}],
+            "current-context": "hub",
+        }
+
+
+def hub_entry(own: Object, own_ca: bytes, cluster_ca: bytes, url: str) -> Object:
+    """Returns the `cluster` entry of a member's kubeconfig. Members always verify the hub's certificate.
+
+    `own` is the entry of the administrator's kubeconfig, and `own_ca` the CAs that it trusts, in PEM format.
+    `cluster_ca` is what the hub's pods trust. The two differ if the administrator connects through a gateway.
+    `url` is the member's address for the hub, or empty if it is the administrator's.
+    """
+    entry = {"server": url or own["server"]}
+    if "tls-server-name" in own and not url:
+        entry["tls-server-name"] = own["tls-server-name"]
+    has_public_certificate = not (url or own_ca or "insecure-skip-tls-verify" in own)
+    if not has_public_certificate:
+        bundle = b"".join(dict.fromkeys(pem.strip() + b"\n" for pem in (own_ca, cluster_ca) if pem))
+        entry["certificate-authority-data"] = b64encode(bundle).decode()
+    return entry
