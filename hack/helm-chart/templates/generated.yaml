@@ -1,4 +1,5 @@
 {{- /* Generated from quotaapi/cli/register by `python -m hack.generate_chart`. Do not edit. */}}
+{{- if not .Values.hub.url }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -531,3 +532,4 @@ spec:
   - name: https
     port: 443
     targetPort: https
+{{- end }}
