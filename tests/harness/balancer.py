@@ -18,8 +18,8 @@ class Balancer(socketserver.ThreadingTCPServer):
     daemon_threads = True
     request_queue_size = 1024
 
-    def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
+    def __init__(self, address: str = "127.0.0.1") -> None:
+        super().__init__((address, 0), socketserver.BaseRequestHandler)
         self.port = self.server_address[1]
         self.backends: list[int] = []
         self._turns = count()

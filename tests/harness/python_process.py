@@ -34,6 +34,7 @@ _IMPORTS = {
         "admission.meter_pricing.program",
     ),
     "meter": ("quotaapi.cli.meter.command",),
+    "join": ("quotaapi.cli.join.command",),
     "ui": ("quotaapi.cli.ui_server",),
     "quotaapi.cli.kubectl_quota": ("quotaapi.cli.kubectl_quota_commands",),
     "unregister": ("quotaapi.cli.register.command",),

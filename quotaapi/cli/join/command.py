@@ -68,7 +68,7 @@ async def _join(client: KubeClient, member: Member, options: argparse.Namespace)
         await remove(client, path_of(binding))
         _note(f"{describe(binding)} deleted")
     issued = await tokens.issue(client, member)
-    entry = hub_entry(own, _authorities(own), issued.cluster_ca, options.hub_url)
+    entry = hub_entry(own, _authorities(own), issued.cluster_ca, options.hub_url or "")
     url = entry["server"]
     kubeconfig = member.kubeconfig(entry, issued.token)
     if options.output == "kubeconfig":
@@ -115,7 +115,7 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
         "was given before, or all for a new member)",
     )  # fmt: skip
     add(
-        "--hub-url", type=_url, default="", metavar="URL",
+        "--hub-url", type=_url, metavar="URL",
         help="the address at which the member's pods reach the hub's kube-apiserver (default: the one in "
         "your kubeconfig)",
     )  # fmt: skip

@@ -1,0 +1,66 @@
+"""What `quotaapi join` does on the hub. These tests need no member cluster."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from quotaapi.cli.join.member import LABEL
+from tests.builders import a_core
+from tests.e2e.fleet import Fleet
+from tests.e2e.people import wait_allowed
+from tests.facts import mentions
+
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
+
+
+def charged_namespaces(fleet: Fleet, *arguments: str) -> set[str]:
+    """Joins `north`, and returns the namespaces in which its role for charging is bound. `*` stands for all."""
+    joined = fleet.run_join("north", *arguments)
+    assert joined.returncode == 0, joined.stderr
+    bindings = fleet.hub.get("clusterrolebindings,rolebindings", "-A", f"--selector={LABEL}=north")["items"]
+    charging = [binding for binding in bindings if binding["roleRef"]["name"].endswith(":charge")]
+    return {binding["metadata"].get("namespace", "*") for binding in charging}
+
+
+def test_only_the_flag_changes_the_namespaces_that_a_member_may_charge(fleet: Fleet) -> None:
+    fleet.remove_later("north")
+    fleet.hub.apply(a_core("Namespace", "north-a"))
+
+    assert charged_namespaces(fleet) == {"*"}
+    assert charged_namespaces(fleet, "--namespaces=north-a") == {"north-a"}
+    assert charged_namespaces(fleet) == {"north-a"}
+    assert mentions(fleet.run_join("north", "--namespaces=north-a,typo").stderr, "--namespaces", "typo")
+    fleet.hub.kubectl("delete", "namespace", "north-a", "--wait=false")
+    assert charged_namespaces(fleet) == set()
+    assert charged_namespaces(fleet, "--namespaces=*") == {"*"}
+
+
+def test_old_tokens_are_revoked_only_after_the_newest_was_used(fleet: Fleet, tmp_path: Path) -> None:
+    hub = fleet.hub
+    fleet.remove_later("south")
+    old = tmp_path / "old"
+    new = tmp_path / "new"
+    for file in (old, new):
+        file.write_text(fleet.run_join("south", "--output=kubeconfig").stdout)
+
+    assert fleet.run_join("south", "--revoke-old-tokens").returncode == 1
+    for file in (old, new):
+        wait_allowed(hub, file, "get", "meteredclusters/south")
+    assert fleet.run_join("south", "--revoke-old-tokens").returncode == 0
+
+    hub.wait(lambda: hub.kubectl("get", "meteredclusters/south", config=old, check=False).returncode == 1)
+    hub.kubectl("get", "meteredclusters/south", config=new)
+
+
+def test_a_dry_run_prints_the_objects_for_git_and_joining_keeps_their_settings(fleet: Fleet) -> None:
+    fleet.remove_later("git")
+    cluster, *identity = yaml.safe_load_all(fleet.run_join("git", "--dry-run").stdout)
+    assert not fleet.hub.get("serviceaccounts,secrets", "-A", f"--selector={LABEL}=git")["items"]
+    fleet.hub.apply(cluster | {"spec": {"action": "Warn"}}, *identity)
+
+    joined = fleet.run_join("git")
+
+    assert joined.returncode == 0
+    assert not mentions(joined.stderr, "created")
+    assert fleet.hub.get("meteredclusters/git")["spec"]["action"] == "Warn"

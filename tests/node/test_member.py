@@ -1,0 +1,80 @@
+"""The node's cluster joins a hub by the guide "Meter several clusters", so that its meters are the chart's pods."""
+
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.clusters_guide import commands
+from tests.facts import mentions
+from tests.harness.server import ROOT
+from tests.node.installation import Team, our_pods, pod_spec, uninstall, wait_until_removed
+from tests.node.node import BUSYBOX, Node, until
+
+pytestmark = [pytest.mark.node, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
+
+Shell = Callable[[str], subprocess.CompletedProcess[str]]
+
+
+@pytest.fixture
+def shell(bare_node: Node, tmp_path: Path) -> Iterator[Shell]:
+    """Runs commands with the contexts `hub` and `east`. The second is the node's cluster, without quotaapi."""
+
+    def attempt(script: str) -> subprocess.CompletedProcess[str]:
+        setup = f"export PATH={Path(sys.executable).parent}:$PATH KUBECONFIG={tmp_path}/config\n"
+        return bare_node.attempt("bash", "-ec", setup + script.replace("busybox", BUSYBOX), cwd=tmp_path)
+
+    uninstall(bare_node)
+    (tmp_path / "hack").symlink_to(ROOT / "hack")
+    address = bare_node.get("node/node")["status"]["addresses"][0]["address"]
+    command = bare_node.command(sys.executable, "-m", "tests.node.hub", str(tmp_path), address)
+    with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as hub:
+        assert hub.stdout is not None
+        assert hub.stdout.readline() == "ready\n"
+        yield attempt
+    uninstall(bare_node)
+    bare_node.kubectl("delete", "namespace", "vision", "--wait=false", "--ignore-not-found")
+
+
+def run(shell: Shell, *scripts: str) -> None:
+    for script in scripts:
+        done = shell(script)
+        print(f"$ {script}\n{done.stdout}{done.stderr}")  # noqa: T201 -- pytest shows it if the test has failed
+        assert done.returncode == 0
+
+
+def refusals_while_rotating(node: Node, shell: Shell) -> list[str]:
+    """Rotates the token while creating pods, and returns the errors of those that were refused."""
+    team = Team(node, "vision")
+    old = our_pods(node).keys()
+    attempts: list[subprocess.CompletedProcess[str]] = []
+    with ThreadPoolExecutor() as pool:
+        rotation = pool.submit(run, shell, commands("join"), commands("revoke"))
+        while not rotation.done() or (not rotation.exception() and old & our_pods(node).keys()):
+            attempts.append(team.create_pod(f"pod-{len(attempts)}", pod_spec(schedulerName="none")))
+        rotation.result()
+    print(f"{len(attempts)} pods were created during the rotation")  # noqa: T201
+    return [attempt.stderr for attempt in attempts if attempt.returncode]
+
+
+def test_a_member_joins_rotates_its_token_and_leaves(bare_node: Node, shell: Shell) -> None:
+    features = "meter.evict=true,meter.deletionPolicy=true,monitoring.enabled=true,monitoring.prometheusOperator=false"
+    run(shell, f"{commands('join').strip()} --set {features}", *map(commands, ("ready", "quota", "pods")))
+    assert len(our_pods(bare_node)) == 2
+    until(Team(bare_node, "vision").phases, ["Running"])
+    assert mentions(shell(commands("refused")).stderr, "exceeded quota", "default/vision")
+    run(shell, f"! {commands('refused')}", "quotaapi doctor --context east")
+
+    run(shell, """kubectl --context hub patch squota vision --type=merge -p '{"spec": {"metrics": {"pods": "1M"}}}'""")
+    assert refusals_while_rotating(bare_node, shell) == []
+
+    run(shell, commands("revoke-all"))
+    until(lambda: mentions(shell("quotaapi doctor --context east").stdout, "quotaapi join east"))
+    run(shell, "! quotaapi doctor --context east", commands("join"), commands("refused"))
+
+    run(shell, commands("leave"))
+    wait_until_removed(bare_node)
+    assert shell("kubectl --context hub get quotaclaims -A -o name").stdout.count("\n") == 1

@@ -1,0 +1,60 @@
+"""What the Helm chart renders for a member, and for a hub without a meter."""
+
+import pytest
+
+from tests.facts import mentions
+from tests.harness.chart import Object, helm, rendered
+
+HUB = {"url": "https://hub.example.com:7443/prefix", "kubeconfig": "first"}
+MEMBER: Object = {
+    "hub": HUB,
+    "meter": {"cluster": "east", "evict": True, "kueue": True, "deletionPolicy": True},
+    "monitoring": {"enabled": True},
+}
+
+
+def test_a_member_runs_only_the_meter_with_all_its_features() -> None:
+    objects = rendered(MEMBER)
+
+    workloads = {name for kind, name in objects if kind in ("Deployment", "StatefulSet", "Job", "CronJob")}
+    assert workloads == {"quotaapi-meter"}
+    assert {name for kind, name in objects if kind in ("ServiceAccount", "ServiceMonitor")} == {"quotaapi-meter"}
+    assert {"ValidatingAdmissionPolicy", "MutatingWebhookConfiguration"} <= {kind for kind, _ in objects}
+    roles = {(obj["roleRef"]["kind"], obj["roleRef"]["name"]) for obj in objects.values() if "roleRef" in obj}
+    assert ("ClusterRole", "quotaapi:meter-eviction") in roles
+    assert roles <= objects.keys()
+    assert [group["name"] for group in objects["PrometheusRule", "quotaapi"]["spec"]["groups"]] == ["quotaapi-meter"]
+    egress = objects["NetworkPolicy", "quotaapi-meter"]["spec"]["egress"]
+    assert 7443 in [port["port"] for rule in egress for port in rule["ports"]]
+
+
+def test_a_new_credential_replaces_the_pods() -> None:
+    first, second = (
+        rendered(MEMBER | {"hub": HUB | {"kubeconfig": text}})["Deployment", "quotaapi-meter"]["spec"]["template"]
+        for text in ("first", "second")
+    )
+    assert first != second
+
+
+@pytest.mark.parametrize(
+    ("values", "named"),
+    [
+        ({"hub": {"url": HUB["url"]}}, "hub.kubeconfigSecret"),
+        ({"hub": HUB | {"kubeconfigSecret": "mine"}}, "hub.kubeconfigSecret"),
+        ({"hub": {"kubeconfigSecret": "mine"}}, "hub.url"),
+        ({"meter": {}}, "meter.cluster"),
+        ({"meter": {"cluster": "east", "action": "Warn"}}, "meter.action"),
+        ({"ui": {"enabled": True}}, "ui.enabled"),
+    ],
+)
+def test_values_that_cannot_work_in_a_member_are_refused(values: Object, named: str) -> None:
+    assert mentions(helm(MEMBER | values).stderr, named)
+
+
+def test_a_hub_without_a_meter_installs_the_meters_but_no_cluster_of_its_own() -> None:
+    objects = rendered({"meter": {"enabled": False}})
+
+    arguments = objects["Job", "quotaapi-install-meters"]["spec"]["template"]["spec"]["containers"][0]["args"]
+    assert "pods" in arguments
+    assert not [argument for argument in arguments if argument.endswith("=local")]
+    assert ("Deployment", "quotaapi-meter") not in objects
