@@ -330,6 +330,7 @@ def test_the_documentation_has_every_value() -> None:
         "meter",
         "monitoring",
         "ui",
+        "hub",
         "ui.ingress",
         "ui.oauth2Proxy",
     )
