@@ -22,6 +22,7 @@ from quotaapi.console.calls import GROUP_PATH, ConsoleError, new_object
 from quotaapi.console.corrections import new_correction, quota_references
 from quotaapi.console.display import time_words
 from quotaapi.console.faults import faults
+from quotaapi.console.hub import refuse_member
 from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.periods import period_of
@@ -75,6 +76,7 @@ async def _run(options: Options, clock: Clock) -> int:
     namespace = "" if options.all_namespaces else options.namespace
     async with connect(kubeconfig_of(options), overrides_of(options), namespace, clock) as session:
         try:
+            await refuse_member(session.client, session.namespace)
             return await _COMMANDS[options.command](session, options)
         except KubeError as error:
             note("Error: " + "\n  ".join(fault.with_path for fault in faults(error, session.server, {})))

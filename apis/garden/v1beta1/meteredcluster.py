@@ -41,6 +41,9 @@ DEFAULT_NAME: Final = "local"
 CHARGE: Final = "charge"
 """The RBAC verb on a MeteredCluster that allows writing the cluster's claims."""
 
+CHARGE_TO: Final = f"quota.{GROUP}/charge-to"
+"""The label of a member's namespace that names the hub's namespace to charge."""
+
 RETIREMENT_FINALIZER: Final = f"quota.{GROUP}/release-claims"
 
 MAX_CONTENT_BYTES: Final = 512 * 1024
