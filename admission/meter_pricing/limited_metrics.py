@@ -27,12 +27,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from operator import itemgetter
 from typing import Final, TypeVar, cast
 
-from apis.garden.v1beta1.budget import WhenSpent, limited_metrics, when_spent_of
+from apis.garden.v1beta1.budget import is_evicting, limited_metrics
 from apis.garden.v1beta1.metric_names import is_fixed_name
 from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.selectors import LabelSelector
-from apis.meta.values import Object, valueclass
+from apis.meta.values import Object, ReadOnlyObject, valueclass
 
 MAX_ADDED_NAMES: Final = 16
 MAX_ADDED_CHARACTERS: Final = 512
@@ -44,6 +44,9 @@ The first limits their number, and the second their total length. Built-in names
 
 Key = TypeVar("Key", bound=tuple[str, str])
 """The namespace and name of a quota."""
+
+_NO_NAMESPACE: Final = LabelSelector.of_object({"matchLabels": {"kubernetes.io/metadata.name": ""}})
+"""Stands in for a selector from a newer server. The quota's metrics are still charged, and the server applies it."""
 
 
 @valueclass
@@ -68,12 +71,20 @@ def parse_quota(obj: Object) -> Quota:
     selector = spec.get("namespaceSelector")
     return Quota(
         metrics=frozenset(limited_metrics(spec)),
-        selector=None if selector is None else LabelSelector.of_object(selector),
+        selector=None if selector is None else known_selector(selector) or _NO_NAMESPACE,
         is_shared=spec.get("scope") == "shared",
         parent=parent_of(quota),
         created=quota["metadata"].get("creationTimestamp", ""),
-        evicts=selector is not None and when_spent_of(quota) is WhenSpent.EVICT,
+        evicts=selector is not None and is_evicting(quota),
     )
+
+
+def known_selector(selector: ReadOnlyObject) -> LabelSelector | None:
+    """Parses a selector that a server has accepted. Returns None if only a newer version understands it."""
+    try:
+        return LabelSelector.of_object(selector)
+    except ValueError:
+        return None
 
 
 def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:

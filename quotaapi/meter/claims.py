@@ -13,6 +13,7 @@ from admission.meter_pricing.claim_items import line_items_status
 from admission.quota.usage import Usage, encode
 from apis.garden.v1beta1.claim_increase import FOR_SERVICE, INCREASE, increase_annotation
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER
+from apis.garden.v1beta1.meteredcluster import CHARGE_TO
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.refusal_causes import objections_of, refusal_message, shortages_of
 from apis.garden.v1beta1.shoot import binding_of
@@ -39,7 +40,6 @@ from quotaapi.meter.claim_format import (
     reservations_annotation,
 )
 from quotaapi.meter.keys import CLAIMS, RELEASE_FINALIZER, ApiResource
-from quotaapi.meter.namespaces import CHARGE_TO
 from quotaapi.meter.rule import NOTHING, ClaimState
 from quotaapi.meter.settings import MeterSettings
 

@@ -42,8 +42,11 @@ def identity_and_spec(obj: Object) -> Object:
 
 
 def reduced_meter(obj: Object) -> RawMeter:
-    """Returns a Meter's name, uid, generation and spec. This is a typed version of `identity_and_spec`."""
-    return cast("RawMeter", identity_and_spec(obj))
+    """Returns a Meter's name, uid, generation and spec. An action that only a newer version knows becomes `Deny`."""
+    meter = identity_and_spec(obj)
+    if meter["spec"]["action"] not in (DENY, WARN, OBSERVE):
+        meter["spec"] = meter["spec"] | {"action": DENY}
+    return cast("RawMeter", meter)
 
 
 class MeterContext:

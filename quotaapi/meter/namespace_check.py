@@ -11,12 +11,13 @@ from typing import Final, NoReturn
 from apis.garden.v1beta1.common import some_names
 from apis.garden.v1beta1.member_namespaces import MAX_LISTED, NAMESPACES_MATCH, NamespaceReason
 from apis.garden.v1beta1.meter import FAILURE_POLICY_LABEL, IGNORE, NODES
+from apis.garden.v1beta1.meteredcluster import CHARGE_TO
 from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.meter.cluster_status import ClusterStatus, Readiness
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.namespaces import CHARGE_TO, NAME_LABEL, Labels
+from quotaapi.meter.namespaces import NAME_LABEL, Labels
 from quotaapi.meter.scope import Scope
 
 _ROUND_SECONDS: Final = 2.0

@@ -11,7 +11,7 @@ everything is charged to the Shoot's namespace.
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from apis.group import GROUP
+from apis.garden.v1beta1.meteredcluster import CHARGE_TO
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
@@ -22,7 +22,6 @@ from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.settings import MeterSettings
 
-CHARGE_TO: Final = f"quota.{GROUP}/charge-to"
 NAME_LABEL: Final = "kubernetes.io/metadata.name"
 
 _NAMESPACES: Final = ApiResource("", "v1", "namespaces")

@@ -20,6 +20,7 @@ from quotaapi.kube.events import ClusterEvent, reference_to
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter.claims import ClaimRefused
 from quotaapi.meter.comparison import Comparison
+from quotaapi.meter.hub import directions
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.pricing.built_in import is_gated
 from quotaapi.meter.rule import AdmittedRequest
@@ -135,6 +136,8 @@ def explained(
             "; this would fit without the quota that is reserved for other recent API requests: "
             f"if they fail, it is released within {inventory.context.settings.reservation_seconds:g} s"
         )
+    if shortages:
+        why += directions(inventory.context, key.namespace)
     return forbidden(inventory, key, why, refusal.causes)
 
 

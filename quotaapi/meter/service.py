@@ -6,7 +6,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from admission.meter_pricing.limited_metrics import known_selector
 from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta import metrics
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -16,6 +18,7 @@ from quotaapi.meter.cluster_status import ClusterStatus
 from quotaapi.meter.context import MeterContext, reduced_meter
 from quotaapi.meter.failure_policy import NamespaceLabel, open_namespaces
 from quotaapi.meter.heartbeats import Heartbeats
+from quotaapi.meter.hub import explain_outage
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
 from quotaapi.meter.namespace_check import NamespaceCheck
@@ -88,7 +91,7 @@ class MeterService:
         self._meters = Informer(
             server,
             METERS.path(),
-            reduced_meter,
+            _usable_meter,
             lambda *_: self._outdated.set(),
             watch_query={"specChangesOnly": "true"},
         )
@@ -199,7 +202,7 @@ class MeterService:
         if not all(text_at(request, *path) for path in fields):
             raise ValueError("the body is not an AdmissionReview with a request")
         if not self.synced:
-            raise ValueError("the meter has not read its Meters yet")
+            raise ValueError(explain_outage(self._context, self._meters.fault or "the meter is still starting"))
         response = await self._webhook.respond(request)
         return {**_REVIEW, "response": {"uid": request["uid"], **response}}
 
@@ -212,7 +215,7 @@ class MeterService:
         """Stops and starts tasks so that they match the current Meters. Returns whether any task was stopped
         or started.
         """
-        meters = {key.name: meter for key, meter in self._meters.values.items()}
+        meters = {key.name: meter for key, meter in self._meters.values.items() if meter}
         outdated = [
             name
             for name, running in self._inventories.items()
@@ -248,3 +251,14 @@ class MeterService:
     def _limits_changed(self) -> None:
         for inventory in self._inventories.values():
             inventory.limits_changed()
+
+
+def _usable_meter(obj: Object) -> RawMeter | None:
+    """Returns a reduced Meter, or None if this version can't tell which namespaces it selects.
+
+    The cluster then reports nothing about that Meter, so the server shows it as not ready.
+    """
+    if known_selector(obj["spec"]["namespaceSelector"]) is None:
+        _log.error("the namespaceSelector of the Meter %s needs a newer version of the meter", obj["metadata"]["name"])
+        return None
+    return reduced_meter(obj)

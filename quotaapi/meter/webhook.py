@@ -32,6 +32,7 @@ from quotaapi.meter.comparison import Comparison
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.failure_policy import OutageDetector, open_namespaces
+from quotaapi.meter.hub import explain_outage
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.new_work import with_service
@@ -135,10 +136,13 @@ class Webhook:
                 return await self._judge(inventory, request)
         except TimeoutError:
             self.detector.suspect()
-            raise refusals.unavailable(f"no response within {DEADLINE_SECONDS:g} s") from None
+            raise self._outage(f"no response within {DEADLINE_SECONDS:g} s") from None
         except KubeError as error:
             self.detector.suspect()
-            raise refusals.unavailable(error) from None
+            raise self._outage(error) from None
+
+    def _outage(self, cause: Exception | str) -> StatusError:
+        return refusals.unavailable(explain_outage(self._context, cause))
 
     async def _judge(self, inventory: Inventory, request: Object) -> Sequence[str]:
         """Decides whether to admit a request. Returns the warnings if it is admitted, and raises StatusError
@@ -186,7 +190,7 @@ class Webhook:
         if not self._why_open(inventory, key.namespace):
             await self._wait_for_backlogs(inventory, key, amounts)
         elif self.detector.outage:
-            raise refusals.unavailable(self.detector.outage)
+            raise self._outage(self.detector.outage)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
         """Waits until the existing objects have been charged to the quotas that this request needs.
@@ -212,7 +216,7 @@ class Webhook:
         if behind:
             raise refusals.backlog(inventory, key, behind)
         if is_cut_off:
-            raise refusals.unavailable(claims.fault or "the meter is reloading its claims")
+            raise self._outage(claims.fault or "the meter is reloading its claims")
 
     def _meter_with_backlog(self, namespace: str, amounts: Usage) -> str:
         """Returns the name of a Meter that has uncharged objects (a backlog) that might count against the

@@ -10,9 +10,9 @@ import pytest
 from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.member_namespaces import namespaces_condition
 from apis.garden.v1beta1.meter import FAILURE_POLICY_LABEL
+from apis.garden.v1beta1.meteredcluster import CHARGE_TO
 from apis.meta.encoding.codec import decode_json
 from apis.meta.unstructured import text_at
-from quotaapi.meter.namespaces import CHARGE_TO
 from tests.builders import a_core, a_meter, a_pod
 from tests.e2e.cluster import RealCluster
 from tests.e2e.metering import create_pod, pods_in

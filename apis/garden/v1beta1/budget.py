@@ -177,6 +177,15 @@ def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
     return declared_when_spent(quota)
 
 
+def is_evicting(quota: ReadOnlyObject) -> bool:
+    """Reports whether `Evict` is in effect for a quota. It isn't if the quota has values from a newer server."""
+    try:
+        grace_seconds_of(quota)
+        return when_spent_of(quota) is WhenSpent.EVICT
+    except ValueError:
+        return False
+
+
 def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
     """Returns whether a Quota has `whenSpent: Evict` but is being deleted. Such a quota no
     longer evicts pods.

@@ -262,6 +262,11 @@ def action_of(quota: ReadOnlyObject) -> Action:
     return Action(text_at(quota, "spec", "action") or Action.DENY)
 
 
+def is_denying(quota: ReadOnlyObject) -> bool:
+    """Reports whether a quota's action is `Deny`. Unlike `action_of`, it accepts the values of a newer server."""
+    return text_at(quota, "spec", "action") in ("", Action.DENY)
+
+
 ACTION_COLUMN = Column(
     "Action",
     lambda obj, _header: action_of(obj).value,

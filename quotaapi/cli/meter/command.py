@@ -25,6 +25,7 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.objects import owner_references
+from quotaapi.meter import hub
 from quotaapi.meter.eviction.evictor import Evictor
 from quotaapi.meter.installation.configuration import Installation, InstallationError
 from quotaapi.meter.installation.endpoints import Endpoints, Reviewer, ServingCertificate, listening
@@ -104,6 +105,9 @@ async def _serve(
     def unready() -> str:
         if not (options.observe or reconciler.has_credentials):
             return "the certificate has not been loaded; see the log for details"
+        fault = hub.connection_fault(service.context)
+        if fault and (fault.reason == hub.CREDENTIAL_REFUSED or not service.synced):
+            return fault.message
         return "" if service.synced else "the Meters have not been read; see the log for details"
 
     async with asyncio.TaskGroup() as tasks, AsyncExitStack() as stack:
@@ -123,7 +127,7 @@ async def _serve(
             evictor = Evictor(service.context, service.inventories, switch_path, time.monotonic, suspend)
             stack.callback(tasks.create_task(evictor.run()).cancel)
         if options.listen:
-            endpoints = Endpoints(reviewers, unready)
+            endpoints = Endpoints(reviewers, unready, partial(hub.health, service.context))
             await stack.enter_async_context(listening(endpoints, options.listen, certificate, options.shutdown_delay))
         await stop.wait()
         _log.info("shutting down")

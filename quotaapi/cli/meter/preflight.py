@@ -23,6 +23,7 @@ from quotaapi.kube.errors import (
 from quotaapi.kube.informer import RetryPauses
 from quotaapi.kube.kubeconfig import Kubeconfig
 from quotaapi.kube.objects import find_by_list
+from quotaapi.meter.hub import refused_credential
 from quotaapi.meter.installation import configuration
 from quotaapi.meter.installation.configuration import Installation, InstallationError
 from quotaapi.meter.installation.uninstall import installed_for
@@ -79,7 +80,7 @@ async def discover(options: argparse.Namespace, cluster: KubeClient, server: Kub
     uid, server_namespace = await _ask_cluster(cluster, observes=options.observe)
     # The Helm chart, which sets --owner, starts the meter before it registers the API.
     is_expected = bool(server_namespace or options.owner) and not options.quota_kubeconfig
-    await _check_server(server, is_expected=is_expected)
+    await _check_server(server, options.cluster, is_expected=is_expected)
     shoot = await _find_shoot(options, cluster, server)
     if shoot and options.kueue:
         raise InstallationError(f"--kueue cannot be used, because the MeteredCluster {options.cluster} is a Shoot")
@@ -167,8 +168,8 @@ async def _warn_of_webhook(cluster: KubeClient, name: str) -> None:
             )
 
 
-async def _check_server(server: KubeClient, *, is_expected: bool) -> None:
-    """Checks that the meter can use the quota server.
+async def _check_server(server: KubeClient, name: str, *, is_expected: bool) -> None:
+    """Checks that the meter of the named cluster can use the quota server.
 
     Raises InstallationError for a misconfiguration, such as missing permissions. A temporary outage is
     ignored, and so is a missing API if it `is_expected` to appear.
@@ -176,7 +177,7 @@ async def _check_server(server: KubeClient, *, is_expected: bool) -> None:
     try:
         await server.request("GET", METERS.path(), query={"limit": "1"})
     except Unauthorized as error:
-        raise InstallationError(f"{server.server} does not accept the credentials") from error
+        raise InstallationError(refused_credential(server.server, name)) from error
     except Forbidden as error:
         raise InstallationError(
             f"{error}; `quotaapi join` creates an account with the roles that a meter needs"

@@ -8,7 +8,7 @@ is spent, taking grants and corrections into account.
 from collections.abc import Mapping
 from typing import Final
 
-from apis.garden.v1beta1.budget import WhenSpent, grace_seconds_of, when_spent_of
+from apis.garden.v1beta1.budget import grace_seconds_of, is_evicting
 from apis.garden.v1beta1.common import EXHAUSTED
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.usagereport import SUBRESOURCE
@@ -64,7 +64,7 @@ async def read_spent_in(context: MeterContext, quota: Key, namespace: str) -> Sp
 
 def _spent(quota: Key, applied: RawAppliedQuota, now_seconds: float) -> Spent:
     budget = applied.get("status", {}).get("budget")
-    if not budget or when_spent_of(applied) is not WhenSpent.EVICT:
+    if not budget or not is_evicting(applied):
         return {}
     if abs(parse_rfc3339(budget["observedTime"]).timestamp() - now_seconds) > MAX_SKEW_SECONDS:
         raise ClockSkew(f"the clocks of the server and the meter are more than {MAX_SKEW_SECONDS} seconds apart")

@@ -36,6 +36,7 @@ from quotaapi.meter.eviction.notices import (
     shown,
 )
 from quotaapi.meter.eviction.spenders import Spenders
+from quotaapi.meter.hub import directions
 from quotaapi.meter.inventory import Inventory
 
 _log = logging.getLogger(__name__)
@@ -171,6 +172,7 @@ class Evictor:
         message = (
             f"{_spent_text(target.cause)}. This pod will be evicted at {end}, unless the budget is raised or renews "
             "before then. Save your work, or ask for more with `kubectl quota request --budget`"
+            f"{directions(self._context, target.pod.namespace)}"
         )
         event = pod_api.pod_event(target.pod, target.uid, pod_api.NOTICE, message, given_at)
         await pod_api.create_event(self._context.cluster, event)

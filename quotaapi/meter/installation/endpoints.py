@@ -13,12 +13,14 @@ from prometheus_client import REGISTRY
 
 from apis.meta import metrics
 from apis.meta.encoding import codec
+from apis.meta.errors import bad_request
 from apis.meta.values import Object
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import Listener
 from quotaapi.https.service_certificate import ServiceCertificate
 from quotaapi.https.serving_context import ServingContext, server_context
 from quotaapi.kube.api_client import MAX_OBJECT_BYTES
+from quotaapi.meter.hub import HubFault
 from quotaapi.meter.installation.configuration import TIMEOUT_SECONDS
 
 MAX_REVIEW_BYTES: Final = 2 * MAX_OBJECT_BYTES
@@ -72,10 +74,16 @@ class Endpoints:
     """The request handlers for the meter's HTTPS port.
 
     Each of the `reviewers` is served at `/KEY/TOKEN`. `unready` returns the reason why this replica
-    can't answer reviews, or an empty string if it can.
+    can't answer reviews, or an empty string if it can. `hub_fault` answers `/healthz/hub`.
     """
 
-    def __init__(self, reviewers: Mapping[str, Reviewer], unready: Callable[[], str]) -> None:
+    def __init__(
+        self,
+        reviewers: Mapping[str, Reviewer],
+        unready: Callable[[], str],
+        hub_fault: Callable[[], HubFault | None] = lambda: None,
+    ) -> None:
+        self._hub_fault = hub_fault
         self._reviewers = reviewers
         self._unready = unready
         self._large_review = asyncio.Lock()
@@ -90,6 +98,9 @@ class Endpoints:
                 return await self._serve_probe(request, fingerprint)
             case "GET", "livez" | "healthz":
                 return web.Response(text="ok")
+            case "GET", "healthz", "hub":
+                fault = self._hub_fault()
+                return web.json_response(fault._asdict(), status=503) if fault else web.Response(text="ok")
             case "GET", "readyz":
                 reason = self._why_unready()
                 return web.Response(status=503 if reason else 200, text=reason or "ok")
@@ -109,7 +120,8 @@ class Endpoints:
             try:
                 return self._json(await reviewer.review(review))
             except ValueError as error:
-                raise web.HTTPBadRequest(text=str(error)) from None
+                # kube-apiserver applies the failure policy. It only passes the reason on if the body is a Status.
+                return web.json_response(bad_request(str(error)).status(), status=400)
 
     async def _serve_probe(self, request: web.BaseRequest, fingerprint: str) -> web.Response:
         review = await _admission_review(request, _MAX_PROBE_BYTES)

@@ -3,7 +3,7 @@
 from collections.abc import Container, Iterator
 from typing import Final, NamedTuple, cast
 
-from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, Action, action_of
+from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, is_denying
 from apis.garden.v1beta1.meter import DENY, PODS
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
@@ -11,6 +11,7 @@ from apis.meta.field_errors import go_quote
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.kube.listing import list_all
+from quotaapi.meter.hub import directions
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import APPLIED_QUOTAS
 from quotaapi.meter.service import MeterService
@@ -62,17 +63,17 @@ async def read_budgets(service: MeterService, namespace: str) -> Budgets:
     quotas = list(filter(_limits_pods, cast("list[RawAppliedQuota]", listed)))
     uses = [use for quota in quotas for use in quota["status"]["budget"]["metrics"].values()]
     return Budgets(
-        spent=tuple(budget for quota in quotas for budget in _spent(quota)),
+        spent=tuple(budget for quota in quotas for budget in _spent(quota, directions(service.context, namespace))),
         is_low=any(use["state"] != BELOW_THRESHOLD for use in uses),
     )
 
 
 def _limits_pods(quota: RawAppliedQuota) -> bool:
     status = quota["status"]
-    return "budget" in status and not status.get("bindings") and action_of(quota) is Action.DENY
+    return "budget" in status and not status.get("bindings") and is_denying(quota)
 
 
-def _spent(quota: RawAppliedQuota) -> Iterator[SpentBudget]:
+def _spent(quota: RawAppliedQuota, to_the_hub: str) -> Iterator[SpentBudget]:
     spec = quota["spec"]
     budget = quota["status"]["budget"]
     name = Key(spec["quotaRef"]["namespace"], spec["quotaRef"]["name"])
@@ -83,6 +84,6 @@ def _spent(quota: RawAppliedQuota) -> Iterator[SpentBudget]:
             # The text has no amounts, because each change to it is a write to every waiting Workload.
             explanation = (
                 f"The budget for {metric} of quota {name} is spent, and {renewal}. To get more, "
-                f"use `kubectl quota request NAME --budget {metric}=AMOUNT --reason TEXT`{contact}."
+                f"use `kubectl quota request NAME --budget {metric}=AMOUNT --reason TEXT`{contact}{to_the_hub}."
             )
             yield SpentBudget(canonical_metric(metric) or metric, explanation)
