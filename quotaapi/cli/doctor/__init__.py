@@ -10,6 +10,7 @@ which the components depend on each other, and a check that depends on a broken 
     node_checks      dead nodes, and replicas that share a node
     storage_checks   etcd, the store's ID and backups
     serving_checks   the servers, the API, the meter, its webhook and the Jobs
+    cluster_checks   a member's connection to its hub, and the hub's MeteredClusters
     setting_checks   Meters, prices, quotas and policies
     dependencies     finds the namespaces that quotaapi depends on
     command          orders the checks, and prints the result

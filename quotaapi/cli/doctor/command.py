@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
-from quotaapi.cli.doctor import node_checks, serving_checks, setting_checks, storage_checks
+from quotaapi.cli.doctor import cluster_checks, node_checks, serving_checks, setting_checks, storage_checks
 from quotaapi.cli.doctor.findings import NEEDS_API, Finding, Severity
 from quotaapi.cli.doctor.state import ClusterState, read_state
 from quotaapi.cli.parser import CommandParser
@@ -36,6 +36,7 @@ CHECKS: Final[Mapping[str, _Check]] = {
     "Data": storage_checks.check_store,
     "Servers": serving_checks.check_servers,
     "API": serving_checks.check_api,
+    "Clusters": _with_api(cluster_checks.check_clusters),
     "Meter pods": serving_checks.check_meter,
     "Emergency switch": serving_checks.check_emergency_switch,
     "Webhook": serving_checks.check_webhook,
@@ -51,7 +52,21 @@ CHECKS: Final[Mapping[str, _Check]] = {
     "Quotas": _with_api(setting_checks.check_quotas),
     "Kueue": setting_checks.check_kueue,
 }
-"""All checks by title. Each one comes after those whose failure could make it fail too."""
+"""The hub's checks by title. Each one comes after those whose failure could make it fail too."""
+
+MEMBER_CHECKS: Final[Mapping[str, _Check]] = {
+    "Installation": serving_checks.check_installation,
+    "Nodes": node_checks.check_nodes,
+    "Hub": cluster_checks.check_hub,
+    "Meter pods": serving_checks.check_meter,
+    "Emergency switch": serving_checks.check_emergency_switch,
+    "Webhook": serving_checks.check_webhook,
+    "Spreading": node_checks.check_spreading,
+    "Access to the meter": setting_checks.check_clients,
+    "Dependencies": setting_checks.check_dependencies,
+    "Deletion policy": setting_checks.check_deletion_policy,
+    "Kueue": setting_checks.check_kueue,
+}
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -77,14 +92,17 @@ async def _read(options: argparse.Namespace) -> ClusterState:
 
 def _report(state: ClusterState) -> int:
     """Prints the errors, the warnings, the skipped checks and the passed checks, and returns the exit code."""
-    found = [(title, finding) for title, check in CHECKS.items() for finding in check(state)]
+    checks = MEMBER_CHECKS if state.hub else CHECKS
+    found = [(title, finding) for title, check in checks.items() for finding in check(state)]
     for severity in Severity:
         for title, finding in found:
             if finding.severity is severity:
                 _print(title, finding)
-    for title in CHECKS:
+    for title in checks:
         if title not in dict(found):
             print(f"{'ok':8} {title}")
+    if hub := state.hub:
+        print(f"\nThis is the member {hub.cluster}. To check its quotas and namespaces, run this against {hub.url}.")
     if not any(finding.severity is Severity.ERROR for _, finding in found):
         return 0
     print("\nFix the first error, wait a minute, and run this command again.")

@@ -40,7 +40,6 @@ from quotaapi.cli.doctor.state import (
     component_of,
 )
 from quotaapi.cli.doctor.storage_checks import is_storage_down
-from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
 
 _REGISTER: Final = "quotaapi-register"
 _VERIFY: Final = "quotaapi-verify"
@@ -59,7 +58,7 @@ def check_installation(state: ClusterState) -> Iterator[Finding]:
             f"kubectl delete {_WEBHOOK} --ignore-not-found",
             f"kubectl delete apiservice {API_SERVICE} --ignore-not-found",
         )
-    elif not is_registered and SERVERS not in state.workloads:
+    elif not is_registered and not state.hub and SERVERS not in state.workloads:
         if any(check_jobs(state)):
             yield skipped("Helm stopped before it created the servers.")
         else:
@@ -99,7 +98,7 @@ def check_api(state: ClusterState) -> Iterator[Finding]:
 def check_meter(state: ClusterState) -> Iterator[Finding]:
     if METER not in state.workloads:
         # Only the chart's meter gives the webhook configuration an owner.
-        if at(state.webhook_configuration, "metadata", "ownerReferences") or _is_silent(state):
+        if at(state.webhook_configuration, "metadata", "ownerReferences") or state.hub or _is_silent(state):
             remedy = "Start it, for example with `helm upgrade`."
             yield error("MeterMissing", "The meter isn't running in this cluster.", remedy)
         else:
@@ -148,10 +147,13 @@ def check_webhook(state: ClusterState) -> Iterator[Finding]:
     elif state.probe_error:
         remedy = "Check that the Helm value meter.clients includes kube-apiserver, and that no firewall blocks it."
         yield error("WebhookUnreachable", f"A dry run didn't reach the meter: {state.probe_error}", remedy)
+    elif not state.webhooks and state.hub:
+        yield skipped("It isn't installed. That is only right if all Meters have the action Observe.")
+    elif not state.webhooks and METER not in state.workloads:
+        yield skipped("This cluster has no meter, so nothing is refused here.")
     elif not state.webhooks and any(meter["spec"]["action"] != OBSERVE for meter in state.meters):
         problem = "The meter hasn't installed its webhook in this cluster, so nothing is refused here."
-        remedy = "Set the Helm value meter.enabled=true. If it is set already, check the meter's log."
-        yield error("NoWebhook", problem, remedy)
+        yield error("NoWebhook", problem, "Check its log:", f"{state.kubectl} logs deploy/{METER} --tail=20")
     elif not state.webhooks:
         yield skipped("No Meter needs it.")
 
@@ -231,9 +233,8 @@ def _has_succeeded_since(state: ClusterState, job: Object) -> bool:
 
 def _is_silent(state: ClusterState) -> bool:
     """Reports whether the server misses the heartbeat of this cluster's meter."""
-    cluster = text_at(state.webhook_configuration, "metadata", "annotations", CLUSTER_ANNOTATION)
     return any(
-        found["metadata"]["name"] == cluster and ready_condition(entry).get("reason") == NO_HEARTBEAT
+        found["metadata"]["name"] == state.cluster_name and ready_condition(entry).get("reason") == NO_HEARTBEAT
         for found in state.clusters
         for entry in entries_of(found)
     )

@@ -13,6 +13,7 @@ from apis.garden.v1beta1.meter_status import (
     is_emergency,
     ready_condition,
 )
+from apis.garden.v1beta1.meteredcluster import entries_of
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -38,9 +39,13 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
         yield NEEDS_WEBHOOK
         return
     if not state.meters:
-        remedy = "Set the Helm values meter.enabled and meter.builtIn, and run `helm upgrade`."
+        remedy = "Set the Helm value meter.builtIn, and run `helm upgrade`."
         yield warning("NoMeters", "There is no Meter, so pods aren't counted.", remedy)
-    elif not _metered_namespaces(state, state.meters):
+    elif METER not in state.workloads and not any(map(entries_of, state.clusters)):
+        remedy = "Set the Helm value meter.enabled=true, or join a member. See docs/tasks/clusters.md."
+        yield warning("NoClusters", "No cluster has a meter, so pods aren't counted.", remedy)
+        return
+    elif (state.webhooks or METER in state.workloads) and not _metered_namespaces(state, state.meters):
         remedy = (
             "Label a namespace with quota.garden.sapcloud.io/metered=true, or as the selectors "
             "in `kubectl get meters -o yaml` require."
@@ -135,11 +140,10 @@ def check_deletion_policy(state: ClusterState) -> Iterator[Finding]:
             f"policy is missing: {some_names(idle)}."
         )
         yield warning("PolicyWithoutEffect", problem, "Delete them, and run `helm upgrade` to restore them.")
-    elif priced and DELETION_POLICY not in state.policy_bindings:
-        problem = (
-            "Meters have prices, but the deletion policy isn't installed. A tenant can keep a "
-            "pod running without paying for it."
-        )
+    elif not state.webhooks and METER not in state.workloads:
+        yield skipped("This cluster has no meter.")
+    elif (priced or state.hub) and DELETION_POLICY not in state.policy_bindings:
+        problem = "The deletion policy isn't installed, so a tenant can keep a pod running without paying for it."
         remedy = (
             "Set the Helm value meter.deletionPolicy=true. First read "
             'docs/reference/security.md, "The deletion policy".'
@@ -180,7 +184,8 @@ def check_quotas(state: ClusterState) -> Iterator[Finding]:
 
 
 def check_kueue(state: ClusterState) -> Iterator[Finding]:
-    has_budgets = any("budget" in quota["spec"] for quota in state.quotas)
+    # A member can't see the quotas, so it assumes that they have budgets.
+    has_budgets = state.hub is not None or any("budget" in quota["spec"] for quota in state.quotas)
     if state.kueue_error:
         problem = f"Kueue's Workloads can't be checked: {state.kueue_error}"
         remedy = "Check that Kueue is running, and that you may list Workloads."
@@ -243,6 +248,11 @@ def _selected_namespaces(state: ClusterState, meter: Object) -> set[str]:
 def _metered_namespaces(state: ClusterState, meters: Iterable[Object]) -> list[str]:
     """Returns the namespaces that any of the Meters selects, unless the meter excludes them."""
     metered: set[str] = set()
+    if state.hub:  # A member can't see the Meters, but its webhooks for pods have the same selector.
+        webhooks = [webhook for webhook in state.webhooks if intercepts(webhook, "", "pods")]
+        metered = {
+            name for name, labels in state.namespaces.items() for webhook in webhooks if _selects(webhook, labels)
+        }
     for meter in meters:
         metered |= _selected_namespaces(state, meter) - excluded_namespaces(reports_for(meter, state.clusters))
     return sorted(metered)

@@ -1,24 +1,28 @@
 """Reads the objects that `quotaapi doctor` examines, and probes the components. It changes nothing in the cluster."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from http import HTTPStatus
 from typing import Final
 
+from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.group import GARDEN_V1BETA1, GROUP, VERSION
 from apis.meta.clock import utc_now
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
 from quotaapi.cli.register.objects import NAME
+from quotaapi.console.hub import HubInfo, find_hub
 from quotaapi.kube import kueue
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError, KubeUnavailable, NotFound
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find
+from quotaapi.meter.hub import HEALTH_PATH, NOT_READY
 from quotaapi.meter.installation import configuration
 from quotaapi.meter.installation.reconciler import probe
 
@@ -35,6 +39,7 @@ STORE_CHECK: Final = "readyz/store"
 SPACE_CHECK: Final = "healthz/etcd-space"
 """These three are health endpoints of a server."""
 
+_MAX_SELECTOR_TERMS: Final = 50
 _ADMISSION: Final = "/apis/admissionregistration.k8s.io/v1"
 _ONLY_METADATA: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 
@@ -53,6 +58,9 @@ class ClusterState:
       policies.
     * `health` says for each health endpoint whether it passes on all servers. It lacks those that no server answered.
     * `api_error` is set if the Meters and quotas couldn't be read, and gives the reason.
+    * `claims_by_cluster` counts the meters' claims, unless listing them has failed with `claims_error`.
+    * `hub` is only set in a member. `hub_faults` then maps the reason of each problem that the meter's pods have with
+      the hub to a message. It is None if no pod answered.
     * `webhooks` are the meter's webhooks, and `other_webhooks` are all the others. `probe_error` says why a dry run
       didn't reach the meter.
     * `deactivated` names the Workloads that have the meter's label. It is None if the cluster has no Kueue, or if
@@ -79,6 +87,11 @@ class ClusterState:
     meters: Sequence[Object] = ()
     clusters: Sequence[Object] = ()
     quotas: Sequence[Object] = ()
+    cluster_uid: str = ""
+    claims_by_cluster: Mapping[str, int] = field(default_factory=dict)
+    claims_error: str = ""
+    hub: HubInfo | None = None
+    hub_faults: Mapping[str, str] | None = None
     webhook_configuration: Object | None = None
     probe_error: str = ""
     other_webhooks: Sequence[Object] = ()
@@ -96,7 +109,15 @@ class ClusterState:
 
     @property
     def has_api(self) -> bool:
+        """Whether quotaapi's API works. In a member, it does unless the meter says that it can't use the hub."""
+        if self.hub:
+            return all(reason == NOT_READY for reason in self.hub_faults or ())
         return self.api_service is not None and not self.api_error
+
+    @property
+    def cluster_name(self) -> str:
+        """The name under which this cluster is metered, or an empty string if the meter has installed no webhook."""
+        return text_at(self.webhook_configuration, "metadata", "annotations", configuration.CLUSTER_ANNOTATION)
 
     @property
     def kubectl(self) -> str:
@@ -132,6 +153,7 @@ async def read_state(client: KubeClient) -> ClusterState:
         namespace=text_at(api_service, "spec", "service", "namespace") or await _installed_in(client),
         storage_classes=set(await _by_name(client, "/apis/storage.k8s.io/v1/storageclasses")),
         api_service=api_service,
+        cluster_uid=text_at(await find(client, "/api/v1/namespaces/kube-system"), "metadata", "uid"),
         webhook_configuration=next(iter(ours), None),
         other_webhooks=[webhook for obj in others for webhook in list_at(obj, "webhooks")],
         policy_bindings={name: binding for name, binding in bindings.items() if name.startswith(f"{NAME}-")},
@@ -139,7 +161,10 @@ async def read_state(client: KubeClient) -> ClusterState:
         daemon_sets=await _items(client, "/apis/apps/v1/daemonsets"),
         has_kueue_webhook=any(obj["metadata"]["name"] == kueue.WEBHOOK_NAME for obj in others),
     )
-    for extend in (_with_api, _with_own_namespace, _with_health, _with_probe, _with_kueue):
+    if api_service is None and (hub := await find_hub(client)):
+        state = replace(state, hub=hub, namespace=hub.meter_namespace)
+    of_api = (_with_hub_faults,) if state.hub else (_with_api, _with_claims, _with_health)
+    for extend in (_with_own_namespace, *of_api, _with_probe, _with_kueue):
         state = await extend(client, state)
     return state
 
@@ -175,6 +200,24 @@ async def _with_api(client: KubeClient, state: ClusterState) -> ClusterState:
     return replace(state, meters=meters, clusters=clusters, quotas=quotas)
 
 
+async def _with_claims(client: KubeClient, state: ClusterState) -> ClusterState:
+    """Counts the claims of the clusters that have no MeteredCluster, and perhaps of others."""
+    if not state.has_api:
+        return state
+    known = [cluster["metadata"]["name"] for cluster in state.clusters[:_MAX_SELECTOR_TERMS]]
+    selection = {"fieldSelector": ",".join(f"spec.objectRef.cluster!={name}" for name in ("", *known))}
+    try:
+        names, _ = await list_all(client, f"/apis/{GARDEN_V1BETA1}/quotaclaims", selection, _metering_cluster)
+    except KubeError as error:
+        return replace(state, claims_error=error.message.strip())
+    return replace(state, claims_by_cluster=Counter(filter(None, names)))
+
+
+def _metering_cluster(claim: Object) -> str:
+    is_metered = METER_FINALIZER in list_at(claim, "metadata", "finalizers")
+    return text_at(claim, "spec", "objectRef", "cluster") if is_metered else ""
+
+
 async def _with_own_namespace(client: KubeClient, state: ClusterState) -> ClusterState:
     ours = f"v1/namespaces/{state.namespace}"
     pods = await _items(client, f"/api/{ours}/pods")
@@ -202,7 +245,7 @@ async def _with_health(client: KubeClient, state: ClusterState) -> ClusterState:
 
     async def ask(address: str, check: str) -> None:
         try:
-            await client.request("GET", f"/api/v1/namespaces/{state.namespace}/pods/{address}/proxy/{check}")
+            await client.request("GET", f"{address}/{check}")
         except KubeError as error:
             # The server responds with plain text, whereas the proxy reports its own failures as a Status.
             if error.status == HTTPStatus.SERVICE_UNAVAILABLE and not at(error.body, "kind"):
@@ -210,16 +253,35 @@ async def _with_health(client: KubeClient, state: ClusterState) -> ClusterState:
         else:
             health.setdefault(check, True)
 
-    addresses = [
-        f"https:{pod['metadata']['name']}:{port['containerPort']}"
-        for pod in state.pods_of(SERVERS)
+    addresses = _proxy_paths(state, SERVERS)
+    checks = (ETCD_CHECK, STORE_CHECK, SPACE_CHECK)
+    await asyncio.gather(*(ask(address, check) for address in addresses for check in checks))
+    return replace(state, health=health)
+
+
+async def _with_hub_faults(client: KubeClient, state: ClusterState) -> ClusterState:
+    faults: dict[str, str] = {}
+    is_answered = False
+    for address in _proxy_paths(state, METER):
+        try:
+            await client.request("GET", f"{address}/{HEALTH_PATH}")
+        except KubeError as error:
+            if not at(error.body, "kind") and (reason := text_at(error.body, "reason")):
+                faults[reason] = error.message
+        else:
+            is_answered = True
+    return replace(state, hub_faults=faults) if faults or is_answered else state
+
+
+def _proxy_paths(state: ClusterState, component: str) -> list[str]:
+    """Returns the path at which kube-apiserver proxies the HTTPS port of each of a component's pods."""
+    return [
+        f"/api/v1/namespaces/{state.namespace}/pods/https:{pod['metadata']['name']}:{port['containerPort']}/proxy"
+        for pod in state.pods_of(component)
         for container in pod["spec"]["containers"]
         for port in list_at(container, "ports")
         if port.get("name") == "https"
     ]
-    checks = (ETCD_CHECK, STORE_CHECK, SPACE_CHECK)
-    await asyncio.gather(*(ask(address, check) for address in addresses for check in checks))
-    return replace(state, health=health)
 
 
 async def _with_probe(client: KubeClient, state: ClusterState) -> ClusterState:

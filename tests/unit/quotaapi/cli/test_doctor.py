@@ -12,7 +12,7 @@ from apis.garden.v1beta1.meter_status import EARLIER_WRITES, EMERGENCY_ANNOTATIO
 from apis.meta.values import Object
 from quotaapi.__main__ import main
 from quotaapi.cli.doctor import command
-from quotaapi.cli.doctor.command import CHECKS
+from quotaapi.cli.doctor.command import CHECKS, MEMBER_CHECKS
 from quotaapi.cli.doctor.findings import Finding, Severity
 from quotaapi.cli.doctor.setting_checks import check_dependencies, check_quotas
 from quotaapi.cli.doctor.state import (
@@ -25,9 +25,11 @@ from quotaapi.cli.doctor.state import (
     STORE_CHECK,
     ClusterState,
 )
+from quotaapi.console.hub import HubInfo
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key
+from quotaapi.meter import hub
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
 from tests.builders import a_meter, a_metered_cluster, a_quota, an_entry
 from tests.facts import mentions
@@ -137,7 +139,8 @@ def with_pods(*changed: Object) -> Object:
 
 def problems(change: Object) -> list[Finding]:
     state = replace(SOUND, **change)
-    findings = [finding for check in CHECKS.values() for finding in check(state)]
+    checks = MEMBER_CHECKS if state.hub else CHECKS
+    findings = [finding for check in checks.values() for finding in check(state)]
     return [finding for finding in findings if finding.severity is not Severity.SKIPPED]
 
 
@@ -182,6 +185,8 @@ SOUND = ClusterState(
     health={ETCD_CHECK: True, STORE_CHECK: True, SPACE_CHECK: True},
     workloads=using_etcd("https://quotaapi-etcd-0.quotaapi.svc:2379"),
     webhook_configuration={"webhooks": [webhook("quotaapi", **METERED), PROBE]},
+    cluster_uid="hub-uid",
+    clusters=[a_metered_cluster("east", an_entry())],
     now=datetime(2026, 1, 1, tzinfo=UTC),
     **clients(ipBlock={"cidr": "10.0.0.0/28"}),
     **deletion_policy(),
@@ -457,3 +462,55 @@ def test_unenforced_quotas_are_grouped_by_reason_and_come_with_the_servers_advic
     assert "x/c" in first.problem
     assert "advice for a" in first.remedy
     assert "advice for b" in second.remedy
+
+
+MEMBER: Object = {
+    "hub": HubInfo("https://hub.example.com", "east", "quotaapi"),
+    "hub_faults": {},
+    "api_service": None,
+    "meters": [],
+    "quotas": [],
+    "workloads": {METER: WORKLOADS[METER]},
+    "pods": [pod(METER)],
+}
+WITHOUT_METER: Object = {
+    "workloads": {name: found for name, found in WORKLOADS.items() if name != METER},
+    "webhook_configuration": None,
+    "policy_bindings": {},
+    "namespaces": {"quotaapi": {}},
+}
+WEST = a_metered_cluster("west", an_entry())
+MISMATCH = {"type": "NamespacesMatch", "status": "False", "reason": "Mismatch", "message": "shop is missing"}
+NAMED: Object = {
+    "webhook_configuration": {
+        **(SOUND.webhook_configuration or {}),
+        "metadata": {"annotations": {CLUSTER_ANNOTATION: "west"}},
+    }
+}
+
+
+@pytest.mark.parametrize(
+    ("change", "reasons"),
+    [
+        (MEMBER, []),
+        (MEMBER | {"hub_faults": {hub.UNREACHABLE: ""}}, [hub.UNREACHABLE]),
+        (
+            MEMBER | {"hub_faults": {hub.CREDENTIAL_REFUSED: ""}, "pods": [pod(METER, 0, {})], "probe_error": "down"},
+            [hub.CREDENTIAL_REFUSED],
+        ),
+        (MEMBER | {"hub_faults": {hub.NOT_READY: ""}, "probe_error": "timeout"}, ["WebhookUnreachable"]),
+        (MEMBER | {"hub_faults": None, "pods": [pod(METER, 0, CRASHED)]}, ["PodCrashing"]),
+        (MEMBER | {"hub_faults": None, "workloads": {}}, ["MeterMissing"]),
+        (MEMBER | {"policy_bindings": {}, "deactivated": []}, ["NoDeletionPolicy", "KueueIgnoresBudgets"]),
+        (WITHOUT_METER | {"clusters": [WEST], "claims_by_cluster": {"west": 3}}, []),
+        (WITHOUT_METER | {"clusters": []}, ["NoClusters"]),
+        ({"clusters": [a_metered_cluster("west", an_entry(NO_HEARTBEAT))]}, ["ClusterSilent"]),
+        ({"clusters": [a_metered_cluster("west")]}, ["NoMeterReports"]),
+        ({"clusters": [WEST | {"status": WEST["status"] | {"conditions": [MISMATCH]}}]}, ["Mismatch"]),
+        ({"claims_by_cluster": {"gone": 3}}, ["ClaimsWithoutCluster"]),
+        (NAMED | {"claims_by_cluster": {"west": 3}}, [hub.NOT_JOINED]),
+        (NAMED | {"clusters": [WEST | {"status": {"clusterUID": "other"}}]}, [hub.NOT_JOINED]),
+    ],
+)
+def test_each_problem_of_a_fleet_is_found_on_its_side(change: Object, reasons: list[str]) -> None:
+    assert [finding.reason for finding in problems(change)] == reasons

@@ -1,0 +1,102 @@
+"""Checks a member's connection to its hub, and on the hub, the state of all clusters."""
+
+import shlex
+from collections.abc import Iterator
+from typing import Final
+
+from apis.garden.v1beta1.common import some_names
+from apis.garden.v1beta1.meter_status import is_emergency, is_silent
+from apis.garden.v1beta1.meteredcluster import entries_of, is_retiring, shoot_of_cluster
+from apis.meta.unstructured import list_at, text_at
+from apis.meta.values import Object
+from quotaapi.cli.doctor.findings import NEEDS_WEBHOOK, Finding, error, skipped, warning
+from quotaapi.cli.doctor.state import METER, ClusterState
+from quotaapi.meter import hub
+from quotaapi.meter.membership import obstacle
+
+_GUIDE: Final = "docs/tasks/clusters.md"
+_REMEDIES: Final = {
+    hub.CREDENTIAL_REFUSED: f'See {_GUIDE}, "Join a cluster".',
+    hub.UNREACHABLE: "Check the network from this cluster's pods to the hub. "
+    "If the address or its certificate is wrong, run `quotaapi join` again with --hub-url.",
+    hub.NOT_JOINED: f'See {_GUIDE}, "Join a cluster" and "Remove a member".',
+}
+
+
+def check_hub(state: ClusterState) -> Iterator[Finding]:
+    """Yields what a member's meters say about their hub. Only they know whether their network reaches it."""
+    if state.hub_faults is None:
+        yield skipped("No pod of the meter could be asked.")
+        return
+    for reason, message in state.hub_faults.items():
+        if reason == hub.NOT_READY and (state.probe_error or is_emergency(state.webhook_configuration)):
+            yield NEEDS_WEBHOOK
+        else:
+            remedy = _REMEDIES.get(reason, "Run `quotaapi doctor` against the hub.")
+            yield error(reason, f"The meter says that {message}", remedy)
+
+
+def _own_cluster(state: ClusterState) -> Iterator[Finding]:
+    """Yields an error if the hub's own meter can't use its MeteredCluster."""
+    name = state.cluster_name
+    own = next((cluster for cluster in state.clusters if _name(cluster) == name), None)
+    if name and (why := obstacle(own, name, state.cluster_uid)):
+        is_missing = own is None and METER in state.workloads
+        remedy = "Run `helm upgrade` to create it." if is_missing else "See docs/reference/clusters.md."
+        yield error(hub.NOT_JOINED, f"Nothing is metered in this cluster, because {why}", remedy)
+
+
+def check_clusters(state: ClusterState) -> Iterator[Finding]:
+    """Yields the problems that the Meters don't show, because one member must not make them unready."""
+    yield from _own_cluster(state)
+    others = [cluster for cluster in state.clusters if _name(cluster) != state.cluster_name]
+    yield from _silence([cluster for cluster in others if not is_retiring(cluster)])
+    if waiting := [_name(cluster) for cluster in others if _awaits_meter(state, cluster)]:
+        problem = f"No meter reports for these clusters, so nothing is counted there: {some_names(waiting)}."
+        remedy = f"Run `quotaapi doctor` against them, or delete their MeteredClusters. See {_GUIDE}."
+        yield warning("NoMeterReports", problem, remedy)
+    for cluster in state.clusters:
+        for condition in list_at(cluster, "status", "conditions"):
+            if condition["type"] != "Ready" and condition["status"] == "False":
+                problem = f"In the cluster {_name(cluster)}, {condition['message']}"
+                yield warning(condition["reason"], problem, f"See {_GUIDE}.")
+    yield from _orphaned_claims(state)
+
+
+def _silence(clusters: list[Object]) -> Iterator[Finding]:
+    silent = [cluster for cluster in clusters if any(map(is_silent, entries_of(cluster)))]
+    if silent:
+        problem = (
+            f"These clusters send no heartbeats: {some_names(list(map(_name, silent)))}. "
+            "Their claims keep counting, and their spending may be wrong."
+        )
+        remedy = (
+            "Run `quotaapi doctor` against each of them. "
+            "Only if one is gone for good, retire it with `kubectl delete meteredcluster NAME`."
+        )
+        # A tenant can break their own Shoot, which says nothing about the installation.
+        yield (warning if all(map(shoot_of_cluster, silent)) else error)("ClusterSilent", problem, remedy)
+
+
+def _awaits_meter(state: ClusterState, cluster: Object) -> bool:
+    is_hub = text_at(cluster, "status", "clusterUID") == state.cluster_uid
+    return bool(state.meters) and not (entries_of(cluster) or is_hub or shoot_of_cluster(cluster))
+
+
+def _orphaned_claims(state: ClusterState) -> Iterator[Finding]:
+    if state.claims_error:
+        yield skipped(f"The claims can't be listed: {state.claims_error}")
+    known = {state.cluster_name, *map(_name, state.clusters)}
+    for name in sorted(state.claims_by_cluster.keys() - known):
+        problem = (
+            f"The cluster {name} has no MeteredCluster, but its claims still count and are billed: "
+            f"{state.claims_by_cluster[name]} in all."
+        )
+        remedy = "If it still runs under that name, join it again. Otherwise, release its claims:"
+        kubeconfig = "<(kubectl config view --minify --flatten)"
+        command = f"quotaapi meter --uninstall --cluster={shlex.quote(name)} --quota-kubeconfig {kubeconfig}"
+        yield error("ClaimsWithoutCluster", problem, remedy, command)
+
+
+def _name(cluster: Object) -> str:
+    return text_at(cluster, "metadata", "name")
