@@ -71,7 +71,8 @@ def reader(metering: Metering, fleet: Fleet, tmp_path: Path) -> Iterator[Reader]
     (tmp_path / "hack").symlink_to(ROOT / "hack")
     write_contexts(tmp_path / "config", {"hub": hub.admin, "east": east.cluster.admin}, {"server": east.hub_url})
     yield Reader(hub, east, tmp_path)
-    hub.kubectl("delete", "namespaces,squota", "vision", "vision-east", "--namespace=default", "--ignore-not-found")
+    fleet.close()  # The member's claims would keep the hub's namespaces from being deleted.
+    hub.kubectl("delete", "namespaces,squota", "maps", "maps-east", "--namespace=default", "--ignore-not-found")
 
 
 def test_a_member_joins_shares_a_quota_and_leaves(reader: Reader) -> None:
@@ -80,15 +81,15 @@ def test_a_member_joins_shares_a_quota_and_leaves(reader: Reader) -> None:
     east.roll_out()
     reader.follow("ready", "quota", "pods")
 
-    assert mentions(reader.attempt(commands("refused")).stderr, "exceeded quota", "default/vision", east.hub_url)
+    assert mentions(reader.attempt(commands("refused")).stderr, "exceeded quota", "default/maps", east.hub_url)
 
     reader.follow("per-cluster")
-    reader.until_told("default/vision-east", "-n vision-east")
-    east.cluster.kubectl("create", "rolebinding", "ada", "--namespace=vision", "--clusterrole=edit", "--user=ada")
-    for command in ("", "request more pods=1 --reason=training"):
-        lost = reader.attempt(f"kubectl quota {command} --context=east --as=ada -n vision")
+    reader.until_told("default/maps-east", "-n maps-east")
+    east.cluster.kubectl("create", "rolebinding", "ada", "--namespace=maps", "--clusterrole=edit", "--user=ada")
+    for command in ("", "request more --metric pods=1 --reason=training"):
+        lost = reader.attempt(f"kubectl quota {command} --context=east --as=ada -n maps")
         assert lost.returncode == 1
-        assert mentions(lost.stderr, east.hub_url, "-n vision-east")
+        assert mentions(lost.stderr, east.hub_url, "-n maps-east")
 
     assert mentions(east.install("meter: {replicas: 3}").stderr, "--reset-then-reuse-values")
     assert mentions(east.install("meter: {cluster: west}", "--reuse-values").stderr, "west", "east", "--kube-context")
@@ -127,7 +128,7 @@ def test_a_member_from_git_says_why_it_is_cut_off_and_recovers(reader: Reader) -
     assert reader.charges() == {}
     reader.until_told("MeteredCluster", "east")
     reader.attempt("quotaapi join east --context=hub")
-    reader.hub.wait(lambda: reader.charges() == {"second": "vision"})
+    reader.hub.wait(lambda: reader.charges() == {"second": "maps"})
 
     reader.follow("warn")
     reader.until_told("Warning", "exceeded quota")

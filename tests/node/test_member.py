@@ -36,7 +36,7 @@ def shell(bare_node: Node, tmp_path: Path) -> Iterator[Shell]:
         assert hub.stdout.readline() == "ready\n"
         yield attempt
     uninstall(bare_node)
-    bare_node.kubectl("delete", "namespace", "vision", "--wait=false", "--ignore-not-found")
+    bare_node.kubectl("delete", "namespace", "maps", "--wait=false", "--ignore-not-found")
 
 
 def run(shell: Shell, *scripts: str) -> None:
@@ -48,7 +48,7 @@ def run(shell: Shell, *scripts: str) -> None:
 
 def refusals_while_rotating(node: Node, shell: Shell) -> list[str]:
     """Rotates the token while creating pods, and returns the errors of those that were refused."""
-    team = Team(node, "vision")
+    team = Team(node, "maps")
     old = our_pods(node).keys()
     attempts: list[subprocess.CompletedProcess[str]] = []
     with ThreadPoolExecutor() as pool:
@@ -64,11 +64,11 @@ def test_a_member_joins_rotates_its_token_and_leaves(bare_node: Node, shell: She
     features = "meter.evict=true,meter.deletionPolicy=true,monitoring.enabled=true,monitoring.prometheusOperator=false"
     run(shell, f"{commands('join').strip()} --set {features}", *map(commands, ("ready", "quota", "pods")))
     assert len(our_pods(bare_node)) == 2
-    until(Team(bare_node, "vision").phases, ["Running"])
-    assert mentions(shell(commands("refused")).stderr, "exceeded quota", "default/vision")
+    until(Team(bare_node, "maps").phases, ["Running"])
+    assert mentions(shell(commands("refused")).stderr, "exceeded quota", "default/maps")
     run(shell, f"! {commands('refused')}", "quotaapi doctor --context east")
 
-    run(shell, """kubectl --context hub patch squota vision --type=merge -p '{"spec": {"metrics": {"pods": "1M"}}}'""")
+    run(shell, """kubectl --context hub patch squota maps --type=merge -p '{"spec": {"metrics": {"pods": "1M"}}}'""")
     assert refusals_while_rotating(bare_node, shell) == []
 
     run(shell, commands("revoke-all"))
