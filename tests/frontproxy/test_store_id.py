@@ -100,7 +100,7 @@ async def test_a_deleted_prefix_is_refused_until_the_config_map_is_deleted(
     server: BehindCluster, etcd: EtcdProcess, the_cluster: Cluster
 ) -> None:
     old = the_cluster.applied[CONFIG_MAP]
-    assert old["metadata"]["ownerReferences"][0]["uid"] == "uid-of-quotaapi"
+    assert "ownerReferences" not in old["metadata"]
     # A ConfigMap that can't be read neither stops the server nor counts as deleted.
     the_cluster.refuses["configmaps"] = 403
     await until(lambda: server.logged("the store's ID", "403"))
@@ -118,5 +118,39 @@ async def test_a_deleted_prefix_is_refused_until_the_config_map_is_deleted(
     del the_cluster.applied[CONFIG_MAP]
     await until(lambda: CONFIG_MAP in the_cluster.applied)
     await server.wait_readiness(200)
-    assert the_cluster.applied[CONFIG_MAP]["data"] != old["data"]
+    assert the_cluster.applied[CONFIG_MAP]["data"]["replaces"] == old["data"]["id"]
     assert await listed(server) == []
+
+
+async def test_a_wrong_id_is_corrected_unless_a_server_has_replaced_the_store(
+    server: BehindCluster, the_cluster: Cluster
+) -> None:
+    before = await listed(server)
+    ours = the_cluster.applied[CONFIG_MAP]["data"]["id"]
+
+    the_cluster.applied[CONFIG_MAP]["data"] = {"id": "other"}
+
+    await until(lambda: the_cluster.applied[CONFIG_MAP]["data"] == {"id": ours, "replaces": "other"})
+    assert await listed(server) == before
+    assert not server.logged("expected the store")
+
+    the_cluster.applied[CONFIG_MAP]["data"] = {"id": "other", "replaces": ours}
+
+    await server.wait_readiness(503)
+    await assert_serves_nothing(server)
+
+
+async def test_a_new_server_uses_no_store_until_it_has_read_the_config_map(
+    server: BehindCluster, the_cluster: Cluster
+) -> None:
+    before = await listed(server)
+    server.stop()
+    the_cluster.refuses["configmaps"] = 403
+    server.launch()
+
+    await until(lambda: server.logged("the expected ID", "known yet"))
+    assert server.readiness() == 503
+
+    the_cluster.refuses.clear()
+    await server.wait_readiness(200)
+    assert await listed(server) == before

@@ -58,7 +58,8 @@ def wait_until_removed(node: Node) -> None:
 
     def remaining() -> list[str]:
         names = node.kubectl("get", OURS, kinds, "--output=name").split()
-        return [name for name in names if "quotaapi" in name or "garden" in name]
+        ours = [name for name in names if "quotaapi" in name or "garden" in name]
+        return [name for name in ours if name != "configmap/quotaapi-store"]  # It stays with the volumes.
 
     until(lambda: our_pods(node), {})
     until(remaining, [])

@@ -143,14 +143,6 @@ rules:
   - get
   - create
   - patch
-- apiGroups:
-  - ''
-  resources:
-  - serviceaccounts
-  resourceNames:
-  - quotaapi
-  verbs:
-  - get
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 metadata:

@@ -8,8 +8,14 @@ a new installation:
 * While it doesn't exist, the server accepts the store that it finds, and creates the ConfigMap. So an administrator
   accepts a new store by deleting the ConfigMap.
 * While it can't be read, a running server carries on with what it knows, and a new server waits.
+* If it changes while a server's store is intact, the ConfigMap is what's wrong. A backup tool may have restored it
+  from another cluster, for example. The server carries on, and corrects it.
 
-The ConfigMap is owned by the servers' ServiceAccount, so uninstalling deletes it.
+Servers with different stores must not both carry on, or each would hand out the whole quota. So a server also
+records which ID it has replaced, and the servers of that store give way.
+
+The ConfigMap has no owner, because it must last as long as the data. If an owner were deleted and created again, the
+garbage collector would delete the ConfigMap, and an empty store would be accepted.
 """
 
 import asyncio
@@ -17,7 +23,8 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from apis.meta.storage.transaction import TransactionError
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import list_at, text_at
+from apis.meta.values import Object
 from quotaapi.apiserver.composition.storage_backend import Storage
 from quotaapi.kube.errors import KubeError, NotFound
 from storage.etcd.store_id import STORE_ID_KEY, store_id_of
@@ -29,7 +36,6 @@ if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library
 _log = logging.getLogger(__name__)
 
 CONFIG_MAP: Final = "quotaapi-store"
-_OWNER: Final = "quotaapi"
 _POLL_SECONDS: Final = 3.0
 
 
@@ -40,10 +46,11 @@ class StoreIdKeeper:
         self._store = storage.store
         self._stack = storage.stack
         self._client = client if namespace else None
-        self._namespace_path = f"/api/v1/namespaces/{namespace}"
-        self._path = f"{self._namespace_path}/configmaps/{CONFIG_MAP}"
+        self._path = f"/api/v1/namespaces/{namespace}/configmaps/{CONFIG_MAP}"
         self._remembered: str | None = None
         """The ID in the ConfigMap. It is empty if there is none, and None until the first read."""
+        self._last_id = ""
+        """The last ID that was in the ConfigMap, even if that has been deleted since."""
         if self._client:
             self._store.id_check.suspend()
 
@@ -63,18 +70,32 @@ class StoreIdKeeper:
 
     async def _sync(self, client: "KubeClient") -> None:
         try:
-            remembered = text_at((await client.request("GET", self._path)).body, "data", "id")
+            config_map = (await client.request("GET", self._path)).body
         except NotFound:
-            remembered = ""
+            config_map = {}
+        remembered = text_at(config_map, "data", "id")
+        self._last_id = remembered or self._last_id
+        if await self._needs_correction(config_map):
+            _log.warning("correcting the ConfigMap %s, which names the store %s", CONFIG_MAP, remembered)
+            await self._record(client, self._store.id_check.expected, config_map)
+            return
         if remembered != self._remembered:
             self._remembered = remembered
             self._store.id_check.expect(remembered)
         if not remembered and (store_id := await self._ensure_id()):
             # This protects the running server even if the ConfigMap can't be written.
             self._store.id_check.expect(store_id)
-            await self._create_config_map(client, store_id)
-            self._remembered = store_id
-            _log.info("recorded the store's ID %s in the ConfigMap %s", store_id, CONFIG_MAP)
+            await self._record(client, store_id, config_map)
+        elif list_at(config_map, "metadata", "ownerReferences"):
+            patch = {"metadata": {"ownerReferences": None}}
+            await client.request("PATCH", self._path, patch, content_type="application/merge-patch+json")
+
+    async def _needs_correction(self, config_map: Object) -> bool:
+        """Returns whether the ConfigMap names another store, although ours is intact and no server has replaced it."""
+        ours = self._store.id_check.expected
+        if not ours or text_at(config_map, "data", "id") in ("", ours):
+            return False
+        return text_at(config_map, "data", "replaces") != ours and await self._store.read_id() == ours
 
     async def _ensure_id(self) -> str:
         """Returns the store's ID, and creates it if necessary. Returns an empty string if the cache doesn't load."""
@@ -83,22 +104,18 @@ class StoreIdKeeper:
             return ""
         return store_id_of(self._stack.cache.record(STORE_ID_KEY)) or await self._store.create_id()
 
-    async def _create_config_map(self, client: "KubeClient", store_id: str) -> None:
-        account = await client.request("GET", f"{self._namespace_path}/serviceaccounts/{_OWNER}")
-        uid = account.body["metadata"]["uid"]
-        owner = {"apiVersion": "v1", "kind": "ServiceAccount", "name": _OWNER, "uid": uid}
-        config_map = {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": {"name": CONFIG_MAP, "ownerReferences": [owner]},
-            "data": {"id": store_id},
-        }
-        # RBAC can restrict server-side apply to one name, unlike a POST. Each store is its own field manager, so the
-        # request fails with a conflict if a server with another store was first.
-        await client.request(
-            "PATCH",
-            self._path,
-            config_map,
-            query={"fieldManager": f"quotaapi-{store_id}"},
-            content_type="application/apply-patch+yaml",
-        )
+    async def _record(self, client: "KubeClient", store_id: str, old: Object) -> None:
+        """Writes an ID to the ConfigMap. `old` is the ConfigMap as it was last read, or empty if it didn't exist."""
+        metadata = {"name": CONFIG_MAP}
+        data = {"id": store_id, "replaces": "" if self._last_id == store_id else self._last_id}
+        # RBAC can restrict server-side apply to one name, unlike a POST. Each store is its own field manager, so a
+        # create fails with a conflict if a server with another store was first.
+        query = {"fieldManager": f"quotaapi-{store_id}"}
+        if old:
+            metadata["resourceVersion"] = old["metadata"]["resourceVersion"]
+            query["force"] = "true"
+        config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
+        await client.request("PATCH", self._path, config_map, query=query, content_type="application/apply-patch+yaml")
+        self._remembered = store_id
+        self._last_id = store_id
+        _log.info("recorded the store's ID %s in the ConfigMap %s", store_id, CONFIG_MAP)

@@ -70,13 +70,16 @@ def check_store(state: ClusterState) -> Iterator[Finding]:
         yield skipped("No server has said whether it finds its data.")
     elif not state.health[STORE_CHECK]:
         problem = (
-            f"The data is missing. etcd doesn't contain the store {state.store_id}, so the servers refuse to use it."
+            f"The data is missing, or the ConfigMap {CONFIG_MAP} is wrong. "
+            f"etcd doesn't contain the store {state.store_id}, so the servers refuse to use it."
         )
         guide = _RESTORE_GUIDE if ETCD in state.workloads else "docs/tasks/backup.md"
         remedy = (
+            "The servers' log says what etcd contains. If that is another store, don't overwrite it: "
+            "it may be the right one, and the ConfigMap may come from another installation.\n"
             f"If etcd has lost its volumes, restore a backup: {guide}.\n"
             "If an upgrade has changed etcd.servers or etcd.prefix by mistake, run `helm rollback`.\n"
-            "To give up the old data and use what etcd contains now, "
+            "To use what etcd contains now, "
             f"run `{state.kubectl} delete configmap {CONFIG_MAP}`, and then `helm upgrade`."
         )
         yield error("WrongStore", problem, remedy)

@@ -239,7 +239,7 @@ def _binding(name: str, role: str, *subjects: Mapping[str, str]) -> Object:
 
 
 def _store_id_writer(name: str, account: Mapping[str, str]) -> Sequence[Object]:
-    """Returns the Role and RoleBinding with which the servers write the store's ID, and look up its owner."""
+    """Returns the Role and RoleBinding with which the servers write the store's ID."""
     role = f"{name}:store-id"
     head = {
         "apiVersion": f"{_RBAC}/v1",
@@ -251,12 +251,6 @@ def _store_id_writer(name: str, account: Mapping[str, str]) -> Sequence[Object]:
             "resources": ["configmaps"],
             "resourceNames": [CONFIG_MAP],
             "verbs": ["get", "create", "patch"],
-        },
-        {
-            "apiGroups": [""],
-            "resources": ["serviceaccounts"],
-            "resourceNames": [name],
-            "verbs": ["get"],
         },
     ]
     reference = {"apiGroup": _RBAC, "kind": "Role", "name": role}
