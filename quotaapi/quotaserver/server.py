@@ -51,6 +51,7 @@ from quotaapi.quotaserver.lookups import (
 )
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
+from quotaapi.quotaserver.newest_time import newest_time
 from quotaapi.quotaserver.quota_metrics import quota_metrics
 from quotaapi.quotaserver.refusal_recorder import RefusalRecorder
 from quotaapi.quotaserver.reports.registry import reports
@@ -164,6 +165,8 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
             quota_metrics(reader, config.namespace_metrics_max_quotas, server.clock),
             recorder.metrics(),
         ),
+        newest_time=partial(newest_time, reader),
+        routine_subresources=("status", "heartbeat"),
     )
 
 

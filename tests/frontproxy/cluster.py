@@ -5,6 +5,8 @@ import ssl
 import threading
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
+from email.utils import formatdate
 from typing import Any
 
 from aiohttp import web
@@ -36,6 +38,7 @@ class Cluster:
     objects     what `put` has stored
     refuses     plural -> the status of every response about it
     aggregates  APIs of other servers
+    clock_error seconds by which the Date of /version is ahead
     status      the status of every response, unless it is 0
     accepts     valid Authorization headers; None: any
     hold        while this is set, there are no responses
@@ -56,6 +59,7 @@ class Cluster:
         self._applied_at: dict[str, str] = defaultdict(self._next)
         self.statuses: dict[str, Object] = {}
         self.aggregates = True
+        self.clock_error = 0
         self.status = 0
         self.accepts: set[str] | None = None
         self.hold = threading.Event()
@@ -196,7 +200,8 @@ class Cluster:
 
     async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
         if request.path == "/version":
-            return _json({})
+            date = formatdate(datetime.now(UTC).timestamp() + self.clock_error, usegmt=True)
+            return web.json_response({}, headers={"Date": date})
         parts = request.path.strip("/").split("/")
         what = next(
             (p for p in (TOKEN_REVIEWS, ACCESS_REVIEWS, EVENTS, "secrets", "configmaps", *KINDS) if p in parts),
@@ -287,8 +292,6 @@ class Cluster:
         )
 
     def _get(self, what: str, parts: list[str]) -> web.Response:
-        if parts[-2] == "serviceaccounts" and parts[3] in self.namespaces:
-            return _json({"metadata": {"name": parts[-1], "uid": f"uid-of-{parts[-1]}"}})
         if parts[-2] == "configmaps":
             return _missing(what)
         if what == "configmaps":
@@ -313,6 +316,7 @@ class Cluster:
         answer = web.StreamResponse(headers={"Content-Type": "application/json"})
         await answer.prepare(request)
         since = int(request.query.get("resourceVersion") or 0)
+        ends_at = asyncio.get_running_loop().time() + int(request.query["timeoutSeconds"])
         sent = 0
         while self._runner is not None:
             change = self._change
@@ -321,7 +325,11 @@ class Cluster:
             for version, kind_of, kind, obj in news:
                 if kind_of == what and version > since:
                     await answer.write(encode({"type": kind, "object": obj}) + b"\n")
-            await change.wait()
+            try:
+                async with asyncio.timeout_at(ends_at):
+                    await change.wait()
+            except TimeoutError:
+                break
         return answer
 
 

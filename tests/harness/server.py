@@ -51,20 +51,20 @@ class ServerProcess:
         self.port = reserved_port(self)
         self.log_path = data_dir.with_name(data_dir.name + ".log")
         self._program = program
-        self._arguments = [*arguments]
+        self.arguments = [*arguments]
         self._environment = {**os.environ, **(environment or {})}
         if etcd_servers:
-            self._arguments += ["--etcd-servers", etcd_servers]
+            self.arguments += ["--etcd-servers", etcd_servers]
         if tokens:
             token_file = data_dir.with_name(data_dir.name + ".tokens.csv")
             token_file.write_text(
                 "".join(f'{token},{user},{user},"system:masters"\n' for token, user in tokens.items())
             )
             token_file.chmod(0o600)
-            self._arguments += ["--token-auth-file", str(token_file)]
-        if "--kubeconfig" not in self._arguments:
+            self.arguments += ["--token-auth-file", str(token_file)]
+        if "--kubeconfig" not in self.arguments:
             # If the tests run in a pod, the server must not connect to that cluster.
-            self._arguments.append("--stand-alone")
+            self.arguments.append("--stand-alone")
         self._process: Process | None = None
 
     def __enter__(self) -> "ServerProcess":
@@ -108,7 +108,7 @@ class ServerProcess:
         command = [
             *(*self._program, "serve"),
             *("--bind-address", "127.0.0.1", "--secure-port", str(self.port)),
-            *("--data-dir", str(self.data_dir), *self._arguments),
+            *("--data-dir", str(self.data_dir), *self.arguments),
         ]
         with self.log_path.open("ab") as log:
             self._process = python.start(command, log.fileno(), log.fileno(), environment=self._environment)

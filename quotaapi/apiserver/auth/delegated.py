@@ -3,7 +3,6 @@
 import time
 from collections.abc import Callable, Coroutine
 from datetime import datetime
-from functools import partial
 from typing import Any
 
 from apis.meta import errors
@@ -102,14 +101,12 @@ class DelegatedAuth:
             namespaces=namespaces,
             identify=self._peers.of_request,
             checks={
-                "kube-apiserver": lambda: health.check() or self.clock.check(),
                 "authentication-configuration": info.check,
                 "namespaces": namespaces.check,
             },
             running={
                 "authentication configuration": info.informer.run,
                 "namespaces": namespaces.informer.run,
-                "clock": partial(self.clock.run, self.client),
             },
         )
 

@@ -83,7 +83,7 @@ async def _run_server(
         server = await build(config, group, storage, tasks, cluster_tasks, at_exit, clock)
         implementation = implement(server)
         listener = Listener(build_handler(server, implementation), server.serving.certificate.context)
-        background = _start_background(tasks, server, etcd)
+        background = _start_background(tasks, server, implementation, etcd)
         hooks = []
         admission = tasks.create_task(implementation.admission(), name="admission")
         try:
@@ -112,7 +112,7 @@ async def _run_server(
 
 
 def _start_background(
-    tasks: asyncio.TaskGroup, server: Server, etcd: EmbeddedEtcd | None
+    tasks: asyncio.TaskGroup, server: Server, implementation: Implementation, etcd: EmbeddedEtcd | None
 ) -> list["asyncio.Task[None]"]:
     storage = server.storage
     serving = server.serving
@@ -120,6 +120,7 @@ def _start_background(
     cluster = serving.delegated.client if serving.delegated else None
     running = {
         "store ID": StoreIdKeeper(storage, cluster, server.config.store_id_namespace).run(),
+        "clock": _keep_time(server, implementation),
         "group commit": storage.group_commit.run(),
         "reflector": storage.stack.reflector.run(),
         "compaction": storage.compaction.run(),
@@ -139,6 +140,12 @@ def _start_background(
         running["early compaction"] = EarlyCompaction(storage.store).run()
         running["etcd space recovery"] = storage.space_recovery.run()
     return [tasks.create_task(coroutine, name=name) for name, coroutine in running.items()]
+
+
+async def _keep_time(server: Server, implementation: Implementation) -> None:
+    if cluster := server.serving.delegated:
+        await server.storage.stack.reflector.filled.wait()
+        await cluster.clock.run(cluster.client, implementation.newest_time)
 
 
 async def _finish_requests(server: Server, listener: Listener, grace_seconds: float) -> None:

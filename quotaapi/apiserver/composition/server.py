@@ -28,6 +28,7 @@ from datetime import datetime
 from functools import partial
 from typing import Any
 
+from aiohttp import web
 from prometheus_client import CollectorRegistry, Metric
 from prometheus_client.registry import Collector
 
@@ -56,7 +57,7 @@ from quotaapi.apiserver.endpoints.documents import aggregated_discovery, discove
 from quotaapi.apiserver.endpoints.documents.health import Health
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 from quotaapi.apiserver.endpoints.handlers.verbs import Api, Verb
-from quotaapi.apiserver.endpoints.request.exchange import Handler
+from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 from quotaapi.apiserver.endpoints.routes import dispatcher
 from quotaapi.apiserver.endpoints.watch.open_watches import OpenWatches
@@ -111,6 +112,8 @@ class Implementation:
     * `close_admission` tells that task to finish. It is called at shutdown, once all requests have ended.
     * `collectors` provide metrics, and are read on the event loop for each scrape.
     * `slow_metrics` provides the metrics that take longer to compute. Its result is iterated in a thread.
+    * `newest_time` returns the newest time that the group has stored, if any. It helps to set the clock at startup.
+    * `routine_subresources` names the subresources whose successful updates are too frequent to log.
     """
 
     rests: Mapping[str, Rest]
@@ -120,6 +123,8 @@ class Implementation:
     close_admission: Callable[[], None] = lambda: None
     collectors: Sequence[Collector] = ()
     slow_metrics: Callable[[], Iterable[Metric]] = tuple
+    newest_time: Callable[[], datetime | None] = lambda: None
+    routine_subresources: Sequence[str] = ("status",)
 
 
 async def build(
@@ -166,6 +171,10 @@ def build_handler(server: Server, implementation: Implementation) -> WebHandler:
     config = server.config
     access = server.serving.access
     checks = {**access.checks, **server.sources.checks}
+    if cluster := server.serving.delegated:
+        # The clock waits for the watch cache, which has its own check.
+        loaded = server.storage.stack.reflector.filled
+        checks["kube-apiserver"] = lambda: cluster.health.check() or (cluster.clock.check() if loaded.is_set() else "")
     if config.store_id_namespace:
         checks["store"] = lambda: server.storage.store.id_check.fault
     groups = health_checks(server.storage, server.etcd_health, checks, server.shutting_down)
@@ -183,11 +192,28 @@ def build_handler(server: Server, implementation: Implementation) -> WebHandler:
         server.watches,
     )
     core_group = core.nothing if config.delegated else core.finder(access.authorizer)
-    filters = _filters(server, health, request_metrics)
-    return build_handler_chain(filters, dispatcher(api, pages, core_group))
+    filters = _filters(server, implementation, health, request_metrics)
+    return build_handler_chain(filters, _with_settled_clock(dispatcher(api, pages, core_group), server))
 
 
-def _filters(server: Server, health: Health, request_metrics: RequestMetrics) -> Filters:
+def _with_settled_clock(inner: Handler, server: Server) -> Handler:
+    """Wraps a handler so that changes wait while the server's clock is in doubt."""
+    cluster = server.serving.delegated
+    if cluster is None:
+        return inner
+
+    async def handle(exchange: Exchange) -> web.StreamResponse:
+        # If the store can't be used, the request fails anyway, with a more helpful message.
+        if exchange.info.mutating and not server.storage.stack.reflector.fault:
+            await cluster.clock.settle()
+        return await inner(exchange)
+
+    return handle
+
+
+def _filters(
+    server: Server, implementation: Implementation, health: Health, request_metrics: RequestMetrics
+) -> Filters:
     config = server.config
     access = server.serving.access
     recorders = server.recorders
@@ -212,6 +238,7 @@ def _filters(server: Server, health: Health, request_metrics: RequestMetrics) ->
         log_requests=config.log_requests,
         # Log mutating requests to complement kube-apiserver's audit log, unless this server has its own.
         log_writes=config.delegated and recorders.audit is None,
+        routine_subresources=implementation.routine_subresources,
     )
 
 

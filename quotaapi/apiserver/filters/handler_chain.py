@@ -59,6 +59,7 @@ class Filters:
     spans: SpanRecorder | None = None
     log_requests: bool = False
     log_writes: bool = False
+    routine_subresources: Sequence[str] = ()
 
 
 def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
@@ -118,7 +119,13 @@ def _with_outer_filters(handler: Handler, filters: Filters) -> Handler:
     handler = with_request_metrics(handler, filters.request_metrics)
     if filters.spans is not None:
         handler = with_tracing(handler, filters.spans, filters.identify)
-    return with_http_logging(handler, time.monotonic, every=filters.log_requests, writes=filters.log_writes)
+    return with_http_logging(
+        handler,
+        time.monotonic,
+        every=filters.log_requests,
+        writes=filters.log_writes,
+        routine=filters.routine_subresources,
+    )
 
 
 def _audit_id_of_proxy(request: web.BaseRequest) -> str:

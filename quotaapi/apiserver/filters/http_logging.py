@@ -4,7 +4,8 @@ the duration of each step.
 
 import logging
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from http import HTTPStatus
 from typing import Any, Final
 
 from aiohttp import web
@@ -13,6 +14,7 @@ from apis.meta import trace
 from apis.meta.trace import Trace
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.https.addresses import client_address
+from quotaapi.kube.kube_api import BATCH
 
 _log = logging.getLogger("quotaapi.http")
 
@@ -25,12 +27,22 @@ SLOW_LINE_SECONDS: Final = 0.1
 When the server is overloaded, every request is slow, and logging all of them would add to the load.
 """
 
+_LOST_RACE: Final = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.UNPROCESSABLE_ENTITY)
+"""The responses that one replica of a controller gets if another has just made the same change.
 
-def with_http_logging(inner: Handler, monotonic: Callable[[], float], *, every: bool, writes: bool) -> Handler:
+The last one is for a JSON patch whose `test` has failed.
+"""
+
+
+def with_http_logging(
+    inner: Handler, monotonic: Callable[[], float], *, every: bool, writes: bool, routine: Sequence[str] = ()
+) -> Handler:
     """Wraps a handler to log slow requests.
 
     Set `writes` to log mutating requests too, or `every` to log all requests. A watch is logged when it ends,
     and never counts as slow. `monotonic` returns the time in seconds.
+
+    `writes` leaves out the routine work of controllers, unless it fails: batches, and the subresources in `routine`.
     """
     next_slow_line = -math.inf
 
@@ -45,7 +57,8 @@ def with_http_logging(inner: Handler, monotonic: Callable[[], float], *, every: 
             info = exchange.info
             instant = monotonic()
             is_slow = instant - steps.started > SLOW_SECONDS and not info.long_running
-            if (is_slow and instant >= next_slow_line) or every or (writes and info.mutating):
+            is_notable = writes and info.mutating and not _is_routine(exchange, status, routine)
+            if (is_slow and instant >= next_slow_line) or every or is_notable:
                 if is_slow:
                     next_slow_line = instant + SLOW_LINE_SECONDS
                 steps.step("response")
@@ -53,6 +66,11 @@ def with_http_logging(inner: Handler, monotonic: Callable[[], float], *, every: 
         return response
 
     return handle
+
+
+def _is_routine(exchange: Exchange, status: int, subresources: Sequence[str]) -> bool:
+    is_of_controller = exchange.item is not None or exchange.info.subresource in (BATCH, *subresources)
+    return is_of_controller and (200 <= status < 300 or status in _LOST_RACE)
 
 
 def _write(exchange: Exchange, status: int, steps: Trace, *, is_slow: bool) -> None:

@@ -12,7 +12,7 @@ from aiohttp.test_utils import make_mocked_request
 from apis.group import GARDEN_V1BETA1
 from apis.meta import trace
 from quotaapi.apiserver.endpoints.request import request_info
-from quotaapi.apiserver.endpoints.request.exchange import Exchange
+from quotaapi.apiserver.endpoints.request.exchange import BatchItem, Exchange
 from quotaapi.apiserver.filters.http_logging import with_http_logging
 from quotaapi.apiserver.offload import ThreadOffload
 
@@ -99,3 +99,29 @@ async def test_of_slow_requests_that_end_together_one_is_logged(caplog) -> None:
 
 async def test_a_watch_is_never_slow(caplog) -> None:
     assert await logged(caplog, "GET", 60.0, "?watch=true") == []
+
+
+@pytest.mark.parametrize(
+    ("suffix", "is_item", "status", "lines"),
+    [
+        ("/-/batch", False, 200, 0),
+        ("", True, 201, 0),
+        ("", True, 409, 0),
+        ("", True, 403, 1),
+        ("", False, 409, 1),
+        ("/name/status", False, 200, 0),
+        ("/name/status", False, 503, 1),
+        ("/name/approval", False, 200, 1),
+    ],
+)
+async def test_routine_changes_are_only_logged_if_they_fail(caplog, suffix, is_item, status, lines) -> None:
+    caplog.set_level(logging.INFO)
+    exchange = an_exchange("POST", suffix)
+    exchange.item = BatchItem({}, b"") if is_item else None
+
+    async def endpoint(_exchange: Exchange) -> web.StreamResponse:
+        return web.Response(status=status)
+
+    await with_http_logging(endpoint, lambda: 0, every=False, writes=True, routine=["status"])(exchange)
+
+    assert len(caplog.records) == lines
