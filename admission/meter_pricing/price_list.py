@@ -90,6 +90,10 @@ class MeterPrices:
         """Returns the highest price of each metric on any node that matches `node_selector`."""
         return self._highest(tuple((key, node_selector[key]) for key in self.keys if key in node_selector))
 
+    def possible(self, metric: str, node_selector: NodeLabels) -> list[UnitPrice]:
+        """Returns the prices that a priced metric can have on the nodes that match `node_selector`."""
+        return _possible(self._entries[metric], {key: node_selector[key] for key in self.keys if key in node_selector})
+
     def parts(self, usage: Usage, rates: Rates) -> list[CostPart]:
         """Returns one part for each price that `usage` pays, including prices of 0.
 
@@ -128,8 +132,11 @@ def _first(entries: list[UnitPrice], labels: NodeLabels) -> UnitPrice:
     return next(entry for entry in entries if entry.node_labels.items() <= labels.items())
 
 
-def _highest(entries: list[UnitPrice], required: NodeLabels) -> UnitPrice:
+def _possible(entries: list[UnitPrice], required: NodeLabels) -> list[UnitPrice]:
     # If an entry applies on any matching node, it also applies on a node with only the required labels and its own.
-    possible = (_first(entries, {**entry.node_labels, **required}) for entry in reversed(entries))
+    return [_first(entries, {**entry.node_labels, **required}) for entry in reversed(entries)]
+
+
+def _highest(entries: list[UnitPrice], required: NodeLabels) -> UnitPrice:
     # Of equal prices, the last and most general entry wins.
-    return max(possible, key=lambda entry: entry.rate)
+    return max(_possible(entries, required), key=lambda entry: entry.rate)

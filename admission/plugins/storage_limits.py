@@ -42,6 +42,7 @@ from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.claim_owners import SHARED_CLUSTERS_SPACE, SHOOTS_SPACE
 from apis.garden.v1beta1.quota import QUOTA
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, line_items_of
+from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY
 from apis.group import GROUP
 from apis.meta import errors
 from apis.meta.encoding import codec
@@ -177,7 +178,8 @@ class StorageLimits:
         allowed = space.for_namespace(used for other, used in footprints.items() if other != prefix)
         if wanted > allowed:
             raise errors.entity_too_large(
-                f'with {resource.kind} "{attributes.name}", the {resource.plural} of namespace {attributes.namespace} '
+                f'{WORTH_A_RETRY} with {resource.kind} "{attributes.name}", '
+                f"the {resource.plural} of namespace {attributes.namespace} "
                 f"would take {wanted // 1024} KiB, but its share of the server's memory is {allowed // 1024} KiB, "
                 "given what other namespaces use: delete some, or ask an administrator to raise the server's "
                 f"--max-objects-per-namespace (now {self._max_objects}) and its memory limit"

@@ -18,7 +18,7 @@ from admission.quota.usage import Usage, encode
 from apis.garden.v1beta1.claim_increase import FOR_SERVICE, INCREASE, increase_annotation
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
-from apis.garden.v1beta1.refusal_causes import objections_of, refusal_message, shortages_of
+from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY, objections_of, refusal_message, shortages_of
 from apis.garden.v1beta1.shoot import binding_of
 from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
 from apis.group import GARDEN_V1BETA1
@@ -227,7 +227,7 @@ class ClaimStore:
         if await self.get(key) != claim:
             raise Outdated
         raise ClaimRefused(
-            f"its QuotaClaim {self._name(key)} is being deleted and is waiting for the finalizers "
+            f"{WORTH_A_RETRY} its QuotaClaim {self._name(key)} is being deleted and is waiting for the finalizers "
             f"{', '.join(claim.finalizers)}: try again when it is gone, or choose another name"
         )
 

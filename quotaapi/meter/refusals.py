@@ -3,18 +3,21 @@
 They are written for the object's author, who doesn't know that the object has a claim.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import timedelta
 from typing import Final
 
+from admission.meter_pricing.price_list import CostPart
+from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT
-from apis.garden.v1beta1.refusal_causes import ExceededLimit, ExhaustedBudget, Shortage, shortages_of
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, format_of
+from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY, ExceededLimit, ExhaustedBudget, Shortage, shortages_of
 from apis.meta.clock import utc_now
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
-from apis.meta.types.quantity import NANOS
+from apis.meta.types.quantity import NANOS, text_of
 from apis.meta.types.units import ZERO
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
 from quotaapi.kube.keys import Key, key_of
@@ -80,7 +83,7 @@ def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
         f"{go_quote(key.namespace)} but never created, and each one reserves quota for "
         f"{settings.reservation_seconds:g} s: check what else is refusing them, and try again later"
     )
-    return _temporary(inventory, key, "of pending creates", why)
+    return _temporary(inventory, key, "too many pending creates", why)
 
 
 def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: str) -> StatusError:
@@ -95,7 +98,7 @@ def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: 
         "The next attempt will be checked once that reservation expires, in about "
         f"{inventory.context.settings.reservation_seconds:g} s"
     )
-    return _temporary(inventory, key, "of pending creates", why)
+    return _temporary(inventory, key, "too many pending creates", why)
 
 
 def backlog(inventory: Inventory, key: Key, meter: str) -> StatusError:
@@ -104,15 +107,12 @@ def backlog(inventory: Inventory, key: Key, meter: str) -> StatusError:
         f"the existing {meter} under this namespace's quotas are still being counted, so the "
         "remaining quota is not known yet: try again shortly"
     )
-    return _temporary(inventory, key, "for now", why)
+    return _temporary(inventory, key, "usage unknown", why)
 
 
-def _temporary(inventory: Inventory, key: Key, qualifier: str, why: str) -> StatusError:
-    """Returns a 403 error for a refusal that is only temporary.
-
-    The message contains "exceeded quota", because Tekton, Argo and Jenkins only retry a 403 with these words.
-    """
-    return forbidden(inventory, key, f"exceeded quota {qualifier}: {why}")
+def _temporary(inventory: Inventory, key: Key, summary: str, why: str) -> StatusError:
+    """Returns a 403 error for a refusal that is only temporary. The docs have a heading for each `summary`."""
+    return forbidden(inventory, key, f"{WORTH_A_RETRY} {summary}: {why}")
 
 
 def explained(
@@ -125,9 +125,8 @@ def explained(
     """
     key = key_of(obj)
     shortages = shortages_of(refusal.causes)
-    why = str(refusal)
-    if request.budget_note and any(isinstance(shortage, ExhaustedBudget) for shortage in shortages):
-        why += f"; {request.budget_note}"
+    notes = list(_notes(inventory, obj, request, shortages))
+    why = "; ".join([str(refusal), *notes])
     others = tuple(inventories)
     pending = [shortage for shortage in shortages if _is_pending(shortage, inventory, key, others)]
     if pending and len(pending) == len(refusal.causes):
@@ -136,6 +135,47 @@ def explained(
             f"if they fail, it is released within {inventory.context.settings.reservation_seconds:g} s"
         )
     return forbidden(inventory, key, why, refusal.causes)
+
+
+def _notes(inventory: Inventory, obj: Object, request: AdmittedRequest, shortages: Sequence[Shortage]) -> Iterator[str]:
+    """Yields the reasons for a refusal that only the meter knows."""
+    if request.budget_note and any(isinstance(shortage, ExhaustedBudget) for shortage in shortages):
+        yield request.budget_note
+    claim = inventory.claims.values.get(key_of(obj))
+    node = claim.state.node if claim else None
+    has_node_price = node is not None and node.pod_uid == text_at(obj, "metadata", "uid")
+    if not has_node_price and (of_cost := [shortage for shortage in shortages if shortage.metric == COST]):
+        yield from _assumed_prices(inventory, obj, request, of_cost)
+
+
+def _assumed_prices(
+    inventory: Inventory, obj: Object, request: AdmittedRequest, of_cost: Sequence[Shortage]
+) -> Iterator[str]:
+    """Yields a sentence about the prices in an object's cost that would be lower on some nodes, if there are any."""
+    prices = inventory.pricer.prices
+    selector = dict_at(obj, "spec", "nodeSelector")
+    # A spent budget refuses any cost, so only a price of 0 would help.
+    is_spent = any(isinstance(shortage, ExhaustedBudget) for shortage in of_cost)
+    assumed = []
+    labels: set[str] = set()
+    for part in prices.parts(request.amounts, prices.highest(selector)):
+        possible = prices.possible(part.metric, selector)
+        lowest = min(price.rate for price in possible)
+        if lowest < part.price.rate and not (is_spent and lowest):
+            assumed.append(_price_text(part, of_cost[0].currency))
+            labels.update(label for price in possible for label in price.node_labels if label not in selector)
+    if not assumed:
+        return
+    text = f"until it runs on a node, its {COST} assumes the highest price ({', '.join(assumed)})"
+    if inventory.name == PODS:
+        text += f": for a lower one, put {' or '.join(sorted(labels))} in its nodeSelector, because affinity is ignored"
+    yield text
+
+
+def _price_text(part: CostPart, currency: str) -> str:
+    """Returns text such as `0.005 EUR an hour for requests.memory=1Gi`."""
+    money = f"{decimal_text(part.price.per_hour, is_money=True)} {currency}".rstrip()
+    return f"{money} an hour for {part.metric}={text_of(part.price.per, format_of(part.metric))}"
 
 
 def _is_pending(shortage: Shortage, own: Inventory, own_key: Key, inventories: Sequence[Inventory]) -> bool:

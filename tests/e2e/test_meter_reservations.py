@@ -150,7 +150,7 @@ async def test_failed_creates_reserve_quota_once_for_each_name_and_in_bounded_nu
     async def is_refused(pod: Object, why: str) -> bool:
         return why in await ask(service, pod, dryRun=True)
 
-    await until(lambda: is_refused(a_pod("db", first), "exceeded quota of pending creates: 1 pods"))
+    await until(lambda: is_refused(a_pod("db", first), "exceeded quota: too many pending creates: 1 pods"))
     large = a_pod("web", first, {"cpu": "3"})
     assert await ask(service, large) == ""
     await until(lambda: is_refused(a_pod("web", second, {"cpu": "4"}), "would fit without the quota that is reserved"))

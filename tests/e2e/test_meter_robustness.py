@@ -18,7 +18,7 @@ from tests.waiting import until
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
 GPU = "nvidia.com/gpu"
-WAIT = "is forbidden: exceeded quota"
+WAIT = "is forbidden: exceeded quota:"
 
 
 def with_gpu(spec: Object) -> None:
@@ -89,7 +89,7 @@ async def test_a_refused_pod_of_a_virtual_cluster_holds_back_only_its_retries(
         return await create_pod(api, pod)
 
     assert "must specify requests.cpu" in (await create("db-0")).message
-    assert f"{WAIT} of pending creates" in (await create("db-1")).message
+    assert f"{WAIT} too many pending creates" in (await create("db-1")).message
     assert (await create("web-1", cpu="100m")).status == 201
 
 

@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator
 from admission.quota.balances import QuotaAccount
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
+from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO
 
@@ -33,7 +34,7 @@ def too_many_claims(added: Usage, own: Usage, accounts: Iterable[QuotaAccount], 
     top_level = (account.quota for account in accounts if account.quota.parent is None)
     if not any(limit.metric == CLAIM_COUNT for quota in top_level for limit in quota.limits):
         yield (
-            f"the namespace has {count} QuotaClaims, one for each metered object, and may have at most "
+            f"{WORTH_A_RETRY} the namespace has {count} QuotaClaims, one for each metered object, and may have at most "
             f"{max_claims}: delete objects such as finished or gated pods, or ask an administrator to set "
             f"a higher limit for {CLAIM_COUNT} in a top-level quota"
         )

@@ -20,6 +20,7 @@ from typing import Final
 from admission.quota.balances import QuotaAccount
 from admission.quota.usage import Usage, metrics_in
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
+from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY
 
 MAX_PER_NAMESPACE: Final = 128
 MAX_PER_QUOTA: Final = 1024
@@ -37,7 +38,7 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
     names = {name for name in grown if not is_fixed_name(name)}
     if new := _beyond(MAX_PER_NAMESPACE, own, names):
         yield (
-            f"a namespace can use at most {MAX_PER_NAMESPACE} different metrics at a time, so "
+            f"{WORTH_A_RETRY} a namespace can use at most {MAX_PER_NAMESPACE} different metrics at a time, so "
             f"this one cannot add {new}: delete some claims, or use a metric that is already in "
             "use"
         )
@@ -47,7 +48,7 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
             limited = {limit.metric for limit in account.limits}
             if new := _beyond(MAX_PER_QUOTA, account.used, names - limited):
                 yield (
-                    f"quota {quota.namespace}/{quota.name} tracks at most {MAX_PER_QUOTA} "
+                    f"{WORTH_A_RETRY} {quota.namespace}/{quota.name} tracks at most {MAX_PER_QUOTA} "
                     f"different metrics, so it cannot add {new}: ask the quota owner to set a "
                     "limit for that metric"
                 )

@@ -27,7 +27,7 @@ from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.write_rules.change import Change, ObjectChange
 from apis.garden.storage_keys import count_marker_key
-from apis.garden.v1beta1.refusal_causes import exceeded_message
+from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY, exceeded_message
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.storage.record import NO_HEADER
@@ -101,7 +101,7 @@ class CountLimits:
                 raise attributes.forbidden(exceeded_message(quota, [row]))
         if self.ceiling is not None and used >= self.ceiling:
             raise attributes.forbidden(
-                f"namespace {attributes.namespace} already has {used} "
+                f"{WORTH_A_RETRY} namespace {attributes.namespace} already has {used} "
                 f"{attributes.resource.plural}, and the maximum for non-administrators is "
                 f"{self.ceiling}: delete some, or ask an administrator to raise "
                 "--max-objects-per-namespace"

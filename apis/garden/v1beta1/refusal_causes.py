@@ -11,7 +11,7 @@ webhook's Status. So the amounts are encoded in the message, as exact canonical 
     Objection                               a sentence giving any other reason for the same refusal
 
 This format is part of the API (docs/reference/api.md), so it must not change. The sentence for people can be
-reworded at any time, as long as it keeps the words `exceeded quota`.
+reworded at any time, as long as it keeps the words `exceeded quota:`.
 """
 
 import re
@@ -37,6 +37,13 @@ QUOTA_EXCEEDED: Final = "QuotaExceeded"
 BUDGET_SPENT: Final = "BudgetSpent"
 BUDGET_TOO_SMALL: Final = "BudgetTooSmall"
 OBJECTION: Final = "Objection"
+
+WORTH_A_RETRY: Final = "exceeded quota:"
+"""The words in every refusal that can end without a change to the refused object.
+
+A ResourceQuota's refusals have them, so Tekton, Argo, Jenkins and GitHub's runner controller wait instead of failing.
+The last of these also looks for the colon.
+"""
 
 _FIELD: Final = re.compile(r"([^/]+)/([^\[]+)\[(.+)\]")
 
@@ -233,7 +240,8 @@ def refusal_message(shortages: Sequence[Shortage], objections: Sequence[str] = (
     leaving out all other limits and budgets.
     """
     if mistakes := [shortage for shortage in shortages if isinstance(shortage, TooFastForBudget)]:
-        return "; ".join([*(f"{mistake} (quota {'/'.join(mistake.quota)})" for mistake in mistakes), *objections])
+        lasting = (text for text in objections if not text.startswith(WORTH_A_RETRY))
+        return "; ".join([*(f"{mistake} (quota {'/'.join(mistake.quota)})" for mistake in mistakes), *lasting])
     quotas = sorted({shortage.quota for shortage in shortages})
     parts = [_quota_message([shortage for shortage in shortages if shortage.quota == quota]) for quota in quotas]
     if parts:
@@ -264,7 +272,7 @@ def _quota_message(shortages: Sequence[Shortage]) -> str:
         money = [limit for limit in shortages if isinstance(limit, ExceededLimit) and limit.name == COST]
         units = [f"{COST} is in {limit.currency} per hour" for limit in money if limit.currency]
         return "; ".join([exceeded_message(name, rows), *units, *budgets])
-    return f"exceeded quota: {name}, {'; '.join(budgets)}"
+    return f"{WORTH_A_RETRY} {name}, {'; '.join(budgets)}"
 
 
 def exceeded_message(quota: str, rows: Sequence[Sequence[str]]) -> str:
@@ -274,4 +282,4 @@ def exceeded_message(quota: str, rows: Sequence[Sequence[str]]) -> str:
     used quantity and the limit.
     """
     requested, used, limited = (",".join(f"{row[0]}={row[column]}" for row in rows) for column in (1, 2, 3))
-    return f"exceeded quota: {quota}, requested: {requested}, used: {used}, limited: {limited}"
+    return f"{WORTH_A_RETRY} {quota}, requested: {requested}, used: {used}, limited: {limited}"

@@ -258,3 +258,25 @@ async def test_a_manifest_can_keep_its_confirmation_but_not_use_it_twice(api: Ap
     assert await apply("4", "requests.cpu=4") == 200
     assert await apply("0.04", "requests.cpu=4") == 200
     assert await apply("4", "requests.cpu=4") == 422
+
+
+async def test_a_refusal_names_the_highest_price_if_a_node_selector_could_lower_it(metered: MeteredCluster) -> None:
+    team = await metered.namespace({"cost": "4", "requests.memory": "1Gi"})
+    await metered.start_meter()
+    await metered.enforce(prices=[CHEAP, CPU])
+    term = {"matchExpressions": [{"key": "pool", "operator": "In", "values": ["cheap"]}]}
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+
+    async def refusal(requests: Mapping[str, str], **spec: object) -> str:
+        pod = a_pod("web", team, requests)
+        pod["spec"] |= spec
+        answer = await metered.kube.request("POST", f"/api/v1/namespaces/{team}/pods", pod)
+        assert answer.status == 403
+        return answer.message
+
+    facts = ("exceeded quota:", "highest price", "5.00", "requests.cpu=1", "pool", "nodeSelector")
+    assert mentions(await refusal({"cpu": "1"}, affinity=affinity), *facts)
+    assert mentions(await refusal({"cpu": "1"}, nodeSelector={"tier": "spot"}), *facts)
+    for pool in ("cheap", "dear"):
+        assert "highest price" not in await refusal({"cpu": "5"}, nodeSelector={"pool": pool})
+    assert "highest price" not in await refusal({"cpu": "1m", "memory": "2Gi"})

@@ -29,7 +29,7 @@ pytestmark = pytest.mark.slow
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
 NAME_LABEL = "kubernetes.io/metadata.name"
-WAIT = "is forbidden: exceeded quota"
+WAIT = "is forbidden: exceeded quota:"
 """The words for which Tekton, Argo and Jenkins try again."""
 
 READING: Object = {"charges": [{"metrics": "{'example.com/seats': 1}"}]}
@@ -229,7 +229,7 @@ async def test_a_namespace_that_joins_stops_increases_on_its_quotas_until_it_is_
     await metered.until_reason("Charging")
     for refusal in await asyncio.gather(*(metered.create_pod("new", n) for n in (sibling, joining))):
         assert refusal.status == 403
-        assert f"{WAIT} for now" in refusal.message
+        assert f"{WAIT} usage unknown" in refusal.message
     assert (await metered.create_pod("new", stranger)).status == 201
     await metered.delete_pod("new", stranger)
     await metered.until_no_claims(stranger)
@@ -304,7 +304,7 @@ async def test_after_a_restore_of_the_server_a_full_quota_admits_nothing(
     assert await metered.used(team) == {"pods": "0"}
     assert not await is_admitted(metered, team)
     await metered.until_reason("Charging")
-    assert f"{WAIT} for now" in (await metered.create_pod("more", team)).message
+    assert f"{WAIT} usage unknown" in (await metered.create_pod("more", team)).message
     fake.stalled.clear()
     await metered.until_reason("Charged")
     assert await metered.used(team) == {"pods": "3"}

@@ -87,7 +87,7 @@ async def test_many_namespaces_share_one_space_and_leave_room_for_another_team(
     taken = [await fill(registry, user, namespace) - guaranteed_kib for namespace in NAMESPACES]
 
     assert shared_kib / 2 < sum(taken) < shared_kib
-    with raises_status(413, NAMESPACES[0], "--max-objects-per-namespace"):
+    with raises_status(413, "exceeded quota:", NAMESPACES[0], "--max-objects-per-namespace"):
         await create(registry, user, NAMESPACES[0], 99)
     for number in range(MAX_OBJECTS):
         await create(registry, user, "lab", number)

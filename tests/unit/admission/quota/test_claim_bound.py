@@ -45,4 +45,4 @@ def test_a_review_of_several_claims_counts_all_of_them(replicas: int, is_refused
 
     objections = list(too_many_claims(added, nanos({"quotaclaims": 1}), [], max_claims=3))
 
-    assert bool(objections) == is_refused
+    assert ["exceeded quota:" in text for text in objections] == ([True] if is_refused else [])

@@ -30,7 +30,7 @@ def test_a_namespace_with_too_many_metrics_blocks_only_its_own_new_ones(
 ) -> None:
     flood(simulator, "noisy", "quota")
 
-    with raises_status(403, "namespace", MAX_PER_NAMESPACE, "noisy.io/more"):
+    with raises_status(403, "exceeded quota:", "namespace", MAX_PER_NAMESPACE, "noisy.io/more"):
         simulator.put(a_claim("more", {"noisy.io/more": "1"}, namespace="noisy", binding=None))
     simulator.put(a_claim("known", {"noisy.io/m1-1": "1", "pods": "1"}, namespace="noisy"))
     simulator.put(a_claim("other", {"example.com/new": "1"}))
@@ -47,7 +47,7 @@ def test_a_quota_with_too_many_metrics_still_takes_those_that_it_limits(
     flood(simulator, "late")
 
     for refused in (a_claim("many", many), a_binding(namespace="late", quotas=["quota"])):
-        with raises_status(403, "garden-trial/quota", MAX_PER_QUOTA):
+        with raises_status(403, "exceeded quota:", "garden-trial/quota", MAX_PER_QUOTA):
             simulator.put(refused)
     simulator.put(a_quota(metrics=many))
     simulator.put(a_claim("many", many | {"requests.cpu": "1"}))

@@ -68,3 +68,12 @@ def test_a_refusal_quotes_the_contact_and_gives_its_advice_once() -> None:
 @pytest.mark.parametrize("message", ["", "no quota", "requested=x,used=1,limited=1", None])
 def test_a_cause_of_another_form_is_skipped(message: str | None) -> None:
     assert shortages_of([{"reason": "QuotaExceeded", "field": "a/b[c]", "message": message}]) == []
+
+
+def test_a_mistaken_amount_is_never_worth_a_retry() -> None:
+    mistakes = shortages_of([{"reason": "BudgetTooSmall", "field": "a/b[cpu]", "message": "requested=2Gi,budget=1"}])
+
+    message = refusal_message(mistakes, ["exceeded quota: too many claims", "it is too big"])
+
+    assert "exceeded quota" not in message
+    assert "it is too big" in message
