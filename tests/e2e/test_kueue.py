@@ -4,7 +4,9 @@ Two teams have four GPUs each, and can borrow from each other. `poor` is the one
 """
 
 import asyncio
+import os
 import shlex
+import signal
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
@@ -15,6 +17,7 @@ from uuid import uuid4
 import pytest
 import yaml
 
+from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.cli.doctor.command import run as doctor
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
@@ -30,7 +33,7 @@ from tests.e2e.metering import Metering, a_definition
 from tests.e2e.people import wait_allowed
 from tests.e2e.test_chart_upgrade import run
 from tests.facts import mentions
-from tests.fakes.kueue import FakeKueue, conditions_of
+from tests.fakes.kueue import FakeKueue, conditions_of, holds
 from tests.harness.api import Api
 from tests.harness.chart import rendered
 from tests.harness.etcd import running_etcd
@@ -132,6 +135,15 @@ def in_shell(cluster: RealCluster, script: str) -> None:
     assert run(cluster, shlex.join(["sh", "-c", script])) == ""
 
 
+def show_to_all(meters: list[MeterProcess], cluster: RealCluster, workload: Object) -> None:
+    """Has every replica review a new Workload like this one, so that each has seen the namespace's budgets."""
+    webhook = cluster.get("mutatingwebhookconfiguration", WEBHOOK_NAME)["webhooks"][0]
+    new = {"metadata": workload["metadata"] | {"labels": {}}, "spec": workload["spec"] | {"active": True}}
+    review = codec.encode({"request": {"uid": "review", "object": new, "dryRun": True}})
+    for meter in meters:
+        assert meter.request("POST", webhook["clientConfig"]["service"]["path"], review)[0] == 200
+
+
 async def deactivated_by_hand(team: BatchTeam) -> Object:
     """Submits the Job `paused`, which is too large to be admitted, and deactivates it as an administrator would."""
     await team.submit("paused", gpus=9)
@@ -201,6 +213,44 @@ async def test_a_job_without_money_preempts_nobody_until_its_budget_renews(poor,
         await rich.until_running(0)
     finally:
         clock.release()
+
+
+async def test_a_job_without_budget_preempts_nobody_while_the_server_stalls(
+    poor, rich, cluster, server, meters
+) -> None:
+    await poor.spend_budget()
+    await rich.submit("gang", gpus=1, pods=8)
+    gang = await rich.until_running(8)
+    await poor.submit("earlier", gpus=4)
+    show_to_all(meters, cluster, await poor.until_workload("earlier"))
+
+    os.kill(server.pid, signal.SIGSTOP)
+    try:
+        await poor.submit("train", gpus=4)
+        assert is_waiting(await poor.until_workload("train"))
+    finally:
+        os.kill(server.pid, signal.SIGCONT)
+        cluster.wait(lambda: cluster.kubectl("get", "meters", check=False).returncode == 0)
+
+    assert await rich.running() == gang
+
+
+async def test_one_long_pod_gets_an_event_and_evict_frees_its_jobs_gpus(poor, rich) -> None:
+    await poor.submit("sweep", gpus=1, pods=8, completions=100)
+    _long, *short = await poor.until_running(8)
+    await poor.until_workload("sweep", lambda workload: holds(workload, "PodsReady"))
+    await poor.spend_budget()
+    await rich.submit("all", gpus=8)
+
+    poor.done.update(short)
+    await poor.until_running(1)
+    await until(lambda: poor.events(INCOMPLETE))
+    assert mentions((await poor.events(INCOMPLETE))[0]["message"], "whenSpent: Evict", f"{poor.name}/quota")
+    assert not await rich.running()
+
+    await poor.set_budget(whenSpent="Evict")
+    await rich.complete("all")
+    await poor.until_workload("sweep", is_waiting)
 
 
 async def test_without_evict_only_jobs_without_pods_are_deactivated(poor) -> None:

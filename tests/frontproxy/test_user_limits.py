@@ -223,6 +223,7 @@ async def test_a_review_knows_the_allowed_number(tenant: Tenant) -> None:
     )
 
     assert "--max-objects-per-namespace" in review["status"]["reason"]
+    assert "exceeded quota:" in review["status"]["reason"]
 
 
 async def test_a_full_request_can_be_denied(tenant: Tenant) -> None:

@@ -107,7 +107,7 @@ async def _serve(
         suspend = None
         if options.kueue:
             workloads = WorkloadController(service, time.monotonic)
-            webhook = WorkloadWebhook(service, installation, certificate)
+            webhook = WorkloadWebhook(service, workloads.budgets, installation, certificate)
             stack.callback(tasks.create_task(workloads.run()).cancel)
             stack.callback(tasks.create_task(webhook.run()).cancel)
             reviewers["kueue"] = Reviewer(webhook.review, webhook.accepts)

@@ -28,7 +28,10 @@ REACTIVATED: Final = "Reactivated"
 
 _SUMMARIES: Final = {
     WAITING: "Waiting for budget.",
-    INCOMPLETE: "The existing pods keep running, but the missing ones can't start.",
+    INCOMPLETE: (
+        "No more pods can start, but Kueue keeps capacity for them until the existing pods end. "
+        "To free it sooner, an administrator can set whenSpent: Evict on the budget."
+    ),
     REACTIVATED: "No longer waiting for budget, and back in Kueue's queue.",
 }
 _EVENT_LIFETIME: Final = timedelta(minutes=10)

@@ -1,5 +1,7 @@
 """Asks the server which budgets refuse the pods of a namespace, and explains them to the people who wait."""
 
+import asyncio
+import math
 from collections.abc import Container, Iterator
 from typing import Final, NamedTuple, cast
 
@@ -8,7 +10,8 @@ from apis.garden.v1beta1.meter import DENY, PODS
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.field_errors import go_quote
-from quotaapi.kube.errors import KubeUnavailable
+from apis.meta.types.times import parse_rfc3339
+from quotaapi.kube.errors import KubeError, KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.kube.listing import list_all
 from quotaapi.meter.inventory import Inventory
@@ -20,10 +23,14 @@ _MAX_EXPLAINED: Final = 2
 
 
 class SpentBudget(NamedTuple):
-    """A spent budget. `metric` is its canonical name, and `explanation` consists of sentences for people."""
+    """A spent budget. `metric` is its canonical name, and `explanation` consists of sentences for people.
+
+    `renews_at` is a Unix time, and is infinite if the budget never renews.
+    """
 
     metric: str
     explanation: str
+    renews_at: float
 
 
 class Budgets(NamedTuple):
@@ -46,7 +53,45 @@ def denying_inventory(service: MeterService, meter: str, namespace: str) -> Inve
     return inventory if inventory.is_selected(Key(namespace, "")) else None
 
 
-async def read_budgets(service: MeterService, namespace: str) -> Budgets:
+class BudgetReader:
+    """Reads the budgets of namespaces, and remembers the spent ones for a time when the server doesn't answer."""
+
+    def __init__(self, service: MeterService) -> None:
+        self._service = service
+        self._last_spent: dict[str, tuple[SpentBudget, ...]] = {}
+
+    async def read(self, namespace: str) -> Budgets:
+        """Returns the current state of a namespace's budgets. Raises KubeError."""
+        budgets = await _read_budgets(self._service, namespace)
+        was_spent = self._last_spent.pop(namespace, ())
+        if budgets.spent:
+            if not was_spent:
+                self._forget_deleted_namespaces()
+            self._last_spent[namespace] = budgets.spent
+        return budgets
+
+    async def read_or_recall(self, namespace: str, timeout_seconds: float) -> Budgets:
+        """Like `read`, but if that fails or takes too long, returns the budgets that were spent at the last read.
+
+        Budgets that have renewed since are left out. If none remain, this is the same as `read`.
+        """
+        now_seconds = self._service.context.settings.unix_time()
+        spent = tuple(budget for budget in self._last_spent.get(namespace, ()) if budget.renews_at > now_seconds)
+        if not spent:
+            return await self.read(namespace)
+        try:
+            async with asyncio.timeout(timeout_seconds):
+                return await self.read(namespace)
+        except (KubeError, TimeoutError):
+            return Budgets(spent, is_low=True)
+
+    def _forget_deleted_namespaces(self) -> None:
+        self._last_spent = {
+            name: spent for name, spent in self._last_spent.items() if denying_inventory(self._service, PODS, name)
+        }
+
+
+async def _read_budgets(service: MeterService, namespace: str) -> Budgets:
     """Returns the state of the budgets that are enforced on a namespace's pods. Raises KubeError.
 
     The result reflects every write that has completed. While the emergency switch is on, the server isn't needed.
@@ -77,6 +122,7 @@ def _spent(quota: RawAppliedQuota) -> Iterator[SpentBudget]:
     budget = quota["status"]["budget"]
     name = Key(spec["quotaRef"]["namespace"], spec["quotaRef"]["name"])
     renewal = f"renews at {budget['renewalTime']}" if "renewalTime" in budget else "never renews"
+    renews_at = parse_rfc3339(budget["renewalTime"]).timestamp() if "renewalTime" in budget else math.inf
     contact = f" or contact {go_quote(spec['contact'])}" if spec.get("contact") else ""
     for metric, use in sorted(budget["metrics"].items()):
         if use["state"] == EXHAUSTED:
@@ -85,4 +131,4 @@ def _spent(quota: RawAppliedQuota) -> Iterator[SpentBudget]:
                 f"The budget for {metric} of quota {name} is spent, and {renewal}. To get more, "
                 f"use `kubectl quota request NAME --budget {metric}=AMOUNT --reason TEXT`{contact}."
             )
-            yield SpentBudget(canonical_metric(metric) or metric, explanation)
+            yield SpentBudget(canonical_metric(metric) or metric, explanation, renews_at)

@@ -21,7 +21,7 @@ from quotaapi.kube.keys import Key
 from quotaapi.kube.kueue import workloads_path
 from quotaapi.kube.objects import find
 from quotaapi.meter.kueue import activation
-from quotaapi.meter.kueue.budgets import Budgets, read_budgets
+from quotaapi.meter.kueue.budgets import BudgetReader, Budgets
 from quotaapi.meter.kueue.demand import metrics_of
 from quotaapi.meter.kueue.occupancy import Occupancy
 from quotaapi.meter.kueue.workloads import Step, Workload, next_step, origin_of, parse_workload
@@ -63,6 +63,7 @@ class WorkloadController:
     def __init__(self, service: MeterService, monotonic: Callable[[], float]) -> None:
         self._service = service
         self._cluster = service.context.cluster
+        self.budgets = BudgetReader(service)
         self._monotonic = monotonic
         self._namespaces: dict[str, _Namespace] = {}
         self._loop: ControllerLoop[str] = ControllerLoop(
@@ -99,7 +100,7 @@ class WorkloadController:
         own = [workload for workload in workloads if origin.links & workload.links]
         for workload in own:
             if workload.is_active and not workload.is_ending:
-                budgets = await read_budgets(self._service, origin.key.namespace)
+                budgets = await self.budgets.read(origin.key.namespace)
                 if why := budgets.explain({metric}):
                     await activation.deactivate(self._cluster, workload, why, metric)
         return bool(own)
@@ -111,7 +112,7 @@ class WorkloadController:
             return None
         # This copy must be older than the budgets.
         workloads = sorted(namespace.workloads.values(), key=lambda workload: workload.rank)
-        budgets = await read_budgets(self._service, name)
+        budgets = await self.budgets.read(name)
         worked_seconds = 0.0
         admitted = []
         refusals: list[Refused] = []

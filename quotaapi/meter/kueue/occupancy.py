@@ -21,7 +21,10 @@ from quotaapi.meter.kueue.workloads import PodOrigin, Workload, origin_of
 from quotaapi.meter.pricing.built_in import has_finished, is_gated
 
 IDLE_SECONDS: Final = 5.0
-"""How long a Workload must be without pods to count as idle. A job whose last pod has ended needs time to finish."""
+"""How long a Workload must lack pods to count as idle or incomplete.
+
+After a pod has ended, its job needs time to finish, or to tell Kueue that it needs fewer pods.
+"""
 
 
 class Occupancy:
@@ -32,17 +35,30 @@ class Occupancy:
         self._monotonic = monotonic
         self._pods: dict[str, set[Key]] = {}
         self._empty_since: dict[str, float] = {}
+        self._incomplete_since: dict[str, float] = {}
 
     def is_idle(self, workload: Workload) -> bool:
-        since = self._empty_since.get(workload.uid)
-        return since is not None and self._monotonic() >= since + IDLE_SECONDS
+        return self._has_lasted(self._empty_since.get(workload.uid))
 
     def is_incomplete(self, workload: Workload) -> bool:
-        """Reports whether a Workload has some of the pods that it needs to start, but not all."""
-        return 0 < len(self._pods.get(workload.uid, ())) < workload.awaited_pods
+        """Reports whether a Workload has some of the pods that Kueue keeps capacity for, but not all."""
+        return self._has_lasted(self._incomplete_since.get(workload.uid))
+
+    def _has_lasted(self, since: float | None) -> bool:
+        return since is not None and self._monotonic() >= since + IDLE_SECONDS
 
     async def update(self, pods: Inventory, followed: Sequence[Workload], every: Iterable[Workload]) -> None:
         """Looks for the pods of the `followed` Workloads, among `every` one in the namespace. Raises KubeError."""
+        await self._find_pods(pods, followed, every)
+        # A Workload that has budget can get more pods, so it has to be looked up again if that budget runs out.
+        self._pods = {workload.uid: self._pods[workload.uid] for workload in followed if workload.uid in self._pods}
+        self._incomplete_since = {
+            workload.uid: self._incomplete_since.get(workload.uid, self._monotonic())
+            for workload in followed
+            if 0 < len(self._pods.get(workload.uid, ())) < workload.reserved_pods
+        }
+
+    async def _find_pods(self, pods: Inventory, followed: Sequence[Workload], every: Iterable[Workload]) -> None:
         empty_since = self._empty_since
         self._empty_since = {}
         if pods.fault or all(self._is_unchanged(workload, pods) for workload in followed):

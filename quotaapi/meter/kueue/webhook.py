@@ -19,7 +19,7 @@ from quotaapi.kube.kueue import DEACTIVATED_LABEL, MESSAGE_ANNOTATION, WEBHOOK_N
 from quotaapi.meter.installation.configuration import Installation
 from quotaapi.meter.installation.endpoints import ServingCertificate
 from quotaapi.meter.kueue.activation import DEACTIVATIONS
-from quotaapi.meter.kueue.budgets import read_budgets
+from quotaapi.meter.kueue.budgets import BudgetReader
 from quotaapi.meter.kueue.demand import metrics_of
 from quotaapi.meter.kueue.workloads import Step, next_step, parse_workload
 from quotaapi.meter.service import MeterService
@@ -27,12 +27,18 @@ from quotaapi.meter.service import MeterService
 _DEADLINE_SECONDS: Final = 4.0
 """The time limit for one review. The chart gives the webhook a second more."""
 
+_SERVER_SECONDS: Final = 1.0
+"""How long to wait for the server before using the budgets that were last seen. The rest is for pricing the pods."""
+
 
 class WorkloadWebhook:
     """Answers the AdmissionReviews for new Workloads. It never refuses one."""
 
-    def __init__(self, service: MeterService, installation: Installation, certificate: ServingCertificate) -> None:
+    def __init__(
+        self, service: MeterService, budgets: BudgetReader, installation: Installation, certificate: ServingCertificate
+    ) -> None:
         self._service = service
+        self._budgets = budgets
         self._certificate = certificate
         self._host = f"{WEBHOOK_NAME}.{installation.namespace}.svc"
         self._tokens = Informer(
@@ -81,7 +87,7 @@ class WorkloadWebhook:
         workload = parse_workload(obj)
         if next_step(workload, lacks_budget=True) is not Step.DEACTIVATE:
             return ""
-        budgets = await read_budgets(self._service, workload.key.namespace)
+        budgets = await self._budgets.read_or_recall(workload.key.namespace, _SERVER_SECONDS)
         return budgets.explain(await metrics_of(self._service, obj)) if budgets.spent else ""
 
     def _load(self, secret: Object) -> bytes:

@@ -12,6 +12,10 @@ that reactivates it. It never touches an inactive Workload without that label.
 after that version was seen. So a replica can't undo a decision that another replica, or the webhook, made from newer
 budgets, and replicas need no leader.
 
+**Outages.** If the server doesn't answer, the webhook uses the budgets that its replica last saw. At worst, a new
+Workload then waits until the server is back. The loop never does so, because a replica that is cut off from the server
+would keep deactivating the Workloads that another replica reactivates.
+
 **Running pods.** Kueue starts no pod before it has written a reservation into the Workload. If it does so while the
 meter is deactivating the Workload, the meter's write fails. If a Workload already has a reservation, the meter has to
 look at the pods (see `occupancy`). Only the evictor deactivates a Workload that has any.
@@ -39,7 +43,7 @@ class Workload:
     * `rank` sorts Workloads roughly in the order in which Kueue admits them.
     * `links` contains its name and its owners' uids. A pod in its namespace belongs to it if they share a link.
     * `notified` contains references to the objects that get its Events.
-    * `awaited_pods` is the number of pods that it needs to become ready, or 0 if it is ready.
+    * `reserved_pods` is the number of pods for which Kueue keeps capacity once it is admitted.
     * `is_ending` is true if it is being deleted, or if Kueue is about to deactivate it for a reason of its own.
     * `has_other_pods` is true if deactivating it could stop pods that can't be traced to it: those in another
       cluster (MultiKueue), or those of an earlier Workload that it resizes.
@@ -52,7 +56,7 @@ class Workload:
     rank: tuple[int, str]
     links: frozenset[str]
     notified: tuple[Object, ...]
-    awaited_pods: int
+    reserved_pods: int
     is_active: bool
     is_reserved: bool
     is_finished: bool
@@ -71,8 +75,6 @@ def parse_workload(obj: Object) -> Workload:
     owners = list_at(metadata, "ownerReferences")
     is_labelled = DEACTIVATED_LABEL in dict_at(metadata, "labels")
     is_remote = bool(status.get("clusterName") or status.get("nominatedClusterNames"))
-    pods = sum(pod_set.get("count", 1) for pod_set in list_at(obj, "spec", "podSets"))
-    pods -= sum(pod_set.get("count", 0) for pod_set in list_at(status, "reclaimablePods"))
     return Workload(
         key=key_of(obj),
         uid=text_at(metadata, "uid"),
@@ -84,7 +86,7 @@ def parse_workload(obj: Object) -> Workload:
             {name: text_at(owner, name) for name in ("apiVersion", "kind", "name", "uid")}
             for owner in owners[:_MAX_NOTIFIED_OWNERS] or [obj | metadata]
         ),
-        awaited_pods=0 if _holds(status, "PodsReady") else pods,
+        reserved_pods=_reserved_pods(obj),
         is_active=at(obj, "spec", "active") is not False,
         is_reserved=_holds(status, "QuotaReserved"),
         is_finished=_holds(status, "Finished"),
@@ -94,6 +96,15 @@ def parse_workload(obj: Object) -> Workload:
         message=text_at(annotations, MESSAGE_ANNOTATION) if is_labelled else "",
         evicted_for=text_at(annotations, EVICTED_FOR_ANNOTATION) if is_labelled else "",
     )
+
+
+def _reserved_pods(workload: Object) -> int:
+    def count(*path: str) -> int:
+        return sum(pod_set.get("count", 1) for pod_set in list_at(workload, *path))
+
+    needed = count("spec", "podSets") - count("status", "reclaimablePods")
+    # Kueue can admit a job with fewer pods than it has asked for.
+    return min(needed, count("status", "admission", "podSetAssignments") or needed)
 
 
 def _holds(status: object, condition: str) -> bool:

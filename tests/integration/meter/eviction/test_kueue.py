@@ -11,6 +11,7 @@ from quotaapi.kube.errors import Forbidden, KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.kueue import API_VERSION, workloads_path
 from quotaapi.meter.eviction.notices import KUEUE_SECONDS
+from quotaapi.meter.kueue.activation import INCOMPLETE
 from quotaapi.meter.kueue.controller import WorkloadController
 from quotaapi.meter.kueue.demand import metrics_of
 from quotaapi.meter.kueue.occupancy import IDLE_SECONDS
@@ -18,7 +19,7 @@ from tests.builders import a_meter, a_pod
 from tests.documented import example
 from tests.fakes.kube_apiserver import RESOURCES, Served
 from tests.harness.api import Api, Object
-from tests.integration.meter.eviction.scene import GRACE, Scene, gauge, grant
+from tests.integration.meter.eviction.scene import CPU, GRACE, Scene, gauge, grant
 from tests.waiting import until
 
 RESERVED = {"conditions": [{"type": "QuotaReserved", "status": "True"}]}
@@ -231,3 +232,48 @@ async def test_a_pod_is_evicted_if_kueue_does_not_stop_it(scene, queue, refused)
     scene.meter.cluster.refusals = dict.fromkeys(refused, KubeResponse(500, {}))
 
     await scene.assert_evicted_after_full_notice(GRACE + KUEUE_SECONDS)
+
+
+@pytest.mark.parametrize("relief", ["grant", "renewal"])
+async def test_a_budget_that_the_loop_saw_spent_is_recalled_in_an_outage(scene, queue, relief) -> None:
+    recall = partial(queue.controller.budgets.read_or_recall, scene.team, 60)
+    await queue.add()
+    await queue.after_pass()
+
+    scene.meter.server.is_down = True
+    assert (await recall()).explain({CPU})
+
+    if relief == "grant":
+        scene.meter.server.is_down = False
+        await grant(scene)
+        assert not (await recall()).spent
+        scene.meter.server.is_down = True
+    else:
+        scene.meter.pass_time(12 * 3600)
+    with pytest.raises(KubeUnavailable):
+        await recall()
+
+
+@pytest.mark.parametrize(
+    ("status", "expected"),
+    [
+        ({}, [INCOMPLETE]),
+        ({"reclaimablePods": [{"name": "main", "count": 7}]}, []),
+        ({"admission": {"podSetAssignments": [{"name": "main", "count": 1}]}}, []),
+    ],
+)
+async def test_a_ready_job_gets_an_event_if_kueue_keeps_capacity_for_missing_pods(
+    scene, queue, monkeypatch, status, expected
+) -> None:
+    reasons: list[str] = []
+    monkeypatch.setattr(scene.meter.service.context.events, "offer", lambda event: reasons.append(event.reason))
+    (pod_set,) = (await queue.add())["spec"]["podSets"]
+    conditions = [*RESERVED["conditions"], {"type": "PodsReady", "status": "True"}]
+    await queue.change(spec={"podSets": [pod_set | {"count": 8}]}, status={"conditions": conditions})
+    await queue.change_pod(metadata=NAMES_TRAIN)
+    await queue.after_pass()
+
+    await queue.change(status=status)
+
+    assert await queue.after_pass() == []
+    assert reasons == expected
