@@ -122,7 +122,7 @@ class TestMetering:
         await set_finalizers()
 
         assert refused.status == 403
-        assert mentions(refused.message, "finalizers", "example.com/stay")
+        assert mentions(refused.message, "exceeded quota:", "finalizers", "example.com/stay")
         assert (await metered.create_pod("web", team)).status == 201
 
     async def test_the_webhook_is_repaired_and_goes_with_the_last_meter(self, metered: MeteredCluster) -> None:
