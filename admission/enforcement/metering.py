@@ -147,6 +147,7 @@ class Metering:
         """Reports whether the GPUs of pods count toward a metric. If so, those of ResourceClaims do too."""
         if (pods := self.meters.get(PODS)) is None:
             return False
+        shared = {*ACCELERATORS, *pods.device_class_metrics}
         if metric == COST:
-            return any(price["metric"] in ACCELERATORS for price in list_at(pods.spec, "prices"))
-        return metric in ACCELERATORS
+            return any(price["metric"] in shared for price in list_at(pods.spec, "prices"))
+        return metric in shared

@@ -15,6 +15,7 @@ from typing import Final
 
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.metric_names import (
+    ACCELERATORS,
     DEVICE_CLASS_RESOURCE,
     DEVICES_OF_CLASS,
     GAUDI,
@@ -96,6 +97,14 @@ class GpuWeights:
         if partition := _AMD_PARTITION.fullmatch(metric):
             return Fraction(1, _AMD_PARTITIONS_PER_GPU[partition[1]])
         return _DEFAULTS.get(metric, 0)
+
+    def is_chosen(self, metric: str) -> bool:
+        """Reports whether the Meter sets a weight for a metric, which may be 0."""
+        return metric in self._chosen
+
+    def is_known(self, metric: str) -> bool:
+        """Reports whether a metric counts whole GPUs, or has a default or a chosen weight."""
+        return metric in ACCELERATORS or self.is_chosen(metric) or bool(self.weight(metric))
 
     def gpus(self, usage: Usage, metrics: Iterable[str]) -> Usage:
         """Converts the slices in `usage` to amounts of their vendors' metrics. Only the given `metrics` are included.

@@ -19,7 +19,13 @@ from admission.meter_pricing.resource_claims import with_gpu_prices
 from admission.quota.usage import Usage, decode
 from apis.garden.v1beta1.claim_owners import resource_of
 from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
-from apis.garden.v1beta1.metric_names import ACCELERATORS, COST, canonical_metric, is_fixed_name
+from apis.garden.v1beta1.metric_names import (
+    COST,
+    DEVICES_OF_CLASS,
+    canonical_metric,
+    is_extended_resource,
+    is_fixed_name,
+)
 from apis.garden.v1beta1.quotaclaim import running_of
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import at, list_at
@@ -65,19 +71,27 @@ class PriceChange:
         cost = running.get(COST, ZERO)
         self.objects += 1
         self.before += cost
-        self.after += _cost_at(self._new[resource], running, labels)
+        self.after += self._cost_at(self._new[resource], running, labels)
         if self._specs[resource].get("charges"):
             # Expressions can charge a cost of their own, which no price changes.
-            self.after += max(0, cost - _cost_at(self._old[resource], running, labels))
+            self.after += max(0, cost - self._cost_at(self._old[resource], running, labels))
         self._unseen -= running.keys()
         if not labels.keys() >= set(self._new[resource].keys):
             # The labels only matter to pods that use a metric whose price depends on them.
             self._on_unknown_nodes += not self._by_node.isdisjoint(running)
 
+    def _cost_at(self, prices: MeterPrices, running: Usage, labels: dict[str, Any]) -> Nanos:
+        # A class's own price replaces that of the extended resource that it serves. A claim doesn't record which one
+        # that is, so the estimate is too low if one ResourceClaim mixes such a class with others that have no price.
+        classes = (metric for metric in running.keys() & prices.metrics if metric.endswith(DEVICES_OF_CLASS))
+        if not all(map(self._weights.weight, classes)):
+            running = {metric: nanos for metric, nanos in running.items() if not is_extended_resource(metric)}
+        return prices.cost(running, prices.highest(labels))
+
     def _is_affected(self, resource: str, running: Usage) -> bool:
         if resource != RESOURCE_CLAIMS:
             return resource == self._meter
-        if not running.keys().isdisjoint(ACCELERATORS):
+        if any(map(is_extended_resource, running)):
             return self._meter in (PODS, RESOURCE_CLAIMS)
         is_paid_by_pod = COST not in running and bool(self._weights.gpus(running, running))
         return resource == self._meter and not is_paid_by_pod
@@ -102,7 +116,3 @@ def _price_lists(specs: Mapping[str, Object]) -> dict[str, MeterPrices]:
         name: MeterPrices(with_gpu_prices(spec, pods) if name == RESOURCE_CLAIMS else spec)
         for name, spec in specs.items()
     }
-
-
-def _cost_at(prices: MeterPrices, running: Usage, labels: dict[str, Any]) -> Nanos:
-    return prices.cost(running, prices.highest(labels))

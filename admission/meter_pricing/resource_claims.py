@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from admission.quota.usage import Usage
-from apis.garden.v1beta1.metric_names import ACCELERATORS, DEVICES_OF_CLASS
+from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS, is_extended_resource
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import Nanos, Sums
 from apis.meta.unstructured import dict_at, list_at, text_at
@@ -18,16 +18,23 @@ _MOST_DEVICES: Final = 32
 """The maximum number of devices in one allocation, which is the worst case for `allocationMode: All`."""
 
 
+def device_requests(claim: Object) -> list[list[Usage]]:
+    """Returns the alternatives of each request in a ResourceClaim. Each one is a number of devices of one class."""
+    return [
+        [{_metric(option): _count(option) * NANOS} for option in _alternatives(request).values()]
+        for request in list_at(claim, "spec", "devices", "requests")
+    ]
+
+
 def requested_devices(claim: Object) -> Usage:
     """Returns the maximum number of devices that can be allocated to a ResourceClaim. The result has one
     metric for each device class.
     """
     total = Sums[Nanos]()
-    for request in list_at(claim, "spec", "devices", "requests"):
+    for alternatives in device_requests(claim):
         most = Sums[Nanos]()
-        for option in _alternatives(request).values():
-            count = _MOST_DEVICES if option.get("allocationMode") == "All" else option.get("count", 1)
-            most |= Sums({_metric(option): count * NANOS})
+        for devices in alternatives:
+            most |= Sums(devices)
         total += most
     return dict(total)
 
@@ -71,9 +78,9 @@ def claims_of_pod(pod: ReadOnlyObject) -> set[str]:
 
 
 def with_gpu_prices(spec: ReadOnlyObject, pods: ReadOnlyObject) -> Object:
-    """Returns the spec of the Meter for ResourceClaims, with the GPU prices and weights of the Meter `pods`."""
-    own = [price for price in list_at(spec, "prices") if price["metric"] not in ACCELERATORS]
-    shared = [price for price in list_at(pods, "prices") if price["metric"] in ACCELERATORS]
+    """Returns the spec of the Meter for ResourceClaims, with the device prices and GPU weights of the Meter `pods`."""
+    own = [price for price in list_at(spec, "prices") if not is_extended_resource(price["metric"])]
+    shared = [price for price in list_at(pods, "prices") if is_extended_resource(price["metric"])]
     return {**spec, "prices": own + shared, "gpuWeights": dict_at(pods, "gpuWeights")}
 
 
@@ -87,6 +94,10 @@ def _alternatives(request: Object) -> Mapping[str, Object]:
         return {f"{name}/{text_at(option, 'name')}": option for option in subrequests}
     # In v1beta1, the request itself has the fields of `exactly`.
     return {name: request.get("exactly") or request}
+
+
+def _count(request: Object) -> int:
+    return _MOST_DEVICES if request.get("allocationMode") == "All" else int(request.get("count", 1))
 
 
 def _metric(request: Object) -> str:

@@ -29,7 +29,7 @@ MAX_PODS: Final = 500
 class Eviction:
     """A pod that will be evicted at `time`. If that time has passed, the pod is already being stopped.
 
-    `workload` is the pod's controller, such as `Deployment/web`, or empty if it has none. `quota` has the
+    `workload` is the pod's workload, such as `Deployment/web`, or empty if it has none. `quota` has the
     form `NAMESPACE/NAME`.
     """
 

@@ -15,6 +15,7 @@ Start with `rule`, which explains the design. The other modules are:
     evaluator          prices an object with `pricing`, and fetches the objects that it refers to
     node_prices        prices a running pod according to the labels of its node
     attribution        determines an object's workload and labels, for reports
+    owners             gives an object the workload and labels of the pod that owns it
     claim_format       defines the name and the fields of a claim
     claims             reads and writes claims
     batches            sends the API requests for claims in batches

@@ -42,7 +42,7 @@ async def count_objects(inventory: Inventory) -> Census:
             selected[key.namespace] = inventory.is_selected(key)
         if selected[key.namespace]:
             count += 1
-            running.update(found.price.running.keys())
+            running.update(inventory.pricer.uncontrolled(found.price, inventory.context.limited))
             if isinstance(why := found.amounts(inventory.context.limited), str):
                 unpriced[key] = why
         if number % COUNTED_AT_ONCE == 0:
@@ -51,8 +51,7 @@ async def count_objects(inventory: Inventory) -> Census:
 
 
 def _uncontrolled(inventory: Inventory, running: Counter[str]) -> dict[str, int]:
-    unlimited = running.keys() - inventory.context.limited
-    metrics = [metric for metric in unlimited if inventory.pricer.needs_limit(metric)]
+    metrics = list(running)
     # Resources that nodes really offer come first. A kubelet also starts pods that request made-up resources,
     # so a tenant could otherwise push a real resource off the list.
     offered = inventory.nodes.offered_metrics() if metrics else set()

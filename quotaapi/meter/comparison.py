@@ -75,7 +75,7 @@ class Comparison:
         state = self._charges.settle(claim, found, stored, limited, is_selected=bool(cost))
         if not state.charged:
             return not claim.is_released
-        if found and found.attribution != claim.attribution:
+        if found and self._inventory.attribution(found.attribution, found.owning_pod, claim) != claim.attribution:
             return True
         return state is not claim.state or not claim.is_protected
 

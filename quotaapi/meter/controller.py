@@ -20,7 +20,7 @@ from quotaapi.meter.attribution import Attribution
 from quotaapi.meter.claim_format import Claim
 from quotaapi.meter.claims import ClaimRefused, Outdated
 from quotaapi.meter.comparison import Comparison
-from quotaapi.meter.evaluator import version_of
+from quotaapi.meter.evaluator import PricedObject, version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import Reading, discover, read
 from quotaapi.meter.tick import Tick
@@ -185,7 +185,7 @@ class ClaimController:
             claim = await inventory.store.get(key)
         elif found := self._comparison.unclaimed(key):
             after = inventory.charges.settle(None, found, (), self._context.limited, is_selected=True)
-            return await self._store(key, None, after, found.attribution)
+            return await self._store(key, None, after, self._attribution(found, None))
         reservations = self._follow(key, claim)
         stored = self._comparison.stored_creates(key, claim)
         async with self._reading:
@@ -200,12 +200,17 @@ class ClaimController:
         if claim and obj is not None and (not after.charged or after.is_below(before)):
             async with self._reading:
                 after = await self._confirmed(key, obj, now_seconds, claim, over)
-        attribution = found.attribution if found else claim.attribution if claim else Attribution()
+        attribution = self._attribution(found, claim)
         try:
             return await self._store(key, claim, after, attribution)
         except (Outdated, ClaimRefused):
             await inventory.store.raise_status(key, before, rule.increases(before, after))
             raise
+
+    def _attribution(self, found: PricedObject | None, claim: Claim | None) -> Attribution:
+        if found:
+            return self._inventory.attribution(found.attribution, found.owning_pod, claim)
+        return claim.attribution if claim else Attribution()
 
     async def _store(self, key: Key, claim: Claim | None, after: rule.ClaimState, attribution: Attribution) -> str:
         store = self._inventory.store

@@ -20,7 +20,7 @@ from apis.meta.values import Object, valueclass
 from quotaapi.kube.errors import NotFound
 from quotaapi.kube.informer import Informer, without_managed_fields
 from quotaapi.kube.keys import Key, key_of
-from quotaapi.meter.attribution import Attribution, attribution_of
+from quotaapi.meter.attribution import Attribution, attribution_of, owning_pod_key
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.live_reads import read
@@ -42,7 +42,7 @@ A larger object is read from the cluster whenever a price depends on it.
 @valueclass
 class PricedObject:
     """Everything that the meter caches about an object: its version, its price, and the workload and labels
-    that it is grouped by.
+    that it is grouped by. If it has an `owning_pod`, `Inventory.attribution` adds those of that pod.
 
     If the object can't be priced, `problem` says why. `price` then only counts the object itself and its
     built-in amounts, such as a pod's resource requests.
@@ -60,6 +60,7 @@ class PricedObject:
     version: Version
     workload: Workload | None
     attribution: Attribution
+    owning_pod: Key | None
     price: Price
     problem: str
     references: tuple[tuple[ObjectKey, str], ...]
@@ -212,7 +213,9 @@ class Evaluator:
                 price = self._pricer.price(obj, now_seconds, lookup, node_is_lost=node_is_lost)
                 used = price.read
             except Unpriceable as error:
-                price = self._pricer.least_price(obj, now_seconds, self._context.limited, node_is_lost=node_is_lost)
+                price = self._pricer.least_price(
+                    obj, now_seconds, self._context.limited, lookup, node_is_lost=node_is_lost
+                )
                 problem = str(error)
                 used = error.read
         # Tenants control these objects. An object that crashes the pricer must not stop the meter for
@@ -233,6 +236,7 @@ class Evaluator:
             version_of(obj),
             workload_of(obj),
             attribution,
+            owning_pod_key(obj),
             price,
             problem,
             references,

@@ -7,30 +7,35 @@ The inventory only keeps the caches up to date. `quotaapi.meter.comparison` comp
 import asyncio
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
-from admission.meter_pricing.gpu_slices import GpuWeights, whole_metric
+from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.resource_claims import claims_of_pod
 from apis.garden.v1beta1.meter import DENY, OBSERVE, PODS, fails_closed, group_and_resource
-from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS
+from apis.garden.v1beta1.meter_status import MAX_CLASS_METRICS
+from apis.garden.v1beta1.metric_names import ACCELERATORS, DEVICES_OF_CLASS
 from apis.garden.v1beta1.wire.meter import RawMeter
+from apis.meta.types.quantity import NANOS
 from apis.meta.values import ReadOnlyObject
 from quotaapi.kube.errors import Forbidden, NotFound
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
+from quotaapi.meter.attribution import Attribution
 from quotaapi.meter.backlog import Backlog
 from quotaapi.meter.changes import Changes
 from quotaapi.meter.charges import Charges
-from quotaapi.meter.claim_format import parse_claim
+from quotaapi.meter.claim_format import Claim, parse_claim
 from quotaapi.meter.claims import ClaimStore
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.evaluator import Evaluator, PricedObject
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.node_prices import NodePrices
 from quotaapi.meter.nodes import Nodes
-from quotaapi.meter.pricing.extended_resources import POD_RESOURCE, name_prefix
+from quotaapi.meter.owners import Owners
+from quotaapi.meter.pricing.devices import Devices
+from quotaapi.meter.pricing.extended_resources import POD_RESOURCE, name_prefix, served_metric
 from quotaapi.meter.pricing.pricer import Pricer
 from quotaapi.meter.scope import Scope
 from quotaapi.meter.slow_start import SlowStart
@@ -57,7 +62,8 @@ class Inventory:
     have no claim yet. Whenever one is added, `enqueue_backlog` is called with its namespace.
 
     Pods and ResourceClaims can stand for the same devices, so their inventories know each other. That of the
-    ResourceClaims is given `pods`, and that of the pods has the attribute `devices`.
+    ResourceClaims is given `pods`, and that of the pods has the attribute `devices`. A pod can own an object of any
+    resource, so `inventories` has those of all Meters by name.
     """
 
     def __init__(self, meter: RawMeter, context: MeterContext, pods: "Inventory | None" = None) -> None:
@@ -65,6 +71,7 @@ class Inventory:
         self.context = context
         self.pods = pods
         self.devices: Inventory | None = None
+        self.inventories: Mapping[str, Inventory] = {}
         self._dependents: defaultdict[ObjectKey, set[Key]] = defaultdict(set)
         self.shoot = context.shoot
         self.is_emergency = context.is_emergency
@@ -106,14 +113,14 @@ class Inventory:
         self._device_classes = Informer(
             context.cluster,
             _DEVICE_CLASSES.path(),
-            lambda _obj: None,
+            served_metric,
             expected=(Forbidden, NotFound),
         )
         self.claims = Informer(
             context.server,
             self.store.collection,
             parse_claim,
-            lambda key, _before: self._touch(key),
+            self._claim_changed,
             listed=lambda: self._find_backlog(self.objects.values),
             selector=self.store.selector,
             key=self.store.object_key,
@@ -155,10 +162,19 @@ class Inventory:
         return metrics & self.context.limited
 
     def gpus_through_dra(self) -> list[str]:
-        """Returns the GPU metrics for which the cluster has a DeviceClass. Only the inventory of pods knows them."""
-        weights = GpuWeights(self.meter["spec"])
-        classes = (key.name + DEVICES_OF_CLASS for key in self._device_classes.values)
-        return sorted({whole_metric(metric) for metric in classes if weights.weight(metric)})
+        """Returns the metrics of pods that a DeviceClass also counts toward. Only the inventory of pods knows them."""
+        classes = {key.name + DEVICES_OF_CLASS: resource for key, resource in self._device_classes.values.items()}
+        served = {metric: resource for metric, resource in classes.items() if resource}
+        devices = Devices(GpuWeights(self.meter["spec"]), self.pricer.prices, served)
+        relevant = {*ACCELERATORS, *self.context.limited, *self.pricer.prices.metrics}
+        metrics = relevant.intersection(devices.resources(dict.fromkeys(classes, NANOS)))
+        return sorted(metrics, key=lambda metric: (metric not in ACCELERATORS, metric))[:MAX_CLASS_METRICS]
+
+    def attribution(self, own: Attribution, owner: Key | None, claim: Claim | None) -> Attribution:
+        """Returns the workload and labels for an object's claim, given its own and the pod that owns it."""
+        if owner is None or (pods := self.inventories.get(PODS)) is None:
+            return own
+        return Owners(pods.objects.values, pods.claims.values).attribution(own, owner, claim)
 
     @property
     def fault(self) -> str:
@@ -239,11 +255,11 @@ class Inventory:
             self._touch(key)
 
     def _index_references(self, key: Key, before: PricedObject | None, after: PricedObject | None) -> None:
-        for reference, _ in before.references if before else ():
+        for reference in _dependencies(before):
             self._dependents[reference].discard(key)
             if not self._dependents[reference]:
                 del self._dependents[reference]
-        for reference, _ in after.references if after else ():
+        for reference in _dependencies(after):
             self._dependents[reference].add(key)
 
     def _pod_version(self, key: Key) -> str | None:
@@ -265,6 +281,7 @@ class Inventory:
         self.context.running_services.update(before.use if before else None, found.use if found else None)
         if self.devices:
             self.devices.reference_changed(ObjectKey(POD_RESOURCE, *key))
+        self._touch_owned(key, before, found)
         if self._is_listed and (last := found or before):
             self.changes.record_event(key, last.version.uid)
         if (before and before.version.uid) != (found and found.version.uid):
@@ -274,7 +291,27 @@ class Inventory:
                 self.slow_start.record_stored(found.workload, key.name, time.monotonic())
         self._touch(key)
 
+    def _claim_changed(self, key: Key, before: Claim | None) -> None:
+        self._touch_owned(key, before, self.claims.values.get(key))
+        self._touch(key)
+
+    def _touch_owned(self, key: Key, before: PricedObject | Claim | None, after: PricedObject | Claim | None) -> None:
+        """Queues the objects that a pod owns, if the pod or its claim has a new workload or new labels."""
+        if self.name == PODS and after and (before is None or before.attribution != after.attribution):
+            for inventory in self.inventories.values():
+                inventory.reference_changed(ObjectKey(POD_RESOURCE, *key))
+
     def _touch(self, key: Key) -> None:
         if key in self.backlog and not self._lacks_claim(key):
             self.backlog.discard(key)
         self.changes.add(key)
+
+
+def _dependencies(found: PricedObject | None) -> set[ObjectKey]:
+    """Returns the other objects that an object's claim depends on."""
+    if found is None:
+        return set()
+    keys = {key for key, _ in found.references}
+    if found.owning_pod:
+        keys.add(ObjectKey(POD_RESOURCE, *found.owning_pod))
+    return keys

@@ -221,6 +221,7 @@ class MeterService:
         for name in sorted(new, key=lambda name: name != PODS):
             pods = self._inventories.get(PODS) if name == RESOURCE_CLAIMS else None
             inventory = Inventory(meters[name], self._context, pods)
+            inventory.inventories = self._inventories
             self._inventories[name] = inventory
             runner = MeterRunner(inventory, partial(self._stored_entry, name))
             self._running[name] = runner, tasks.create_task(runner.run())

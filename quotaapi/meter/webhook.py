@@ -26,7 +26,7 @@ from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError, KubeUnavailable, TooManyRequests
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter import refusals, rule
-from quotaapi.meter.attribution import Attribution, attribution_of
+from quotaapi.meter.attribution import Attribution, attribution_of, owning_pod_key
 from quotaapi.meter.claims import ClaimRefused, Outdated
 from quotaapi.meter.comparison import Comparison
 from quotaapi.meter.context import MeterContext
@@ -294,7 +294,8 @@ class Webhook:
         *,
         dry_run: bool,
     ) -> Sequence[str]:
-        attribution = attribution_of(new, inventory.labels)
+        own = attribution_of(new, inventory.labels)
+        attribution = inventory.attribution(own, owning_pod_key(new), inventory.claims.values.get(key))
         # Without the lock, n concurrent requests for the same object would cause n² conflicts.
         async with self._locks.setdefault((inventory.name, key), asyncio.Lock()):
             try:

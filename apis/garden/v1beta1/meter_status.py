@@ -9,7 +9,7 @@ also replaces the condition in its entry.
 """
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from apis.garden.v1beta1.claim_owners import Owner, shoot_owner
@@ -62,6 +62,7 @@ MAX_UNPRICED: Final = 10
 MAX_UNPRICED_MESSAGE: Final = 512
 
 MAX_UNCONTROLLED: Final = 20
+MAX_CLASS_METRICS: Final = 16
 
 MAX_SHOOT_ENTRY_BYTES: Final = 4096
 """The maximum size of the entry that a Shoot's meter writes, as JSON."""
@@ -145,8 +146,8 @@ _CLUSTER = Struct(
         "deviceClassMetrics": ListOf(
             doc="For the Meter `pods`, the GPU metrics for which the cluster has a DeviceClass. "
             "Limits on them also need the Meter for ResourceClaims.",
-            items=String(doc="A metric, such as `requests.nvidia.com/gpu`.", max_length=63),
-            max_items=16,
+            items=String(doc="A metric, such as `requests.nvidia.com/gpu`.", max_length=MAX_NAME_LENGTH),
+            max_items=MAX_CLASS_METRICS,
         ),
         "excludedNamespaces": ListOf(
             doc="The namespaces that the meter ignores in this cluster, even if the Meter selects them.",
@@ -215,6 +216,19 @@ def excluded_namespaces(meter: ReadOnlyObject) -> frozenset[str]:
 def shoot_of_cluster(cluster: object) -> Owner | None:
     ref = at(cluster, "shoot")
     return None if ref is None else shoot_owner(text_at(ref, "namespace"), ref)
+
+
+def uncontrolled_devices(meters: Iterable[ReadOnlyObject]) -> dict[str, list[str]]:
+    """Returns the metrics of the running devices that have neither a limit nor a price, by the name of their Meter.
+
+    Shoots are left out, because their devices are limited and paid for with their machines.
+    """
+    found = {}
+    for meter in meters:
+        entries = (entry for entry in clusters_of(meter) if not shoot_of_cluster(entry))
+        if metrics := [device["metric"] for entry in entries for device in list_at(entry, "uncontrolled")]:
+            found[text_at(meter, "metadata", "name")] = list(dict.fromkeys(metrics))
+    return found
 
 
 def shoot_index(meter: Object) -> tuple[str, ...]:

@@ -195,6 +195,11 @@ def _qualified(name: str) -> QuotaMetric:
     return _SIZE if name.endswith(sizes) else _AMOUNT
 
 
+def is_extended_resource(metric: str) -> bool:
+    """Reports whether a metric counts an extended resource of pods, such as `requests.nvidia.com/gpu`."""
+    return metric.startswith("requests.") and "/" in metric and not metric.endswith(DEVICES_OF_CLASS)
+
+
 def count_names(names: Iterable[str]) -> int:
     """Returns a weighted count of canonical metric names, for limiting the size of a stored usage
     record (a ledger).

@@ -37,7 +37,7 @@ _OBJECT_REF = Struct(
             max_length=128,
         ),
         "workload": String(
-            doc="The controller of the object, such as `Deployment/web`. Used only in reports.",
+            doc="The workload that the object belongs to, such as `Deployment/web`. Used only in reports.",
             max_length=63 + 1 + 253,
         ),
         "labels": MapOf(

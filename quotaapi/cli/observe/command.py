@@ -131,7 +131,7 @@ async def _show(
     since = time_words(utc_now())
     reads_classes = await preflight.can_read_device_classes(cluster)
     if RESOURCE_CLAIMS in versions and not reads_classes:
-        print("You can't read DeviceClasses, so any GPUs that one of them serves as an extended resource count twice.")
+        print("You can't read DeviceClasses, so the GPUs that they serve as extended resources may be miscounted.")
     # Nothing is refused, so there is no need to exclude kube-system.
     settings = MeterSettings(name, observe=True, reads_device_classes=reads_classes, excluded_namespaces=frozenset())
     async with AsyncExitStack() as stack:

@@ -1,7 +1,8 @@
 """Calculates what an object costs. Nothing here does I/O or reads a clock.
 
     pricer              defines the interface, `Pricer` and `Price`
-    built_in            prices pods, services, nodes and ResourceClaims
+    built_in            prices pods, services and nodes
+    devices             prices ResourceClaims
     extended_resources  finds the devices in a ResourceClaim that a pod is already charged for
 
 The code for a Meter's expressions is in `admission.meter_pricing`, because the server compiles them too. That

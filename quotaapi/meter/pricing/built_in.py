@@ -1,4 +1,4 @@
-"""Calculates the built-in prices of pods, services, nodes and ResourceClaims. These need no expressions.
+"""Calculates the built-in prices of pods, services and nodes. These need no expressions.
 
 Pods and services follow the evaluators of core ResourceQuota in Kubernetes 1.34
 (`pkg/quota/v1/evaluator/core/`).
@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.pod_resources import amounts, pod_resources, running_pod_resources
-from admission.meter_pricing.resource_claims import allocated_devices, requested_devices
 from admission.quota.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
 from apis.garden.v1beta1.metric_names import is_gpu
@@ -16,9 +15,10 @@ from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 
+_LOAD_BALANCERS: Final = ("services.loadbalancers", "loadbalancer")
 _VPN_SERVICE: Final = "vpn-shoot"
 _NGINX_SERVICE: Final = "addons-nginx-ingress-controller"
 _LONGEST_GRACE_SECONDS: Final = 2**63 // NANOS
@@ -38,16 +38,29 @@ names. Refusing large pods wouldn't help, since most updates skip the webhook.
 """
 
 
+class Unpaid(NamedTuple):
+    """The amounts to subtract from a ResourceClaim's before prices apply, so that each device is paid for once."""
+
+    charged: Usage
+    running: Usage
+
+
+NOTHING_UNPAID: Final = Unpaid({}, {})
+
+
 class Amounts(NamedTuple):
     """The amounts that an object uses according to the meter's built-in rules, without a Meter's expressions.
 
     `charged` counts against limits. `running` counts against budgets, and is None if the object isn't
     running. `changes_at` is the Unix time at which these amounts expire, or None if they don't.
+    Only ResourceClaims have `unpaid` and `served`, which are passed on to their `Price`.
     """
 
     charged: Usage
     running: Usage | None
     changes_at: float | None = None
+    unpaid: Unpaid = NOTHING_UNPAID
+    served: tuple[tuple[str, str], ...] = ()
 
 
 def is_gated(pod: Object) -> bool:
@@ -92,10 +105,10 @@ def pod_usage(pod: Object, now_seconds: float, weights: GpuWeights, *, node_is_l
     return Amounts(charged, running, end)
 
 
-def _is_large(pod: Object) -> bool:
+def _is_large(obj: Object) -> bool:
     # kube-apiserver drops managedFields from an object that doesn't fit, so they can't block a request.
-    metadata = pod["metadata"] | {"managedFields": None}
-    return len(codec.encode(pod | {"metadata": metadata})) > LARGE_POD_BYTES
+    metadata = obj["metadata"] | {"managedFields": None}
+    return len(codec.encode(obj | {"metadata": metadata})) > LARGE_POD_BYTES
 
 
 def _end_of_grace(metadata: Object) -> float | None:
@@ -118,21 +131,11 @@ def _end_of_grace(metadata: Object) -> float | None:
     return parse_rfc3339(deleted).timestamp() + int(grace)
 
 
-def device_usage(claim: Object, weights: GpuWeights, covered: Usage) -> Amounts:
-    """Returns the devices of a ResourceClaim, both by class and as their vendors' GPUs.
+def service_usage(service: Object, shoot: Object | None) -> Amounts:
+    """Returns what a Service uses. Its load balancer only spends while it has an address.
 
-    The `covered` devices don't count as GPUs, because a pod is already charged for them.
+    As with a pod, the status of a very large Service isn't relied on (see `LARGE_POD_BYTES`).
     """
-
-    def with_gpus(devices: Usage) -> Usage:
-        own = {metric: max(nanos - covered.get(metric, ZERO), ZERO) for metric, nanos in devices.items()}
-        return devices | weights.gpus(own, own)
-
-    allocated = allocated_devices(claim)
-    return Amounts(with_gpus(requested_devices(claim)), None if allocated is None else with_gpus(allocated))
-
-
-def service_usage(service: Object, shoot: Object | None) -> Usage:
     spec = service.get("spec") or {}
     usage = {"services": NANOS}
     ports = spec.get("ports") or ()
@@ -144,7 +147,9 @@ def service_usage(service: Object, shoot: Object | None) -> Usage:
             usage["loadbalancer"] = NANOS
     if spec.get("type") in ("LoadBalancer", "NodePort"):
         usage["services.nodeports"] = len(ports) * NANOS
-    return usage
+    if list_at(service, "status", "loadBalancer", "ingress") or _is_large(service):
+        return Amounts(usage, usage)
+    return Amounts(usage, {metric: nanos for metric, nanos in usage.items() if metric not in _LOAD_BALANCERS})
 
 
 def _is_charged_with(shoot: Object, metadata: Object) -> bool:

@@ -24,6 +24,7 @@ Before step 4 there is no such proof, but the ResourceClaim has to fit into a qu
 the scheduler itself creates it, the webhook accepts the cover, and records the pod's uid with the API request.
 """
 
+from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from admission.meter_pricing.gpu_slices import GpuWeights, whole_metric
@@ -67,10 +68,10 @@ class ExtendedResources:
         self._weights = GpuWeights(pods)
         self._priced = MeterPrices(pods).metrics
 
-    def cover(self, claim: Object, lookup: Lookup) -> Cover | None:
+    def cover(self, claim: Object, served: Mapping[str, str], lookup: Lookup) -> Cover | None:
         """Returns the cover of a ResourceClaim, or None if it has none. `lookup` must only find metered pods."""
         candidates = list_at(claim, "status", "reservedFor") or list_at(claim, "metadata", "ownerReferences")
-        if not candidates or not (served := self._served(claim, lookup)):
+        if not candidates or not served:
             return None
         uid = text_at(candidates[0], "uid")
         name = text_at(candidates[0], "name")
@@ -94,21 +95,35 @@ class ExtendedResources:
         paid = {metric: nanos for metric, nanos in devices.items() if self._has_price(served[metric])}
         return Cover(uid, devices, paid, is_proven)
 
-    def _served(self, claim: Object, lookup: Lookup) -> dict[str, str]:
-        """Maps the metric of each requested DeviceClass to the metric of the extended resource that it serves."""
+    def served(self, claim: Object, lookup: Lookup) -> tuple[dict[str, str], list[ObjectKey]]:
+        """Maps the metric of each requested DeviceClass to the metric of the extended resource that it serves.
+
+        Also returns the classes that the price depends on. They include only the first one that is missing, because
+        each costs an API request, and a tenant can invent hundreds. Allocating a device prices the claim again anyway.
+        """
         served = {}
+        found = []
+        missing = []
         for metric in requested_devices(claim):
-            device_class = lookup(ObjectKey(self.device_classes, "", metric.removesuffix(DEVICES_OF_CLASS)))
-            # Each missing class costs an API request, and the scheduler only names classes that exist.
+            key = ObjectKey(self.device_classes, "", metric.removesuffix(DEVICES_OF_CLASS))
+            device_class = lookup(key)
             if device_class is None:
-                break
-            if resource := text_at(device_class, "spec", "extendedResourceName"):
-                served[metric] = f"requests.{resource}"
-        return served
+                missing.append(key)
+                continue
+            found.append(key)
+            if resource := served_metric(device_class):
+                served[metric] = resource
+        return served, found + missing[:1]
 
     def _has_price(self, metric: str) -> bool:
         is_slice = bool(self._weights.weight(metric))
         return metric in self._priced or (is_slice and whole_metric(metric) in self._priced)
+
+
+def served_metric(device_class: Object) -> str:
+    """Returns the metric of the extended resource that a DeviceClass serves, or an empty string."""
+    resource = text_at(device_class, "spec", "extendedResourceName")
+    return resource and f"requests.{resource}"
 
 
 def name_prefix(pod_name: str) -> str:

@@ -4,7 +4,7 @@ A price combines the object's count, the built-in amounts for its resource, and 
 `prices`.
 """
 
-from collections.abc import Container
+from collections.abc import Container, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
@@ -26,6 +26,7 @@ from apis.garden.v1beta1.metric_names import (
     DEVICES_OF_CLASS,
     MAX_NAME_LENGTH,
     canonical_metric,
+    is_extended_resource,
     is_fixed_name,
 )
 from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
@@ -35,7 +36,8 @@ from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.meter.pricing import built_in
-from quotaapi.meter.pricing.built_in import Amounts
+from quotaapi.meter.pricing.built_in import NOTHING_UNPAID, Amounts, Unpaid
+from quotaapi.meter.pricing.devices import Devices
 from quotaapi.meter.pricing.extended_resources import Cover, ExtendedResources
 
 MAX_NAMES: Final = 2 * MAX_CLAIMED_METRICS
@@ -67,6 +69,7 @@ class Price:
 
     For a ResourceClaim, `cover` describes the devices that were left out because a pod is charged for them. If that
     isn't proven yet, nothing is left out, and `if_covered` is the price that applies once the cover is accepted.
+    `served` pairs the metric of each of its DeviceClasses with that of the class's extended resource.
     """
 
     usage: Usage
@@ -80,6 +83,8 @@ class Price:
     cover: Cover | None = None
     if_covered: "Price | None" = None
     is_paused: bool = False
+    unpaid: Unpaid = NOTHING_UNPAID
+    served: tuple[tuple[str, str], ...] = ()
 
     def charged(self, limited: Container[str]) -> Usage:
         """Returns the amounts that count against limits. Raises Unpriceable if there are too many for one
@@ -164,20 +169,21 @@ class Pricer:
         """
         if self._name == meters.PODS and built_in.is_gated(obj):
             return self._price_of(obj, Amounts({}, None))
-        read: set[ObjectKey] = set()
+        served, classes = self._served(obj, lookup)
+        read = set(classes)
 
         def noting(key: ObjectKey) -> Object | None:
             read.add(key)
             return lookup(key)
 
         try:
-            amounts = self._built_in(obj, now_seconds, node_is_lost)
+            amounts = self._built_in(obj, now_seconds, node_is_lost, served)
             computed = self._program.evaluate(obj, noting, self._cost_limit)
             amounts = _plus(amounts, computed)
             if is_paused := self._program.is_paused(obj, noting, self._cost_limit):
                 amounts = amounts._replace(running=None)
             _check_names({**amounts.charged, self._count: NANOS})
-            cover = self._extended_resources.cover(obj, noting) if self._extended_resources else None
+            cover = self._extended_resources.cover(obj, served, noting) if self._extended_resources else None
             price = self._price_of(obj, amounts, frozenset(read))
             price.charged(_NO_NAMES)
         except Unpriceable as error:
@@ -187,7 +193,7 @@ class Pricer:
             return replace(price, is_paused=True)
         if cover is None:
             return price
-        amounts = _plus(built_in.device_usage(obj, self._weights, cover.devices), computed)
+        amounts = _plus(Devices(self._weights, self.prices, served, cover).amounts(obj), computed)
         covered = self._price_of(obj, amounts, price.read, cover)
         return covered if cover.is_proven else replace(price, if_covered=covered)
 
@@ -196,6 +202,7 @@ class Pricer:
         obj: Object,
         now_seconds: float,
         limited: Container[str],
+        lookup: Lookup = lambda _key: None,
         *,
         node_is_lost: bool = False,
     ) -> Price:
@@ -204,8 +211,9 @@ class Pricer:
         If that price would have too many metrics, the metrics that no quota limits are dropped first.
         """
         amounts = Amounts({}, None)
+        served, _ = self._served(obj, lookup)
         with suppress(Unpriceable):
-            amounts = self._built_in(obj, now_seconds, node_is_lost)
+            amounts = self._built_in(obj, now_seconds, node_is_lost, served)
         usage = _chargeable(amounts.charged)
         names = sorted(usage, key=lambda name: (self._is_dynamic(name), name not in limited, name))
         kept = {name: usage[name] for name in names[: MAX_NAMES - 1]}
@@ -233,20 +241,28 @@ class Pricer:
 
     def device_metrics(self, price: Price) -> set[str]:
         """Returns the metrics that a ResourceClaim's devices spend, including those that a covering pod pays for."""
-        metrics = {*price.usage, *self._weights.gpus(price.usage, price.usage)} - {self._count}
+        devices = Devices(self._weights, self.prices, dict(price.served))
+        metrics = {*price.usage, *devices.resources(price.usage)} - {self._count}
         return metrics | {COST} if price.cover and price.cover.paid else metrics
 
-    def needs_limit(self, metric: str) -> bool:
-        """Reports whether this metric counts a device that only a limit on the metric itself can restrict.
+    def uncontrolled(self, price: Price, limited: Container[str]) -> set[str]:
+        """Returns the metrics of an object's running devices that have neither a limit nor a price.
 
-        That is true for extended resources and device classes, with two exceptions. A device with a price can
-        also be restricted through `cost`. A GPU slice that counts as a fraction of a GPU can also be
-        restricted through the GPU metric.
+        A device can count toward several metrics, and a limit or a price for any of them is enough. If there is none,
+        the result has the most general one.
         """
-        is_extended = metric.startswith("requests.") and "/" in metric
-        if not (is_extended or metric.endswith(DEVICES_OF_CLASS)):
-            return False
-        return metric not in self.prices.metrics and not self._weights.weight(metric)
+        metrics = {name for name in price.running if is_extended_resource(name) or name.endswith(DEVICES_OF_CLASS)}
+        if not metrics:
+            return metrics
+        devices = Devices(self._weights, self.prices, dict(price.served))
+        left_out = set()
+        for metric in metrics:
+            broader = devices.resources({metric: NANOS})
+            if metric in limited or metric in self.prices.metrics:
+                left_out |= {metric, *broader}
+            elif broader:
+                left_out.add(metric)
+        return metrics - left_out
 
     def on_node(self, price: Price, labels: NodeLabels) -> Price:
         """Returns the price that a pod has if its node has these labels."""
@@ -268,7 +284,16 @@ class Pricer:
         running = {metric: nanos for metric, nanos in running.items() if nanos < LARGEST and metric in usage}
         dynamic = frozenset(filter(self._is_dynamic, usage)) or _NO_NAMES
         shared = usage if running == usage else running
-        price = Price(usage, dynamic, read or _NO_KEYS, amounts.changes_at, shared, cover=cover)
+        price = Price(
+            usage,
+            dynamic,
+            read or _NO_KEYS,
+            amounts.changes_at,
+            shared,
+            cover=cover,
+            unpaid=amounts.unpaid,
+            served=amounts.served,
+        )
         is_inactive_pod = self._name == meters.PODS and meters.PODS not in usage
         if not self.prices.metrics or is_inactive_pod:
             return price
@@ -278,7 +303,10 @@ class Pricer:
         price = replace(price, node=node, own_cost=usage.get(COST, ZERO))
         return _at_rates(price, self.prices, self.prices.highest(dict_at(obj, "spec", "nodeSelector")))
 
-    def _built_in(self, obj: Object, now_seconds: float, node_is_lost: bool) -> Amounts:
+    def _served(self, obj: Object, lookup: Lookup) -> tuple[Mapping[str, str], list[ObjectKey]]:
+        return self._extended_resources.served(obj, lookup) if self._extended_resources else ({}, [])
+
+    def _built_in(self, obj: Object, now_seconds: float, node_is_lost: bool, served: Mapping[str, str]) -> Amounts:
         usage: Usage = {}
         try:
             match self._name:
@@ -289,9 +317,9 @@ class Pricer:
                     usage = volume_claim_usage(obj, in_shoot=in_shoot)
                     return Amounts(usage, bound_volume_usage(obj, in_shoot=in_shoot))
                 case meters.RESOURCE_CLAIMS:
-                    return built_in.device_usage(obj, self._weights, {})
+                    return Devices(self._weights, self.prices, served).amounts(obj)
                 case meters.SERVICES:
-                    usage = built_in.service_usage(obj, self._shoot)
+                    return built_in.service_usage(obj, self._shoot)
                 case meters.NODES:
                     usage = built_in.node_usage(obj)
         except ValueError as error:
@@ -307,13 +335,13 @@ def _at_rates(price: Price, prices: MeterPrices, rates: Rates) -> Price:
     spent, parts = _running_cost(price, prices, rates)
     running = _with_cost(price.running, spent)
     # An object can get more than it asked for, such as a larger volume. A limit on `cost` has to see that.
-    charged = max(spent, price.own_cost + prices.cost(_unpaid(price, price.usage), rates))
+    charged = max(spent, price.own_cost + prices.cost(_less(price.usage, price.unpaid.charged), rates))
     usage = _with_cost(price.usage, min(charged, LARGEST))
     return replace(price, usage=usage, running=usage if running == usage else running, parts=parts)
 
 
-def _unpaid(price: Price, usage: Usage) -> Usage:
-    return difference(usage, price.cover.paid) if price.cover else usage
+def _less(usage: Usage, unpaid: Usage) -> Usage:
+    return difference(usage, unpaid) if unpaid else usage
 
 
 def _with_cost(usage: Usage, cost: Nanos) -> Usage:
@@ -330,7 +358,7 @@ def _running_cost(price: Price, prices: MeterPrices, rates: Rates) -> tuple[Nano
     if not price.running:
         return ZERO, ()
     own_cost = price.own_cost if price.own_cost < LARGEST else ZERO
-    parts = prices.parts(_unpaid(price, price.running), rates)
+    parts = prices.parts(_less(price.running, price.unpaid.running), rates)
     while (cost := own_cost + sum((part.cost for part in parts), ZERO)) >= LARGEST:
         parts.remove(max(parts, key=lambda part: part.cost))
     # An absurd price could be too long for the claim, which must not be refused. The bill shows it as `Other`.
@@ -344,7 +372,7 @@ def _plus(amounts: Amounts, more: Usage) -> Amounts:
         return usage | {metric: usage.get(metric, ZERO) + nanos for metric, nanos in more.items()}
 
     running = None if amounts.running is None else raised(amounts.running)
-    return Amounts(raised(amounts.charged), running, amounts.changes_at)
+    return amounts._replace(charged=raised(amounts.charged), running=running)
 
 
 def _check_names(usage: Usage) -> None:

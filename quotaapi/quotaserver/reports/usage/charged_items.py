@@ -12,9 +12,9 @@ from apis.garden.v1beta1.usagereport import (
     revealed,
 )
 from apis.meta.types.times import format_rfc3339
-from apis.meta.unstructured import at, text_at
+from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.quotaserver.workloads.names import within_namespace
+from quotaapi.quotaserver.workloads.names import within_namespace, workload_of
 
 
 def charged_item(obj: Object) -> Object:
@@ -47,7 +47,7 @@ def group_of(item: ReadOnlyObject, group_by: str) -> str:
         return text_at(item, "createdBy")
     if group_by != BY_WORKLOAD:
         return text_at(item, "objectRef", "labels", group_by.removeprefix(OBJECT_LABEL_PREFIX))
-    if not (workload := text_at(item, "objectRef", "workload")):
+    if not (workload := workload_of(dict_at(item, "objectRef"))):
         return ""
     charged_in = item["metadata"]["namespace"]
     return f"{charged_in}/{within_namespace(workload, charged_in, item)}"

@@ -90,6 +90,19 @@ def test_the_gpus_of_resource_claims_count_once_at_the_most_specific_price(name,
     assert (change.objects, change.before, change.after) == (1, 8 * NANOS, after * NANOS)
 
 
+@pytest.mark.parametrize("name", ["pods", RESOURCE_CLAIMS])
+def test_a_device_of_a_class_with_an_extended_resource_is_estimated_once(name: str) -> None:
+    metrics = {"pods": "requests.example.com/fpga", RESOURCE_CLAIMS: "fpga.deviceclass.resource.k8s.io/devices"}
+    specs: Object = {"pods": {"prices": [a_price("2", metrics["pods"])]}, RESOURCE_CLAIMS: {}}
+    change = PriceChange(a_meter(name, **specs[name]), [a_price("3", metrics[name])], specs)
+    claim = a_pod(dict.fromkeys(metrics.values(), "4") | {"cost": "8"}, "resourceclaims")
+    claim["spec"]["objectRef"]["group"] = "resource.k8s.io"
+
+    change.add(claim)
+
+    assert (change.before, change.after) == (8 * NANOS, 12 * NANOS)
+
+
 class OnePod:
     """Has the claim of one running pod. Only the operator may list the bills of all namespaces."""
 

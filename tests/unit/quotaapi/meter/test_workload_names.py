@@ -1,10 +1,15 @@
 """The workload of an object, and the labels that a Meter may list."""
 
+import re
+
 import pytest
 
 from apis.garden.v1beta1.meter import METER
-from quotaapi.meter.attribution import attribution_of
+from apis.garden.v1beta1.quotaclaim_fields import MAX_LABELS
+from quotaapi.meter.attribution import FRAMEWORKS, Attribution, attribution_of, owning_pod_key
+from quotaapi.meter.slow_start import workload_of
 from tests.builders import a_meter
+from tests.harness.server import ROOT
 
 
 @pytest.mark.parametrize(
@@ -36,3 +41,29 @@ def test_a_meter_lists_only_keys_that_a_claim_accepts() -> None:
     errors = METER.rules(a_meter(labels=["team", "not a key"]), None)
 
     assert {error.field for error in errors} == {"spec.labels[1]"}
+
+
+def test_the_documented_labels_name_a_workload_in_reports_but_not_for_admission() -> None:
+    documented = re.findall(r"\| `(\S+)` \| `(\w+)/VALUE` \|", (ROOT / "docs/reference/billing.md").read_text())
+
+    assert documented == list(FRAMEWORKS.items())
+    for label, kind in documented:
+        pod = {"metadata": {"labels": {label: "etl"}}}
+        assert (attribution_of(pod, ()).workload, workload_of(pod)) == (f"{kind}/etl", None)
+
+
+def test_a_pod_is_the_owner_unless_something_else_is_the_controller() -> None:
+    owners = [{"kind": "Pod", "name": "driver"}, {"kind": "Job", "name": "train", "controller": True}]
+
+    assert owning_pod_key({"metadata": {"namespace": "dev", "ownerReferences": owners[:1]}}) == ("dev", "driver")
+    assert owning_pod_key({"metadata": {"namespace": "dev", "ownerReferences": owners}}) is None
+
+
+def test_the_labels_of_an_object_and_its_pod_fit_into_a_claim_together() -> None:
+    own = Attribution("", tuple((f"key-{number}", "own") for number in range(MAX_LABELS)))
+    of_pod = (("key-0", "pod"), ("team", "pod"))
+
+    found = own.owned_by("debug", Attribution("", of_pod))
+
+    assert (found.workload, len(found.labels)) == ("Pod/debug", MAX_LABELS)
+    assert set(found.labels) >= set(of_pod)

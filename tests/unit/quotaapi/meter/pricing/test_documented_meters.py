@@ -154,3 +154,25 @@ def test_the_expressions_in_the_tables_can_be_evaluated() -> None:
     for cell in cells:
         meter = a_meter("widgets.example.com", charges=[{"metrics": f"{{'cpu': size([{cell}])}}"}])
         assert cost_of(meter, {"spec": spec}) == nanos({"cpu": 1})
+
+
+@pytest.mark.parametrize(
+    ("annotations", "gpus"),
+    [
+        ({"gpu-fraction": "0.25"}, 0.25),
+        ({"gpu-fraction": "0.5", "gpu-fraction-num-devices": "3"}, 1.5),
+        ({"gpu-fraction": "0.01", "gpu-memory": "70000"}, 1),
+    ],
+)
+def test_the_recipe_for_kai_counts_the_fractions_of_unfinished_pods(annotations: Object, gpus: float) -> None:
+    pod = {"metadata": {"annotations": annotations}, "spec": {}}
+
+    assert by_recipe("kai", pod) == nanos({"requests.nvidia.com/gpu": gpus})
+    assert by_recipe("kai", pod | {"status": {"phase": "Failed"}}) == {}
+    assert by_recipe("kai", pod | {"metadata": {}}) == {}
+
+
+@pytest.mark.parametrize("fraction", ["-1", "0x1p-1", "NaN", "1e30"])
+def test_the_recipe_for_kai_refuses_a_fraction_that_it_cannot_count(fraction: str) -> None:
+    with pytest.raises(Unpriceable):
+        by_recipe("kai", {"metadata": {"annotations": {"gpu-fraction": fraction}}, "spec": {}})

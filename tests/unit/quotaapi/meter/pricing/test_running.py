@@ -114,9 +114,26 @@ def test_a_volume_claim_spends_its_capacity_while_it_is_bound(phase: str, spent:
 
 
 def test_any_other_object_spends_its_price() -> None:
-    found = price("services", {"metadata": {}, "spec": {"type": "LoadBalancer"}})
+    found = price("services", {"metadata": {}, "spec": {"type": "ClusterIP"}})
 
     assert found.running == found.usage != {}
+
+
+@pytest.mark.parametrize(
+    ("fields", "spends"),
+    [
+        pytest.param({"status": {"loadBalancer": {}}}, False, id="pending"),
+        pytest.param({"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}}, True, id="with an address"),
+        pytest.param({"metadata": {"annotations": {"padding": "x" * 2**18}}}, True, id="too large for a status"),
+    ],
+)
+def test_a_load_balancer_counts_at_once_but_only_spends_with_an_address(fields: Object, spends: bool) -> None:
+    meter = a_meter("services", prices=[{"metric": "services.loadbalancers", "perHour": "1"}])
+
+    found = Pricer(meter).price({"metadata": {}, "spec": {"type": "LoadBalancer"}} | fields, 0, lookup_in())
+
+    assert found.usage["cost"] == found.usage["services.loadbalancers"] == 10**9
+    assert ("cost" in found.running) == ("services.loadbalancers" in found.running) == spends
 
 
 @pytest.mark.parametrize(
