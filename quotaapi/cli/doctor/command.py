@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
-from quotaapi.cli.doctor import node_checks, serving_checks, setting_checks, storage_checks
+from quotaapi.cli.doctor import device_checks, node_checks, serving_checks, setting_checks, storage_checks
 from quotaapi.cli.doctor.findings import NEEDS_API, Finding, Severity
 from quotaapi.cli.doctor.state import ClusterState, read_state
 from quotaapi.cli.parser import CommandParser
@@ -49,6 +49,7 @@ CHECKS: Final[Mapping[str, _Check]] = {
     "Dependencies": setting_checks.check_dependencies,
     "Deletion policy": _with_api(setting_checks.check_deletion_policy),
     "Quotas": _with_api(setting_checks.check_quotas),
+    "Devices": _with_api(device_checks.check_devices),
     "Kueue": setting_checks.check_kueue,
 }
 """All checks by title. Each one comes after those whose failure could make it fail too."""

@@ -72,8 +72,13 @@ def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
         raise ConsoleError(f"{period.name} has not begun yet. The server's time is {now}.")
     for warning in dict.fromkeys(warning for bill in bills for warning in bill.warnings):
         note(f"Warning: {warning}")
-    if not first.rows:
-        when = f"{period.preposition} {period.name}"
+    when = f"{period.preposition} {period.name}"
+    if not first.rows and not first.groups_namespaces:
+        note(
+            f"No cost was recorded {when} for {_subject(first)}. A report by {first.group_by} shows only costs, "
+            "so it needs prices. To see what ran without a price, use --by namespace."
+        )
+    elif not first.rows:
         note(f"Nothing was spent {when} by {_subject(first)}.{_empty_bill_hint(first)}")
     elif period.last >= first.today:
         note(f"{period.name} has not ended yet. This is the spending until {time_words(first.as_of)}.")

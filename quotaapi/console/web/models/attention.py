@@ -22,6 +22,7 @@ from apis.garden.v1beta1.common import (
     QUOTA_ONLY_WARNS,
     Action,
     enforced_condition,
+    some_names,
 )
 from apis.garden.v1beta1.meter_status import HIBERNATED, clusters_of, ready_condition
 from apis.garden.v1beta1.metric_names import canonical_name
@@ -298,6 +299,16 @@ def meter_items(meters: Iterable[RawMeter]) -> Iterator[Item]:
         for place, why in faults.items():
             subject = f"Meter {name}{place}"
             yield Item(Topic.ENFORCEMENT, Rank.NOT_ENFORCED, "Not ready", subject, f"/meters/{name}", why)
+
+
+def device_items(uncontrolled: Mapping[str, Sequence[str]]) -> Iterator[Item]:
+    """Yields an item for each Meter that counts devices without a limit or a price, given their metrics."""
+    for name, metrics in uncontrolled.items():
+        text = (
+            f"These devices are in use without a limit or a price: {some_names(metrics)}. "
+            "Add each one to a quota, or give it a price, which can be 0."
+        )
+        yield Item(Topic.ENFORCEMENT, Rank.IN_DOUBT, "Free devices", f"Meter {name}", f"/meters/{name}", text)
 
 
 def _doubt(condition: Object) -> tuple[Rank, str]:

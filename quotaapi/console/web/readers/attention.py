@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from typing import cast
 
 from apis.garden.v1beta1.appliedquota import with_currency
+from apis.garden.v1beta1.meter_status import uncontrolled_devices
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from quotaapi.console import object_reader, reader
@@ -73,6 +74,7 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
     scopes = (UsageQuery(quota=namespace_and_name(quota)) for quota in quotas)
     expiring = await _expiring(visit, scopes if only_own else [UsageQuery()])
     may_bind = await visit.may("create", "secretbindings")
+    meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters"))) or ()
     items = (
         *attention.eviction_items(evictions),
         *attention.budget_items(budgets),
@@ -82,7 +84,8 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
         *attention.expiring_items(expiring.objects, now),
         *attention.missing_totals(await reader.bindings(visit), quotas, may_bind=may_bind),
         *attention.unenforced_items(quotas),
-        *attention.meter_items(cast("list[RawMeter] | None", await if_allowed(visit.items("meters"))) or ()),
+        *attention.meter_items(meters),
+        *attention.device_items(uncontrolled_devices(meters)),
     )
     return _chosen(visit, items, expiring.cut_off)
 

@@ -52,6 +52,11 @@ def excluding(*namespaces: str) -> Object:
     return PRICED | {"status": status("Ready", "True")["status"] | {"clusters": clusters}}
 
 
+def with_free_devices(**cluster: object) -> Object:
+    clusters = [{"name": "east", "uncontrolled": [{"metric": "requests.example.com/fpga", "objects": 3}], **cluster}]
+    return {"meters": [PRICED | {"status": status("Ready", "True")["status"] | {"clusters": clusters}}]}
+
+
 def webhook(namespace: str, policy: str = "Fail", group: str = "", **fields: object) -> Object:
     return {
         "name": "webhook",
@@ -239,6 +244,8 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
         ({"meters": [unready_meter(EARLIER_WRITES)]}, ["MeterTakingEffect"]),
         ({"meters": [unready_meter(EARLIER_WRITES, "WebhookNotInForce")]}, ["MeterNotReady"]),
         ({"namespaces": {"quotaapi": LABEL}, "workloads": WORKLOADS}, ["NoNamespaces"]),
+        (with_free_devices(), ["UncontrolledDevices"]),
+        (with_free_devices(shoot={"namespace": "dev", "name": "east", "uid": "1"}), []),
         ({"meters": [excluding("vision")]}, ["NoNamespaces", "SelectedButExcluded"]),
         ({"meters": [excluding()], "namespaces": {**SOUND.namespaces, "kube-system": LABEL}}, []),
         ({"meters": [excluding("etcd")], "namespaces": {**SOUND.namespaces, "etcd": {}}}, []),
