@@ -7,7 +7,8 @@ canonical form:
 
     charged: cost=40m,count/pods=1,pods=1,requests.cpu=1
 
-This format is documented in docs/reference/metering.md, and clients may rely on it.
+A dry run that a quota refuses gets the warning too, because the object may be meant to replace another one.
+The format is documented in docs/reference/metering.md, and clients may rely on it.
 """
 
 from typing import Final
@@ -17,6 +18,9 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 FIELD_MANAGER: Final = "kubectl-quota"
+
+ONLY_WARNS: Final = "action: Warn"
+"""A second warning, which says that the meter would admit the object even if it exceeded a quota."""
 
 _PREFIX: Final = "charged: "
 

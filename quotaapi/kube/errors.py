@@ -30,7 +30,7 @@ Such a request may have reached its target, and the message is the only way to t
 
 
 class KubeError(Exception):
-    """An API request failed. `status`, `body` and `date` come from the response, or are 0, None and empty without one.
+    """An API request failed. `status`, `body`, `date` and `warnings` come from the response, if there is one.
 
     `response_lost` is true if an attempt may have reached the server but its response never arrived. In that
     case the change may have been stored, regardless of the exception's class. For example, a retry can fail
@@ -42,6 +42,7 @@ class KubeError(Exception):
         self.status = response.status if response else 0
         self.body = response.body if response else None
         self.date = response.date if response else ""
+        self.warnings = response.warnings if response else ()
         self.response_lost = response_lost
 
     @property

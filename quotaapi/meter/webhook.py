@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 from weakref import WeakValueDictionary
 
-from admission.meter_pricing.quote import quote, wants_quote
+from admission.meter_pricing.quote import ONLY_WARNS, quote, wants_quote
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter import OBSERVE, PODS, WARN, fails_closed, meter_name
 from apis.meta import metrics
@@ -94,7 +94,7 @@ class Webhook:
         _REVIEWS.labels(name, result).inc()
         if result == "refused" and (event := refusals.gate_event(name, request, response)):
             self._context.events.offer(event)
-        if response["allowed"] and wants_quote(request):
+        if result != "error" and wants_quote(request):
             response.setdefault("warnings", []).extend(await _quote(inventory, request["object"]))
         return response
 
@@ -351,7 +351,7 @@ async def _record(
 
 
 async def _quote(inventory: Inventory, obj: Object) -> list[str]:
-    """Returns a list with one warning, which tells the client the object's charge.
+    """Returns the warnings that tell the client the object's charge, and whether the Meter only warns.
 
     The list is empty if the object can't be priced.
     """
@@ -362,7 +362,9 @@ async def _quote(inventory: Inventory, obj: Object) -> list[str]:
     except KubeError:
         return []
     amounts = inventory.node_prices.priced(found, claim).amounts(context.limited)
-    return [] if isinstance(amounts, str) else [quote(amounts)]
+    if isinstance(amounts, str):
+        return []
+    return [quote(amounts), ONLY_WARNS] if inventory.action == WARN else [quote(amounts)]
 
 
 def _is_harmless(new: Object, old: Object) -> bool:

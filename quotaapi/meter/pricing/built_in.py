@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.pod_resources import amounts, pod_resources, running_pod_resources
+from admission.meter_pricing.services import service_counts
 from admission.quota.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
 from apis.garden.v1beta1.metric_names import is_gpu
@@ -136,17 +137,9 @@ def service_usage(service: Object, shoot: Object | None) -> Amounts:
 
     As with a pod, the status of a very large Service isn't relied on (see `LARGE_POD_BYTES`).
     """
-    spec = service.get("spec") or {}
-    usage = {"services": NANOS}
-    ports = spec.get("ports") or ()
-    if spec.get("type") == "LoadBalancer":
-        if spec.get("allocateLoadBalancerNodePorts") is False:
-            ports = [port for port in ports if port.get("nodePort")]
-        usage["services.loadbalancers"] = NANOS
-        if shoot is not None and not _is_charged_with(shoot, service["metadata"]):
-            usage["loadbalancer"] = NANOS
-    if spec.get("type") in ("LoadBalancer", "NodePort"):
-        usage["services.nodeports"] = len(ports) * NANOS
+    usage = service_counts(service)
+    if "services.loadbalancers" in usage and shoot is not None and not _is_charged_with(shoot, service["metadata"]):
+        usage["loadbalancer"] = NANOS
     if list_at(service, "status", "loadBalancer", "ingress") or _is_large(service):
         return Amounts(usage, usage)
     return Amounts(usage, {metric: nanos for metric, nanos in usage.items() if metric not in _LOAD_BALANCERS})
