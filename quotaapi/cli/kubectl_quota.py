@@ -5,7 +5,8 @@ The exit codes are:
     0    success
     1    the request was refused, the server was unreachable, or the user didn't confirm
     2    usage error
-    3    `why` found an object that doesn't fit
+    3    `why` found that the objects don't fit
+    4    `why` found that the objects may not fit
     130  interrupted
 """
 

@@ -10,7 +10,6 @@ from typing import Final
 
 from admission.shoots.lifetimes import end_of_life
 from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
-from apis.group import GROUP
 from apis.meta.clock import Clock
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
@@ -18,7 +17,7 @@ from apis.meta.values import Object, ReadOnlyObject
 from quotaapi import __version__
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.console.bills import BillQuery
-from quotaapi.console.calls import GROUP_PATH, ConsoleError, new_object
+from quotaapi.console.calls import GROUP_PATH
 from quotaapi.console.corrections import new_correction, quota_references
 from quotaapi.console.display import time_words
 from quotaapi.console.faults import faults
@@ -43,16 +42,18 @@ from quotaapi.console.plugin.scope import choice_words, chosen_quotas
 from quotaapi.console.plugin.session import Session, connect
 from quotaapi.console.plugin.suggest import read_suggestions
 from quotaapi.console.plugin.view import View, note
-from quotaapi.console.plugin.why.claim_review import quotas_of_claim, review_claim
+from quotaapi.console.plugin.why.claim_review import is_charged_directly, quotas_of_claim, review_charged
 from quotaapi.console.plugin.why.explanation import print_review
+from quotaapi.console.plugin.why.file_review import review_file
 from quotaapi.console.plugin.why.lookup import read_named
-from quotaapi.console.plugin.why.object_review import review_object
+from quotaapi.console.plugin.why.manifest import parse_objects
 from quotaapi.console.plugin.words import counted, time_left
 from quotaapi.console.suggestions import SuggestionQuery
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
 
 DOES_NOT_FIT: Final = 3
+MAY_NOT_FIT: Final = 4
 
 Options = argparse.Namespace
 
@@ -180,43 +181,32 @@ async def _correct(session: Session, options: Options) -> int:
 
 
 async def _why(session: Session, options: Options) -> int:
-    """Checks whether a stored object, or the objects in a file, fit the quotas. Each is checked on its own."""
+    """Checks whether a stored object, or all the objects in a file together, fit the quotas."""
     objects = [await read_named(session, *options.stored)] if options.stored else _read(options.filename)
-    default_namespace = session.namespace
-    reviews = []
-    for obj in objects:
-        namespace = text_at(obj, "metadata", "namespace") if options.namespace is None else ""
-        session.namespace = namespace or default_namespace
-        reviews.append(await _review(session, obj, is_stored=bool(options.stored)))
-        if options.output:
-            continue
-        view = View()
-        if len(objects) > 1:
-            title = f"{text_at(obj, 'kind')} {text_at(obj, 'metadata', 'name')}:"
-            view.line(title if obj is objects[0] else f"\n{title}")
-        print_review(view, reviews[-1]["status"])
-        if obj.get("kind") == "QuotaClaim":
-            quotas = await quotas_of_claim(session, obj)
-            view.line("" if quotas else "No quota applies to it.")
-            for warning in binding_warnings(quotas, ()):
-                note(f"Warning: {warning}")
-            print_each_limit(view, applied_limits(quotas), quotas)
-    _printed(options, reviews, single=len(reviews) == 1)
-    return 0 if all(review["status"]["allowed"] for review in reviews) else DOES_NOT_FIT
+    first = objects[0]
+    is_single_charged = len(objects) == 1 and is_charged_directly(first)
+    if is_single_charged:
+        session = session.within(options.namespace or text_at(first, "metadata", "namespace") or session.namespace)
+        review = await review_charged(session, first)
+    else:
+        review = {"status": await review_file(session, objects, is_stored=bool(options.stored))}
+    status = review["status"]
+    if not _printed(options, [review], single=True):
+        print_review(View(), status)
+        if is_single_charged and first["kind"] == "QuotaClaim":
+            await _print_quotas_of_claim(session, first)
+    if status["allowed"]:
+        return 0
+    return DOES_NOT_FIT if "reason" in status else MAY_NOT_FIT
 
 
-async def _review(session: Session, obj: Object, *, is_stored: bool) -> Object:
-    """Checks whether one object fits the quotas, and returns an object with the answer in its `status`.
-
-    For a Shoot, the result is a complete QuotaReview. For any other kind, it contains only the `status`, in
-    the same format.
-    """
-    kind = obj["kind"] if text_at(obj, "apiVersion").partition("/")[0] in ("", GROUP) else ""
-    if kind == "Shoot":
-        return await session.create("quotareviews", new_object("QuotaReview", spec={"shoot": obj}))
-    if kind == "QuotaClaim":
-        return {"status": await review_claim(session, obj)}
-    return {"status": await review_object(session, obj, is_stored=is_stored)}
+async def _print_quotas_of_claim(session: Session, claim: Object) -> None:
+    view = View()
+    quotas = await quotas_of_claim(session, claim)
+    view.line("" if quotas else "No quota applies to it.")
+    for warning in binding_warnings(quotas, ()):
+        note(f"Warning: {warning}")
+    print_each_limit(view, applied_limits(quotas), quotas)
 
 
 async def _suggest(session: Session, options: Options) -> int:
@@ -320,13 +310,7 @@ def _found_nothing(what: str, session: Session, options: Options) -> None:
 
 def _read(filename: str) -> list[Object]:
     data = sys.stdin.buffer.read() if filename == "-" else Path(filename).read_bytes()
-    try:
-        values = [document.value for document in codec.decode_yaml_stream(data) if document.value is not None]
-    except codec.DecodeError as error:
-        raise ConsoleError(f"{filename}: {error}") from error
-    if not values or not all(text_at(value, "kind") for value in values):
-        raise ConsoleError(f"{filename}: must contain objects with a kind, such as a Deployment")
-    return values
+    return parse_objects(data, filename)
 
 
 def _printed(options: Options, objects: Sequence[ReadOnlyObject], *, single: bool = False) -> bool:

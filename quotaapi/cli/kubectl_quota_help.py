@@ -33,7 +33,7 @@ _EXAMPLES: Final = {
         "top -A --by workload --limit 10": "Show the ten most expensive workloads",
     },
     "why": {
-        "why -f deployment.yaml": "Check whether all replicas fit, without creating anything",
+        "why -f app.yaml": "Check whether everything in a file fits, without creating anything",
         "why job/train": "Find out why a Job has no pods",
     },
     "refusals": {

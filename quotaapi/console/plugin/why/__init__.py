@@ -1,1 +1,4 @@
-"""Finds out whether an object would be admitted and explains the answer, for `kubectl quota why`."""
+"""Finds out whether a file fits its quotas and explains the answer, for `kubectl quota why`.
+
+Start with `file_review`, which describes the steps.
+"""

@@ -1,18 +1,60 @@
-"""Checks whether a QuotaClaim fits, by creating or updating it in a dry run."""
+"""Checks QuotaClaims and Shoots, which the server charges itself, without a meter."""
 
 from typing import cast
 
-from apis.garden.v1beta1.quotaclaim import binding_of
-from apis.garden.v1beta1.refusal_causes import shortages_of
+from admission.quota.usage import decode, difference
+from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_name
+from apis.garden.v1beta1.quotaclaim import binding_of, charged_of
+from apis.garden.v1beta1.refusal_causes import QUOTA_EXCEEDED, objections_of, shortages_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
-from apis.meta.unstructured import text_at
+from apis.group import GROUP
+from apis.meta.types.quantity import NANOS, nanos_of
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
+from quotaapi.console.calls import new_object
 from quotaapi.console.headroom import headroom_of
 from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.why.manifest import name_of, title_of
+from quotaapi.console.plugin.why.needs import Doubt, Need
 from quotaapi.kube.errors import Refused
 
 
-async def review_claim(session: Session, claim: Object) -> Object:
+def is_charged_directly(obj: Object) -> bool:
+    return obj["kind"] in ("Shoot", "QuotaClaim") and text_at(obj, "apiVersion").partition("/")[0] in ("", GROUP)
+
+
+async def review_charged(session: Session, obj: Object) -> Object:
+    """Returns the QuotaReview for a Shoot. For a claim, the result only has the `status`. Raises KubeError."""
+    if obj["kind"] == "Shoot":
+        return await session.create("quotareviews", new_object("QuotaReview", spec={"shoot": obj}))
+    return {"status": await _review_claim(session, obj)}
+
+
+async def need_of_charged(session: Session, obj: Object) -> Need:
+    """Returns what a Shoot or a claim adds to the rest of its file. Raises KubeError."""
+    need = Need(title_of(obj), session.namespace)
+    status = (await review_charged(session, obj))["status"]
+    causes = status.get("causes", ())
+    if shortages_of(causes) or objections_of(causes):
+        need.causes += (cause for cause in causes if cause.get("reason") != QUOTA_EXCEEDED)
+    elif not status["allowed"]:
+        need.doubts.append(Doubt(status["reason"]))
+    for quota in status.get("quotas", ()):
+        need.bound_quotas.add((quota["namespace"], quota["name"]))
+        for name, amounts in quota["metrics"].items():
+            need.final[canonical_name(name)] = nanos_of(amounts["requested"])
+    if obj["kind"] == "QuotaClaim":
+        need.bound_quotas.update(map(quota_of, await quotas_of_claim(session, obj)))
+        stored = (await session.find("quotaclaims", name_of(obj)) if name_of(obj) else None) or {}
+        metrics = {name: str(amount) for name, amount in dict_at(obj, "spec", "metrics").items()}
+        charge = decode(charged_of(stored | {"spec": {"metrics": metrics}}))
+        need.final.update(difference(charge, decode(charged_of(stored))) if stored else charge | {CLAIM_COUNT: NANOS})
+    need.enforced.update(need.final)
+    return need
+
+
+async def _review_claim(session: Session, claim: Object) -> Object:
     """Checks whether a claim would be admitted, using a dry run.
 
     The result has the fields `allowed`, `reason` and `causes`, like the status of a QuotaReview. If a claim

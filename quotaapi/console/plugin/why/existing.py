@@ -1,86 +1,79 @@
-"""Finds the pods and volume claims that a workload already has.
+"""Finds the pods that a workload already has, and decides which of them it will keep.
 
 They count against quotas already, so only the rest of the workload has to fit. The workload's spec can't say how
 many there are: a Job whose pods are all refused has the same spec as one that is running.
 """
 
-from collections.abc import Mapping, Sequence
-from dataclasses import replace
-from urllib.parse import quote
+from collections.abc import Iterable, Sequence
 
-from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS
-from apis.meta.unstructured import at, dict_at, list_at, text_at
+from apis.meta.unstructured import at, list_at, own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.why.workloads import Template, is_gated, template_like, templates_of
-from quotaapi.kube.listing import list_all
+from quotaapi.console.plugin.why.lookup import VOLUME_CLAIM_TYPE, Lookup, ResourceType
+from quotaapi.console.plugin.why.manifest import name_of
+from quotaapi.console.plugin.why.workloads import (
+    ephemeral_volumes,
+    is_finished,
+    is_gated,
+    is_updated_automatically,
+    number_at,
+    ordinal_of,
+    ordinals,
+)
 
-Existing = Mapping[str, Sequence[Template]]
-"""A workload's objects, under the same keys as in `templates_of`. Objects of the same size share a Template."""
-
-
-async def read_existing(session: Session, stored: Object, replicas: int) -> Existing:
-    """Returns the objects of a stored workload that count against quotas. Raises KubeError.
-
-    A StatefulSet keeps the volume claims of replicas that it no longer has, so only those of its first `replicas`
-    replicas are included.
-    """
-    templates = templates_of(stored)
-    if not templates:
-        return {}
-    existing = {"": await _pods(session, stored, templates.pop(""))}
-    claims = await _list(session, VOLUME_CLAIMS, {}) if templates else []
-    first = at(stored, "spec", "ordinals", "start") or 0
-    for key, template in templates.items():
-        prefix = f"{key}-{stored['metadata']['name']}"
-        names = (claim["metadata"]["name"].rpartition("-") for claim in claims)
-        ordinals = (int(end) for start, _, end in names if start == prefix and end.isdecimal())
-        count = sum(first <= ordinal < first + replicas for ordinal in ordinals)
-        existing[key] = [replace(template, count=count)] if count else []
-    return existing
+ClaimKey = tuple[str, str]
+"""Identifies a claim that is created for each pod, by the claim's kind and its name in the pod's spec."""
 
 
-async def _pods(session: Session, workload: Object, template: Template) -> list[Template]:
-    listed = await _list(session, PODS, dict_at(workload, "spec", "selector", "matchLabels"))
-    pods = [pod for pod in listed if _belongs_to(pod, workload) and _is_active(pod)]
-    if pods and not _is_rolling_out(workload):
-        return [replace(template, count=len(pods))]
-    by_size: dict[frozenset[tuple[str, int]], list[Template]] = {}
-    for single in map(template_like, pods):
-        by_size.setdefault(frozenset(single.usage().items()), []).append(single)
-    return [replace(alike[0], count=len(alike)) for alike in by_size.values()]
-
-
-async def _list(session: Session, plural: str, labels: Mapping[str, str]) -> list[Object]:
-    path = f"/api/v1/namespaces/{quote(session.namespace, safe='')}/{plural}"
-    selector = ",".join(f"{key}={value}" for key, value in labels.items())
-    objects, _ = await list_all(session.client, path, {"labelSelector": selector}, lambda obj: obj)
-    return objects
+def active_pods(stored: Object, pods: Iterable[Object]) -> list[Object]:
+    """Returns the pods of a workload that have been given their quota and are not ending, newest first."""
+    active = (
+        pod
+        for pod in pods
+        if _belongs_to(pod, stored)
+        and not (is_finished(pod) or is_gated(pod) or "deletionTimestamp" in pod["metadata"])
+    )
+    return sorted(active, key=lambda pod: text_at(pod, "metadata", "creationTimestamp"), reverse=True)
 
 
 def _belongs_to(pod: Object, workload: Object) -> bool:
-    """Reports whether a pod's controller is the workload, or a ReplicaSet that is named after it."""
-    name = workload["metadata"]["name"]
-    return any(
-        owner["name"] == name or (owner["kind"] == "ReplicaSet" and owner["name"].rpartition("-")[0] == name)
-        for owner in list_at(pod, "metadata", "ownerReferences")
-        if owner.get("controller")
-    )
+    """Reports whether a pod's controller is the workload, or a ReplicaSet or Job that is named after it."""
+    kind = workload["kind"]
+    name = name_of(workload)
+    if kind == "Pod":
+        return name_of(pod) == name
+    owner = next((entry for entry in list_at(pod, "metadata", "ownerReferences") if entry.get("controller")), None)
+    if kind in ("StatefulSet", "DaemonSet", "Job") or text_at(owner, "kind") == kind:
+        return (text_at(owner, "kind"), text_at(owner, "name")) == (kind, name)
+    between = "Job" if kind == "CronJob" else "ReplicaSet"
+    return (text_at(owner, "kind"), text_at(owner, "name").rpartition("-")[0]) == (between, name)
 
 
-def _is_active(pod: Object) -> bool:
-    """Reports whether a pod has been given its quota, and doesn't have to be replaced."""
-    has_ended = text_at(pod, "status", "phase") in ("Succeeded", "Failed")
-    return not (has_ended or is_gated(pod) or "deletionTimestamp" in pod["metadata"])
+def kept_pods(workload: Object, stored: Object, pods: Sequence[Object], replicas: int) -> list[Object]:
+    """Returns those of the active `pods` that remain if `workload` replaces `stored`."""
+    if workload["kind"] == "CronJob":
+        return []
+    is_changed = at(workload, "spec", "template") != at(stored, "spec", "template")
+    field = "updatedNumberScheduled" if workload["kind"] == "DaemonSet" else "updatedReplicas"
+    # During a rollout, the pods from the current template are the newest ones.
+    updated = 0 if is_changed else number_at(stored, "status", field)
+    kept = [*pods[:updated], *(pod for pod in pods[updated:] if not is_updated_automatically(workload, pod))]
+    if workload["kind"] == "StatefulSet":
+        return [pod for pod in kept if ordinal_of(pod) in ordinals(workload, replicas)]
+    return kept[:replicas]
 
 
-def _is_rolling_out(workload: Object) -> bool:
-    """Reports whether some of a workload's pods may have been created from an earlier template."""
-    if workload["kind"] not in ("Deployment", "StatefulSet", "DaemonSet"):
-        return False
-    status: Mapping[str, int] = dict_at(workload, "status")
-    if status.get("observedGeneration") != workload["metadata"].get("generation"):
-        return True
-    if workload["kind"] == "DaemonSet":
-        return status.get("updatedNumberScheduled", 0) < status.get("currentNumberScheduled", 0)
-    return status.get("updatedReplicas", 0) < status.get("replicas", 0)
+async def claims_of(lookup: Lookup, pod: Object) -> dict[ClaimKey, tuple[ResourceType, Object | None]]:
+    """Returns the ephemeral volume claims and ResourceClaims that have been created for a pod. Raises KubeError.
+
+    A ResourceClaim is None if the user may not read it.
+    """
+    namespace = own_namespace(pod)
+    found: dict[ClaimKey, tuple[ResourceType, Object | None]] = {}
+    for volume, _ in ephemeral_volumes(pod):
+        if claim := await lookup.get(VOLUME_CLAIM_TYPE.path(namespace, f"{name_of(pod)}-{volume}")):
+            found["PersistentVolumeClaim", volume] = VOLUME_CLAIM_TYPE, claim
+    for entry in list_at(pod, "status", "resourceClaimStatuses"):
+        if name := entry.get("resourceClaimName"):
+            resource = await lookup.dra_type("resourceclaims")
+            found["ResourceClaim", entry["name"]] = resource, await lookup.get(resource.path(namespace, name))
+    return found

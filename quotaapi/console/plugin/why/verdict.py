@@ -1,102 +1,155 @@
-"""Collects the result of checking whether a Kubernetes object, such as a pod or a Deployment, fits its quotas."""
+"""Compares what a file needs with the limits that apply to it, and reaches one verdict. Nothing here does I/O."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from typing import Final
 
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from admission.quota.usage import QuotaLimit, Usage, encode
+from apis.garden.v1beta1.refusal_causes import (
+    BUDGET_SPENT,
+    NO_NEXT_STEPS,
+    OBJECTION,
+    ExceededLimit,
+    NextSteps,
+    objections_of,
+    refusal_message,
+    shortages_of,
+)
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object
-from quotaapi.console.calls import path_of
-from quotaapi.console.display import unenforced
-from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.why.explanation import EXCEEDED_QUOTA
+from quotaapi.console.plugin.why.needs import Need, Timing, total_of
+from quotaapi.console.plugin.why.shortages import shortage_text
 
-_BUILT_IN: Final = ("requests.", "limits.", "count/")
-_BY_CLASS: Final = ".k8s.io/"
+EXCEEDED_QUOTA: Final = "exceeded quota"
+"""The phrase by which a quota problem is recognised in the text of a message.
+
+It is needed for messages that have no structured causes: warnings, and refusals by Kubernetes' own
+ResourceQuotas. Both quotaapi and Kubernetes guarantee this wording.
+"""
 
 
 @dataclass(slots=True)
-class ObjectVerdict:
-    """The result of checking whether a Kubernetes object fits its quotas.
+class Account:
+    """A set of limits, and the usage of the `namespaces` that share them.
 
-    * `notes` are sentences that say what was checked.
-    * `unchecked` names whatever couldn't be checked, such as a metric whose total for all replicas is unknown.
-    * `refused` contains the messages from dry runs that were refused by something other than a quota, such as
-      a LimitRange.
-    * `charged` has an entry for each dry run for which the meter reported the usage. An entry contains the
-      object's `kind`, the `count` of such objects, and the `metrics` of one object.
+    `quota` is the namespace and name of a Quota or a ResourceQuota. `restricted` has the metrics with a limit or a
+    budget. If it isn't certain that the limits apply, `condition` says when they do. It follows the word "if".
     """
 
-    reason: str = ""
+    quota: tuple[str, str]
+    limits: Sequence[QuotaLimit[Nanos]]
+    used: Usage
+    restricted: Sequence[str]
+    namespaces: set[str] = field(default_factory=set)
+    only_warns: bool = False
+    needs_binding: bool = False
+    is_resource_quota: bool = False
+    condition: str = ""
+    next_steps: NextSteps = NO_NEXT_STEPS
+
+    def covers(self, need: Need) -> bool:
+        return need.namespace in self.namespaces and (not self.needs_binding or self.quota in need.bound_quotas)
+
+
+@dataclass(slots=True)
+class Verdict:
+    """The result of checking a file.
+
+    It doesn't fit if there are `causes`, which have the format of a refusal. Otherwise, it may not fit if anything
+    is `unchecked`. `objects` lists the highest increase that each object needs, for the restricted metrics.
+    """
+
     causes: list[Object] = field(default_factory=list)
+    unchecked: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
-    unchecked: list[str] = field(default_factory=list)
-    refused: list[str] = field(default_factory=list)
+    objects: list[Object] = field(default_factory=list)
     charged: list[Object] = field(default_factory=list)
     currency: str = ""
 
+    def judge(self, needs: Sequence[Need], accounts: Sequence[Account]) -> None:
+        """Adds the findings about each object, and those about their sums."""
+        for account in accounts:
+            covered = list(filter(account.covers, needs))
+            for limit in account.limits:
+                self._check_limit(account, limit, covered)
+        for need in needs:
+            self._add(need, {metric for account in accounts if account.covers(need) for metric in account.restricted})
+
     def status(self) -> Object:
-        """Returns the verdict in the format of a QuotaReview's status.
-
-        Attributes that a QuotaReview doesn't have, such as `notes`, are added as extra fields.
-        """
-        warnings = list(dict.fromkeys(self.warnings))
-        more = {
-            "reason": self.reason,
-            "causes": self.causes,
-            "warnings": warnings,
-            "notes": self.notes,
-            "unchecked": self.unchecked,
-            "refused": self.refused,
-            "charged": self.charged,
-            "currency": self.currency if self.charged else "",
+        """Returns the verdict as a QuotaReview's status, with extra fields. It is only `allowed` if that is certain."""
+        # Several objects can meet the same spent budget, a few milliseconds of spending apart.
+        causes = list({_identity(cause): cause for cause in self.causes}.values())
+        fields = asdict(self) | {
+            "causes": causes,
+            "reason": refusal_message(shortages_of(causes), objections_of(causes)),
+            "unchecked": list(dict.fromkeys(self.unchecked)),
+            "warnings": list(dict.fromkeys(self.warnings)),
+            "notes": list(dict.fromkeys(self.notes)),
         }
-        return {"allowed": not self.reason} | {key: value for key, value in more.items() if value}
+        return {"allowed": not (causes or self.unchecked)} | {key: value for key, value in fields.items() if value}
 
-    async def read_quotas(self, session: Session) -> Sequence[RawAppliedQuota]:
-        """Returns the AppliedQuotas of the session's namespace, and warns about those that are not enforced."""
-        quotas = await session.read_if_possible(path_of("appliedquotas", session.namespace))
-        applied: Sequence[RawAppliedQuota] = quotas["items"] if quotas else ()
-        self.currency = currency_of(*applied)
-        self.warnings += (f"the quota {name} {why}." for name, why in unenforced(applied))
-        if quotas and not applied:
-            self.notes.append(f"No quota applies in {session.namespace}.")
-        return applied
+    def _add(self, need: Need, restricted: set[str]) -> None:
+        self.warnings += need.warnings
+        self.unchecked += (f"{need.title}: {doubt.text}" for doubt in need.doubts if doubt.matters(restricted))
+        if need.timing is Timing.MAYBE:
+            texts = (*map(shortage_text, shortages_of(need.causes)), *objections_of(need.causes))
+            self.unchecked += (f"If {need.condition}: {text}" for text in texts)
+        else:
+            self.causes += need.causes
+        if metrics := encode({metric: need.peak(metric) for metric in restricted}):
+            self.objects.append({"namespace": need.namespace, "name": need.title, "metrics": metrics})
 
-    def add_review(self, status: Object, prefix: str = "") -> None:
-        """Merges a QuotaReview's status into the verdict. `prefix` says what was reviewed, and is prepended
-        to the server's messages.
-        """
-        if not status["allowed"]:
-            self.reason = prefix + status["reason"]
-            # The review covers all replicas, so its amounts replace those from the dry run of a single pod.
-            causes = status.get("causes", [])
-            reviewed = {(cause.get("reason"), cause.get("field")) for cause in causes}
-            self.causes = causes + [
-                cause for cause in self.causes if (cause.get("reason"), cause.get("field")) not in reviewed
-            ]
-        # A quota with the action Warn allows the review, and reports the excess as a warning.
-        warnings = status.get("warnings", ())
-        self.warnings += (prefix + warning for warning in warnings if EXCEEDED_QUOTA in warning)
+    def _check_limit(self, account: Account, limit: QuotaLimit[Nanos], needs: Sequence[Need]) -> None:
+        metric = limit.metric
+        total = total_of(needs, metric)
+        used = account.used.get(metric, ZERO)
+        left = limit.nanos - used
+
+        def shortage(increase: Nanos) -> ExceededLimit:
+            amounts = max(increase, ZERO), used, limit.nanos
+            return ExceededLimit(account.quota, limit.shown, limit.format, *amounts, account.next_steps, self.currency)
+
+        def text(increase: Nanos) -> str:
+            return shortage_text(shortage(increase), "the ResourceQuota " if account.is_resource_quota else "")
+
+        # Over a limit, even a pod that only replaces another one is refused.
+        is_exceeded = total.least > left and any(need.asks_for(metric) for need in needs)
+        is_enforced = account.is_resource_quota or any(metric in need.enforced for need in needs)
+        if account.only_warns or not is_enforced:
+            if is_exceeded:
+                self.warnings.append(refusal_message([shortage(total.least)]))
+        elif is_exceeded and not account.condition:
+            objection = {"reason": OBJECTION, "message": text(total.least)}
+            self.causes.append(objection if account.is_resource_quota else asdict(shortage(total.least).cause()))
+            if total.settled <= left:
+                self.notes.append(_rollout_note(needs, metric))
+        elif is_exceeded or total.most > max(left, ZERO):
+            self.unchecked.append(f"{text(total.most)} That is if {_conditions(account, needs, metric)}.")
+        elif total.settled + sum((need.terminating.get(metric, ZERO) for need in needs), ZERO) > max(left, ZERO):
+            self.notes.append("During the rollout, new pods may be refused and retried until old ones have terminated.")
 
 
-def priced_by_meters(applied: Sequence[RawAppliedQuota]) -> list[str]:
-    """Returns the metrics that the plugin can't compute itself. A metric is only included if one of the
-    quotas limits it.
+def _identity(cause: Object) -> tuple[object, ...]:
+    return cause.get("field"), "" if cause.get("reason") == BUDGET_SPENT else cause.get("message")
 
-    These are `cost`, and custom metrics such as `example.com/licenses`. Their values come from a Meter's
-    prices or expressions.
-    """
-    return sorted(
-        {
-            metric
-            for quota in applied
-            if not quota["status"].get("bindings")
-            for metric in limited_metrics(quota["spec"])
-            if metric == COST or ("/" in metric and not metric.startswith(_BUILT_IN) and _BY_CLASS not in metric)
-        }
+
+def _rollout_note(needs: Sequence[Need], metric: str) -> str:
+    titles = ", ".join(need.title for need in needs if need.surge.get(metric))
+    return (
+        f"There is no room for the rollout of {titles}, which runs old and new pods side by side. "
+        "To stop an old pod first, set maxSurge to 0 and maxUnavailable to 1."
     )
+
+
+def _conditions(account: Account, needs: Sequence[Need], metric: str) -> str:
+    """Says what has to happen for the objects to need the upper end of their total."""
+    conditions = [account.condition]
+    for need in needs:
+        if need.peak(metric) < 0:
+            conditions.append(f"{need.title} hasn't released its quota yet")
+        elif need.surge.get(metric):
+            conditions.append(f"{need.title} is still rolling out")
+        elif need.peak(metric) > 0:
+            conditions.append(need.condition)
+    return ", and ".join(filter(None, conditions))

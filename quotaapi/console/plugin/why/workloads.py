@@ -1,125 +1,177 @@
-"""Determines which pods and volume claims the controller of a workload, such as a Deployment, will create."""
+"""Predicts what the controller of a workload, such as a Deployment, will create. Nothing here does I/O.
+
+It follows the controllers of Kubernetes 1.34. A bare pod counts as a workload with one replica.
+"""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from typing import Any, Final
 
-from admission.meter_pricing.pod_resources import pod_resources, with_default_requests
-from admission.meter_pricing.volume_claims import volume_claim_usage
-from admission.quota.usage import Usage
-from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS, count_metric
-from apis.meta.types.quantity import NANOS
-from apis.meta.unstructured import at, dict_at, list_at
+from apis.meta.types.selectors import LabelSelector
+from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
+from quotaapi.console.plugin.why.manifest import name_of, title_of
+from quotaapi.console.plugin.why.needs import Timing
+
+ROLLING_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet")
+"""The kinds that replace their pods when the pod template changes."""
+
+_DAEMON_TOLERATIONS: Final = (
+    {"key": "node.kubernetes.io/not-ready", "effect": "NoExecute"},
+    {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"},
+    {"key": "node.kubernetes.io/disk-pressure"},
+    {"key": "node.kubernetes.io/memory-pressure"},
+    {"key": "node.kubernetes.io/pid-pressure"},
+    {"key": "node.kubernetes.io/unschedulable"},
+)
 
 
-@dataclass(frozen=True, slots=True)
-class Template:
-    """A pod or volume claim that a workload's controller creates. The workload needs `count` of them at a time."""
+def pod_of(workload: Object) -> Object | None:
+    """Returns one of a workload's pods, or None if the object isn't a workload.
 
-    plural: str
-    obj: Object
-    count: int
-
-    def usage(self, admitted: Object | None = None) -> Usage:
-        """Returns the quota usage of one object that is created from this template.
-
-        Admission plugins can change an object, for example by adding a sidecar. To take that into account,
-        pass the object that a dry run returned as `admitted`.
-        """
-        obj = admitted or self.obj
-        counted = {count_metric(self.plural): NANOS}
-        if self.plural == VOLUME_CLAIMS:
-            return counted | volume_claim_usage(obj, in_shoot=False)
-        return counted | {PODS: NANOS} | pod_resources(with_default_requests(obj["spec"]), {})
-
-
-def templates_of(workload: Object) -> dict[str, Template]:
-    """Returns a workload's templates for pods and volume claims. Returns an empty dict if the object isn't a
-    valid workload.
-
-    The pod template has the key "", and each volume claim template has its name as the key. The keys can
-    therefore be used to match the templates before and after an update.
-
-    Scheduling gates are left out of the pod template. A gated pod doesn't count fully against quotas yet, but
-    it will once its gates are removed. For that reason, a single Pod counts as a workload too if it
-    has a gate.
+    The pod has no scheduling gates, because it only counts against quotas once they are removed.
     """
-    if workload.get("kind") == "Pod" and is_gated(workload):
-        return {"": template_like(workload)}
-    spec = dict_at(workload, "spec", "jobTemplate", "spec") or dict_at(workload, "spec")
-    if not list_at(spec, "template", "spec", "containers"):
-        return {}
-    name = workload["metadata"]["name"]
-    count = _pod_count(workload, spec)
-    claims = {claim["metadata"]["name"]: claim for claim in _named_claims(spec)}
-    pod = _instance("Pod", name, spec["template"])
-    # A StatefulSet's controller adds these volumes, without which the pod is invalid.
-    volumes = [volume for volume in list_at(pod, "spec", "volumes") if volume.get("name") not in claims]
-    volumes += [{"name": key, "persistentVolumeClaim": {"claimName": key}} for key in claims]
-    pod["spec"] = {**pod["spec"], "volumes": volumes}
-    return {"": Template(PODS, pod, count)} | {
-        key: Template(VOLUME_CLAIMS, _instance("PersistentVolumeClaim", key, claim), count)
-        for key, claim in claims.items()
-    }
+    template = workload if workload["kind"] == "Pod" else _spec_of(workload).get("template")
+    if not list_at(template, "spec", "containers"):
+        return None
+    pod = instance_of("v1", "Pod", workload, template)
+    spec = pod["spec"]
+    spec.pop("schedulingGates", None)
+    if names := [name_of(claim) for claim in list_at(workload, "spec", "volumeClaimTemplates")]:
+        # A StatefulSet's controller adds these volumes, without which the pod is invalid.
+        spec["volumes"] = [volume for volume in list_at(spec, "volumes") if at(volume, "name") not in names]
+        spec["volumes"] += [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names]
+    return pod
 
 
-def template_like(pod: Object) -> Template:
-    """Returns a template for one pod with the same spec as an existing one, but without its scheduling gates."""
-    return Template(PODS, _instance("Pod", pod["metadata"]["name"], pod), 1)
+def instance_of(api_version: str, kind: str, owner: Object, template: object) -> Object:
+    """Returns a new object with a template's labels, annotations and spec, and a generated name."""
+    given = dict_at(template, "metadata")
+    metadata = {key: given[key] for key in ("labels", "annotations") if key in given}
+    metadata["namespace"] = own_namespace(owner)
+    metadata["generateName"] = text_at(owner, "metadata", "generateName") or f"{name_of(owner)}-"
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": dict(dict_at(template, "spec"))}
 
 
-def has_pod_template(value: object) -> bool:
-    """Reports whether a spec contains a pod template at any depth, like that of a JobSet or a RayCluster."""
-    if list_at(value, "spec", "containers"):
-        return True
-    if isinstance(value, dict):
-        return any(map(has_pod_template, value.values()))
-    return isinstance(value, list) and any(map(has_pod_template, value))
+def pod_count(workload: Object) -> int:
+    """Returns how many pods a workload needs at a time. For a DaemonSet, use `runs_on` instead."""
+    spec = _spec_of(workload)
+    at_once = number_at(spec, "replicas", default=number_at(spec, "parallelism", default=1))
+    if spec.get("completions") is not None:
+        return min(at_once, remaining_completions(workload))
+    # A Job without a number of completions starts no more pods once one has succeeded.
+    return number_at(workload, "status", "active") if number_at(workload, "status", "succeeded") else at_once
 
 
-def has_condition(workload: Object, *types: str) -> bool:
-    """Reports whether any of these conditions is true."""
-    return any(
-        at(condition, "type") in types and at(condition, "status") == "True"
-        for condition in list_at(workload, "status", "conditions")
+def remaining_completions(job: Object) -> int:
+    return max(0, number_at(_spec_of(job), "completions") - number_at(job, "status", "succeeded"))
+
+
+def max_surge(workload: Object, replicas: int) -> int:
+    """Returns how many extra pods a workload has during a rolling update."""
+    strategy = _strategy_of(workload)
+    if strategy.get("type") == "Recreate":
+        return 0
+    surge = dict_at(strategy, "rollingUpdate").get("maxSurge", "25%" if workload["kind"] == "Deployment" else 0)
+    return -(-replicas * int(surge.removesuffix("%")) // 100) if isinstance(surge, str) else int(surge)
+
+
+def is_updated_automatically(workload: Object, pod: Object) -> bool:
+    """Reports whether a workload's controller replaces this pod if it is outdated."""
+    strategy = _strategy_of(workload)
+    if workload["kind"] == "StatefulSet":
+        first = ordinals(workload, 0).start + number_at(strategy, "rollingUpdate", "partition")
+        if ordinal_of(pod) < first:
+            return False
+    return workload["kind"] in ROLLING_KINDS and strategy.get("type") != "OnDelete"
+
+
+def ordinals(stateful_set: Object, replicas: int) -> range:
+    first = number_at(stateful_set, "spec", "ordinals", "start")
+    return range(first, first + replicas)
+
+
+def ordinal_of(obj: Object) -> int:
+    """Returns the number at the end of the name of a StatefulSet's pod or volume claim, or -1 if there is none."""
+    end = name_of(obj).rpartition("-")[2]
+    return int(end) if end.isdecimal() else -1
+
+
+def runs_on(pod: Object, node: Object) -> bool:
+    """Reports whether a DaemonSet creates this pod for a node. Raises ValueError for the operators Gt and Lt."""
+    spec = pod["spec"]
+    labels = dict_at(node, "metadata", "labels")
+    required = at(spec, "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
+    has_affinity = not required or any(
+        LabelSelector.of_object(term).matches(labels)
+        and all(
+            (name_of(node) in rule["values"]) == (rule["operator"] == "In") for rule in list_at(term, "matchFields")
+        )
+        for term in list_at(required, "nodeSelectorTerms")
+    )
+    is_selected = dict_at(spec, "nodeSelector").items() <= labels.items()
+    return has_affinity and is_selected and all(_tolerates(spec, taint) for taint in list_at(node, "spec", "taints"))
+
+
+def _tolerates(spec: Object, taint: Object) -> bool:
+    return taint["effect"] == "PreferNoSchedule" or any(
+        all(toleration.get(field) in (None, "", taint[field]) for field in ("key", "effect"))
+        and (toleration.get("operator") == "Exists" or text_at(toleration, "value") == text_at(taint, "value"))
+        for toleration in (*list_at(spec, "tolerations"), *_DAEMON_TOLERATIONS)
     )
 
 
+def hooks_of(obj: Object) -> set[str]:
+    """Returns the events for which Helm runs a Job or a pod, such as `pre-install`."""
+    events = text_at(obj, "metadata", "annotations", "helm.sh/hook") if obj["kind"] in ("Job", "Pod") else ""
+    return {event.strip() for event in events.split(",")} - {""}
+
+
+def timing_of(obj: Object, *, is_upgrade: bool) -> tuple[Timing, str]:
+    """Returns when an object of a file needs its quota, and the `condition` for its `Need`."""
+    title = title_of(obj)
+    is_suspended = at(obj, "spec", "suspend") is True
+    if hooks := hooks_of(obj):
+        action = "upgrade" if is_upgrade else "install"
+        if f"post-{action}" in hooks:
+            return Timing.AFTER, ""
+        if f"pre-{action}" in hooks:
+            return Timing.BEFORE, ""
+        return Timing.MAYBE, f"Helm runs {title} ({', '.join(sorted(hooks))})"
+    if obj["kind"] == "CronJob" and is_suspended:
+        return Timing.MAYBE, f"{title} is resumed"
+    if obj["kind"] == "CronJob" or is_suspended or is_gated(obj):
+        return Timing.LATER, f"{title} runs at the same time as the rest"
+    return Timing.NOW, ""
+
+
+def ephemeral_volumes(pod: Object) -> Iterator[tuple[str, Object]]:
+    """Yields the name and the claim template of each volume that Kubernetes creates for a pod."""
+    for volume in list_at(pod, "spec", "volumes"):
+        if template := at(volume, "ephemeral", "volumeClaimTemplate"):
+            yield text_at(volume, "name"), template
+
+
 def is_finished(workload: Object) -> bool:
-    """Reports whether a workload is a Job that will create no more pods."""
+    """Reports whether a Job or a pod has finished."""
+    if workload.get("kind") != "Job":
+        return text_at(workload, "status", "phase") in ("Succeeded", "Failed")
     ends = ("Complete", "Failed", "SuccessCriteriaMet", "FailureTarget")
-    return workload.get("kind") == "Job" and has_condition(workload, *ends)
+    conditions = list_at(workload, "status", "conditions")
+    return any(at(condition, "type") in ends and at(condition, "status") == "True" for condition in conditions)
 
 
 def is_gated(pod: Object) -> bool:
     return bool(list_at(pod, "spec", "schedulingGates"))
 
 
-def _named_claims(spec: object) -> Iterator[Object]:
-    return (claim for claim in list_at(spec, "volumeClaimTemplates") if at(claim, "metadata", "name"))
+def number_at(obj: object, *path: str, default: int = 0) -> int:
+    found = at(obj, *path)
+    return found if type(found) is int else default
 
 
-def _pod_count(workload: Object, spec: Mapping[str, object]) -> int:
-    if workload.get("kind") == "DaemonSet":
-        return at(workload, "status", "desiredNumberScheduled") or 1
-    numbers: dict[str, int] = {field: count for field, count in spec.items() if type(count) is int}
-    at_once = numbers.get("replicas", numbers.get("parallelism", 1))
-    status = dict_at(workload, "status") if workload.get("kind") == "Job" else {}
-    progress: dict[str, int] = {field: count for field, count in status.items() if type(count) is int}
-    if "completions" in numbers:
-        return max(0, min(at_once, numbers["completions"] - progress.get("succeeded", 0)))
-    # A Job without a number of completions starts no more pods once one has succeeded.
-    return progress.get("active", 0) if progress.get("succeeded") else at_once
+def _spec_of(workload: Object) -> Mapping[str, Any]:
+    return dict_at(workload, "spec", "jobTemplate", "spec") or dict_at(workload, "spec")
 
 
-def _instance(kind: str, prefix: str, template: Object) -> Object:
-    given = dict_at(template, "metadata")
-    metadata = {key: given[key] for key in ("labels", "annotations") if key in given}
-    spec = dict(dict_at(template, "spec"))
-    spec.pop("schedulingGates", None)
-    return {
-        "apiVersion": "v1",
-        "kind": kind,
-        "metadata": {"generateName": f"{prefix}-", **metadata},
-        "spec": spec,
-    }
+def _strategy_of(workload: Object) -> Mapping[str, Any]:
+    return dict_at(workload, "spec", "strategy") or dict_at(workload, "spec", "updateStrategy")

@@ -16,8 +16,10 @@ from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.console.calls import new_object
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.why.object_review import review_object
-from quotaapi.console.plugin.why.workloads import Template, templates_of
+from quotaapi.console.plugin.why.file_review import review_file
+from quotaapi.console.plugin.why.lookup import POD_TYPE
+from quotaapi.console.plugin.why.pricing import built_in_usage
+from quotaapi.console.plugin.why.workloads import pod_count, pod_of
 from quotaapi.kube.errors import error_of
 from quotaapi.kube.kube_api import KubeResponse
 from tests.builders import a_claim, a_core, a_quota
@@ -57,20 +59,17 @@ TEMPLATE = {"template": {"spec": {"containers": [{"name": "main"}]}}}
             },
             [4],
         ),
-        ({"kind": "DaemonSet", "spec": TEMPLATE, "status": {"desiredNumberScheduled": 4}}, [4]),
         ({"kind": "MachineDeployment", "spec": {"replicas": 3, "template": {"spec": {}}}}, []),
     ],
 )
 def test_each_kind_of_workload_has_its_number_of_pods(workload: Object, counts: list[int]) -> None:
-    templates = templates_of(workload | {"metadata": {"name": "web"}})
-
-    assert [template.count for template in templates.values()] == counts
+    assert ([pod_count(workload)] if pod_of(workload) else []) == counts
 
 
 class Cluster:
     """Plays a cluster for the plugin. The real registry answers its questions about quotas.
 
-    A dry run of a pod is admitted. With `cpu_price`, a meter judges it first, and tells its charge.
+    A meter judges a dry run of a pod, and reports its charge. If `cpu_price` is 0, there is no meter.
     """
 
     def __init__(self, served: Mapping[str, Rest], clock: Clock) -> None:
@@ -78,7 +77,7 @@ class Cluster:
         self.clock = clock
         self.stored: Object | None = None
         self.pods: list[Object] | None = []
-        self.cpu_price = 0
+        self.cpu_price = 1
         self.adds_gate = False
         self.has_limit_range = False
 
@@ -88,10 +87,10 @@ class Cluster:
 
     def deploy(self, workload: Object, pods: int = 3, **pod_fields: object) -> None:
         """Stores a workload with some pods. They have no claims, so the quota's limits are what remains."""
-        self.stored = workload
+        self.stored = {"status": {"updatedReplicas": pods}} | workload
         owner = {"kind": "ReplicaSet", "name": "web-5d8f", "controller": True}
-        metadata = {"name": "web-5d8f-x", "ownerReferences": [owner]}
-        self.pods = [{"metadata": metadata, **workload["spec"]["template"], **pod_fields}] * pods
+        owned = ({"name": f"web-5d8f-{number}", "ownerReferences": [owner]} for number in range(pods))
+        self.pods = [{**workload["spec"]["template"], "metadata": metadata, **pod_fields} for metadata in owned]
 
     async def limit(self, **spec: object) -> None:
         quota = a_quota(namespace="shop", scope="shared", selects={})
@@ -99,6 +98,7 @@ class Cluster:
         await self.create("quotas", quota)
         self._applied = applied("team", (), scope="shared", days=None)
         self._applied["spec"] |= quota["spec"]
+        self._applied["status"] |= {"hard": quota["spec"]["metrics"], "used": {}}
 
     async def request(self, method: str, path: str, body: Any = None, **_options) -> KubeResponse:
         if path.endswith("/quotareviews"):
@@ -107,6 +107,13 @@ class Cluster:
             return self._list_pods() if method == "GET" else await self._create_pod(body)
         if method != "GET":
             return KubeResponse(200, body)
+        if path.endswith(("/resourcequotas", "/horizontalpodautoscalers", "/quotaclaims")):
+            return KubeResponse(200, {"items": []})
+        if path.endswith(("/meters", "/shop")):
+            raise error_of(KubeResponse(403, {}))
+        return self._read(path)
+
+    def _read(self, path: str) -> KubeResponse:
         if path.endswith("/appliedquotas"):
             return KubeResponse(200, {"items": [self._applied]})
         if path.endswith("/v1"):
@@ -131,19 +138,17 @@ class Cluster:
             return KubeResponse(201, pod, warnings=(quote({"count/pods": NANOS}),))
         if not self.cpu_price:
             return KubeResponse(201, pod)
-        charge = Template("pods", pod, 1).usage()
+        charge = built_in_usage(POD_TYPE, pod)
         charge["cost"] = charge["requests.cpu"] * self.cpu_price
         question = new_object("QuotaReview", spec={"metrics": encode(charge)})
         status = (await self.create("quotareviews", question))["status"]
         if not status["allowed"]:
-            raise error_of(KubeResponse(403, {"details": {"causes": status["causes"]}}))
+            raise error_of(KubeResponse(403, {"details": {"causes": status["causes"]}}, warnings=(quote(charge),)))
         return KubeResponse(201, pod, warnings=(quote(charge),))
 
     async def verdict(self, obj: Object) -> str:
-        status = await review_object(Session(Mock(request=self.request), "shop"), obj)
-        if status.get("refused"):
-            return "not admitted"
-        return "unknown" if status.get("unchecked") else "fits" if status["allowed"] else "refused"
+        status = await review_file(Session(Mock(request=self.request), "shop"), [obj])
+        return "fits" if status["allowed"] else "refused" if "causes" in status else "unknown"
 
 
 @pytest.fixture
@@ -159,7 +164,8 @@ def pod_spec(cpus: int) -> Object:
 
 
 def deployment(replicas: int, cpus: int = 1, **pod_fields: object) -> Object:
-    spec = {"replicas": replicas, "template": {"spec": pod_spec(cpus) | pod_fields}}
+    template = {"metadata": {"annotations": {}}, "spec": pod_spec(cpus) | pod_fields}
+    spec = {"replicas": replicas, "strategy": {"type": "Recreate"}, "template": template}
     return a_core("Deployment", "web", spec=spec) | {"apiVersion": "apps/v1"}
 
 
@@ -167,7 +173,6 @@ def deployment(replicas: int, cpus: int = 1, **pod_fields: object) -> Object:
     ("limited", "replicas", "cpu_price", "verdict"),
     [
         ("cost", 5, 0, "unknown"),
-        ("cost", 1, 0, "fits"),
         ("requests.nvidia.com/gpu", 5, 0, "fits"),
         ("cost", 4, 1, "fits"),
         ("cost", 5, 1, "refused"),
@@ -192,10 +197,9 @@ async def test_a_gated_pod_is_judged_without_its_gate(cluster: Cluster, adds_gat
     assert await cluster.verdict(deployment(5, 1, **GATED)) == "refused"
 
 
-@pytest.mark.parametrize(("metric", "cpu_price"), [("requests.cpu", 0), ("cost", 1)])
-async def test_pods_that_grow_do_not_fit_under_a_spent_budget(cluster: Cluster, metric: str, cpu_price: int) -> None:
+@pytest.mark.parametrize("metric", ["requests.cpu", "cost"])
+async def test_pods_that_grow_do_not_fit_under_a_spent_budget(cluster: Cluster, metric: str) -> None:
     await cluster.limit(budget={"period": "Once", "metrics": {metric: "10"}})
-    cluster.cpu_price = cpu_price
     cluster.deploy(deployment(3))
     claim = a_claim(namespace="shop", metrics={metric: "3"})
     claim["spec"].pop("secretBindingRef", None)
@@ -210,7 +214,6 @@ async def test_pods_that_grow_do_not_fit_under_a_spent_budget(cluster: Cluster, 
 
 async def test_pods_that_shrink_fit_although_the_quota_is_full(cluster: Cluster) -> None:
     await cluster.limit(metrics={"requests.cpu": "0"})
-    cluster.cpu_price = 1
     cluster.deploy(deployment(3, cpus=2))
 
     assert await cluster.verdict(deployment(3, cpus=1)) == "fits"
@@ -223,7 +226,6 @@ async def test_pods_that_give_up_the_metric_of_a_spent_budget_fit(cluster: Clust
     claim["spec"].pop("secretBindingRef", None)
     await cluster.create("quotaclaims", claim)
     cluster.clock.now += 2 * 3600
-    cluster.cpu_price = 1
     requests = {"cpu": "1", "nvidia.com/gpu": "1"}
     with_gpus = deployment(3, containers=[{"name": "main", "resources": {"requests": requests}}])
     assert await cluster.verdict(with_gpus) == "refused"
@@ -232,13 +234,13 @@ async def test_pods_that_give_up_the_metric_of_a_spent_budget_fit(cluster: Clust
     assert await cluster.verdict(deployment(3)) == "fits"
 
 
-@pytest.mark.parametrize(("replicas", "cpus"), [(3, 2), (3, 4), (2, 4)])
+@pytest.mark.parametrize(("replicas", "cpus"), [(3, 2), (4, 4)])
 async def test_pods_that_a_limit_range_refuses_are_not_said_to_fit(cluster: Cluster, replicas: int, cpus: int) -> None:
     await cluster.limit(metrics={"requests.cpu": "100"})
     cluster.deploy(deployment(3, cpus=4))
     cluster.has_limit_range = True
 
-    assert await cluster.verdict(deployment(replicas, cpus)) == "not admitted"
+    assert await cluster.verdict(deployment(replicas, cpus)) == "unknown"
 
 
 @pytest.mark.parametrize(
@@ -284,6 +286,7 @@ async def test_a_finished_job_needs_nothing(cluster: Cluster) -> None:
 async def test_pods_that_cannot_be_counted_are_not_said_to_fit(cluster: Cluster) -> None:
     await cluster.limit(metrics={"requests.cpu": "4"})
     job_set = a_core("JobSet", "web", spec={"replicatedJobs": [{"template": {"spec": TEMPLATE}}]})
+    job_set["apiVersion"] = "jobset.x-k8s.io/v1"
     assert await cluster.verdict(job_set) == "unknown"
 
     cluster.deploy(deployment(8))

@@ -1,0 +1,161 @@
+"""Finds the quotas and ResourceQuotas that a file's objects count against.
+
+An existing namespace lists its quotas as AppliedQuotas. For a namespace that the file creates, the selectors have to be
+matched here, which takes permission to list all quotas.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, cast
+
+from admission.meter_pricing.pod_resources import amounts
+from admission.quota.usage import QuotaLimit
+from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.common import Action, action_of, quota_of
+from apis.garden.v1beta1.meter import PODS
+from apis.garden.v1beta1.metric_names import canonical_name, format_of
+from apis.garden.v1beta1.quota import parent_of, selector_of
+from apis.garden.v1beta1.refusal_causes import NextSteps
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
+from apis.meta.types.selectors import LabelSelector
+from apis.meta.types.units import Nanos
+from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
+from apis.meta.values import Object
+from quotaapi.console.calls import path_of
+from quotaapi.console.display import unenforced
+from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable, is_shared
+from quotaapi.console.plugin.why.lookup import NAMESPACE_TYPE, Lookup, ResourceType
+from quotaapi.console.plugin.why.manifest import is_contained, name_of
+from quotaapi.console.plugin.why.verdict import Account, Verdict
+
+_RESOURCE_QUOTAS: Final = ResourceType("v1", "resourcequotas")
+_MUTATING_WEBHOOKS: Final = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
+
+
+async def read_accounts(lookup: Lookup, namespaces: Iterable[str], verdict: Verdict) -> list[Account]:
+    """Returns the accounts of some namespaces, and tells `verdict` what remains unknown. Raises KubeError."""
+    accounts: dict[object, Account] = {}
+    for namespace in namespaces:
+        is_new = await lookup.is_new(namespace)
+        found = await (_future_quotas if is_new else _applied_quotas)(lookup, namespace, verdict)
+        quotas = cast("Sequence[RawAnyQuota]", found or ())
+        verdict.currency = verdict.currency or currency_of(*quotas)
+        verdict.warnings += (f"the quota {name} {why}." for name, why in unenforced(quotas))
+        for quota in quotas:
+            account = _account_of(quota, is_applied=not is_new)
+            account = accounts.setdefault((account.quota, "" if is_shared(quota) else namespace), account)
+            account.namespaces.add(namespace)
+        core = await _resource_quotas(lookup, namespace, verdict)
+        accounts.update((account.quota, account) for account in core)
+        if found == [] and not core:
+            verdict.notes.append(f"No quota applies in {namespace}.")
+        if is_new and (quotas or core) and await _may_mutate_pods(lookup, namespace):
+            verdict.unchecked.append(f"A webhook may add to the pods in {namespace}. Create that namespace first.")
+    return list(accounts.values())
+
+
+def _account_of(quota: RawAnyQuota, *, is_applied: bool) -> Account:
+    limits = applied_limits([quota])
+    is_unused = not (is_applied or is_shared(quota))
+    return Account(
+        quota_of(quota) if is_applied else (own_namespace(quota), name_of(quota)),
+        [QuotaLimit(limit.name, limit.metric, limit.limit.nanos, limit.limit.format) for limit in limits],
+        {} if is_unused else {limit.metric: Nanos(limit.used_nanos) for limit in limits},
+        limited_metrics(quota["spec"]),
+        only_warns=action_of(quota) is Action.WARN,
+        needs_binding=bool(at(quota, "status", "bindings")) if is_applied else False,
+        next_steps=NextSteps(is_requestable(quota), text_at(quota, "spec", "contact")),
+    )
+
+
+async def _applied_quotas(lookup: Lookup, namespace: str, verdict: Verdict) -> list[Object] | None:
+    applied = await lookup.items(path_of("appliedquotas", namespace))
+    if applied is None:
+        verdict.unchecked.append(f"You can't read the quotas of {namespace}, or this cluster doesn't serve them.")
+        return None
+    labels = dict_at(await lookup.get(NAMESPACE_TYPE.path(name=namespace)), "metadata", "labels")
+    given = dict_at(lookup.manifest.find("Namespace", namespace), "metadata", "labels")
+    if not is_contained(given, labels):
+        quotas = await lookup.items(path_of("quotas"))
+        if quotas is None or _selecting(quotas, labels) != _selecting(quotas, {**labels, **given}):
+            verdict.unchecked.append(f"The file changes the labels of {namespace}, so other quotas may apply.")
+    return applied
+
+
+async def _future_quotas(lookup: Lookup, namespace: str, verdict: Verdict) -> list[Object] | None:
+    if not lookup.manifest.find("Namespace", namespace):
+        verdict.unchecked.append(f"The namespace {namespace} doesn't exist, and its labels decide which quotas apply.")
+    quotas = await lookup.items(path_of("quotas"))
+    if quotas is None:
+        verdict.unchecked.append(
+            f"You can't list the quotas that will select {namespace}. Create that namespace first."
+        )
+        return None
+    selecting = _selecting(quotas, await lookup.future_labels(namespace))
+    for budget in applied_budgets(cast("list[RawAnyQuota]", selecting)):
+        if budget.use.is_exhausted:
+            verdict.unchecked.append(
+                f"{budget.quota_name} will select {namespace}, and its {budget.name} budget is spent."
+            )
+    return selecting
+
+
+def _selecting(quotas: Sequence[Object], labels: Mapping[str, str]) -> list[Object]:
+    """Returns the Quotas that select a namespace with these labels. A child only applies where its parent does."""
+    matching = {
+        (own_namespace(quota), name_of(quota)): quota
+        for quota in quotas
+        if (selector := selector_of(quota)) is not None and LabelSelector.of_object(selector).matches(labels)
+    }
+    while orphans := [key for key, quota in matching.items() if (parent_of(quota) or key) not in matching]:
+        for key in orphans:
+            del matching[key]
+    return list(matching.values())
+
+
+async def _may_mutate_pods(lookup: Lookup, namespace: str) -> bool:
+    configurations = await lookup.items(_MUTATING_WEBHOOKS)
+    labels = await lookup.future_labels(namespace)
+    return configurations is None or any(
+        {PODS, "*", "*/*"}.intersection(list_at(rule, "resources"))
+        for configuration in configurations
+        for webhook in list_at(configuration, "webhooks")
+        if LabelSelector.of_object(dict_at(webhook, "namespaceSelector")).matches(labels)
+        for rule in list_at(webhook, "rules")
+    )
+
+
+async def _resource_quotas(lookup: Lookup, namespace: str, verdict: Verdict) -> list[Account]:
+    """Returns an account for each ResourceQuota that a namespace has, or gets from the file."""
+    stored = await lookup.items(_RESOURCE_QUOTAS.path(namespace))
+    if stored is None and not await lookup.is_standalone():
+        verdict.unchecked.append(f"You can't read the ResourceQuotas of {namespace}.")
+    usage = {name_of(quota): at(quota, "status", "used") for quota in stored or ()}
+    accounts = []
+    for quota in lookup.manifest.over(stored or (), "ResourceQuota", namespace):
+        hard = amounts(dict_at(quota, "spec", "hard"))
+        used = amounts(usage.get(name_of(quota)))
+        if hard.keys() - used.keys() and not await lookup.is_new(namespace):
+            verdict.unchecked.append(f"ResourceQuota/{name_of(quota)} hasn't counted the existing objects yet.")
+        limits = [QuotaLimit(name, _metric(name), nanos, format_of(_metric(name))) for name, nanos in hard.items()]
+        account = Account(
+            (namespace, name_of(quota)),
+            limits,
+            {_metric(name): nanos for name, nanos in used.items()},
+            [limit.metric for limit in limits],
+            namespaces={namespace},
+            is_resource_quota=True,
+        )
+        if at(quota, "spec", "scopes") or at(quota, "spec", "scopeSelector"):
+            account.condition = "the objects are in that ResourceQuota's scopes"
+        accounts.append(account)
+    return accounts
+
+
+def _metric(name: str) -> str:
+    """Returns the metric that a name in a ResourceQuota stands for."""
+    if name in ("cpu", "memory", "ephemeral-storage"):
+        return f"requests.{name}"
+    if name in ("configmaps", "secrets", "replicationcontrollers", "resourcequotas"):
+        return f"count/{name}"
+    return canonical_name(name)

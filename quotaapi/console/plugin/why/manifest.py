@@ -1,0 +1,96 @@
+"""Parses the file that `why` checks, and finds the objects in it that affect other objects."""
+
+from collections.abc import Iterable, Iterator
+
+from apis.meta.encoding import codec
+from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
+from apis.meta.values import Object
+from quotaapi.console.calls import ConsoleError
+
+
+def parse_objects(data: bytes, filename: str) -> list[Object]:
+    """Returns the objects in a YAML or JSON stream, with Lists replaced by their items. Raises ConsoleError."""
+    try:
+        objects = list(_flattened(document.value for document in codec.decode_yaml_stream(data)))
+    except codec.DecodeError as error:
+        raise ConsoleError(f"{filename}: {error}") from error
+    if not objects or not all(text_at(obj, "kind") for obj in objects):
+        raise ConsoleError(f"{filename}: must contain objects with a kind, such as a Deployment")
+    return objects
+
+
+def _flattened(values: Iterable[Object | None]) -> Iterator[Object]:
+    for value in filter(None, values):
+        if text_at(value, "kind").endswith("List") and "items" in value:
+            yield from _flattened(list_at(value, "items"))
+        else:
+            yield value
+
+
+def name_of(obj: object) -> str:
+    return text_at(obj, "metadata", "name")
+
+
+def group_of(obj: Object) -> str:
+    return text_at(obj, "apiVersion").rpartition("/")[0]
+
+
+def title_of(obj: Object) -> str:
+    """Returns the name under which an object appears in the output, such as `Deployment/web`."""
+    return f"{obj['kind']}/{name_of(obj) or text_at(obj, 'metadata', 'generateName')}"
+
+
+def is_contained(given: object, stored: object) -> bool:
+    """Reports whether a stored value has all the fields of one from a manifest. It may also have defaults."""
+    if isinstance(given, dict) and isinstance(stored, dict):
+        return all(is_contained(value, stored.get(key)) for key, value in given.items())
+    if isinstance(given, list) and isinstance(stored, list):
+        return len(given) == len(stored) and all(map(is_contained, given, stored))
+    return str(given) == str(stored)  # The quantity 4 is stored as "4".
+
+
+class Manifest:
+    """The objects of a file, in order. If an object appears twice, the later version counts.
+
+    Objects without a namespace get the default `namespace`, even if their kind is cluster-scoped.
+    """
+
+    def __init__(self, objects: Iterable[Object], namespace: str) -> None:
+        unique: dict[object, Object] = {}
+        for position, obj in enumerate(objects):
+            metadata = {**dict_at(obj, "metadata"), "namespace": own_namespace(obj) or namespace}
+            key = group_of(obj), obj["kind"], metadata["namespace"], name_of(obj) or position
+            unique[key] = obj | {"metadata": metadata}
+        self.objects = list(unique.values())
+
+    def of_kind(self, kind: str, namespace: str = "") -> list[Object]:
+        """Returns the objects of a kind. Omit `namespace` if the kind is cluster-scoped."""
+        return [obj for obj in self.objects if obj["kind"] == kind and namespace in ("", own_namespace(obj))]
+
+    def find(self, kind: str, name: str, namespace: str = "") -> Object | None:
+        return next((obj for obj in self.of_kind(kind, namespace) if name_of(obj) == name), None)
+
+    def over(self, stored: Iterable[Object], kind: str, namespace: str) -> list[Object]:
+        """Returns the objects of a kind that a namespace will have, given those that are `stored` there now."""
+        return list({name_of(obj): obj for obj in (*stored, *self.of_kind(kind, namespace))}.values())
+
+    def with_default_resources(self, pod: Object) -> Object:
+        """Returns a pod with the defaults from the file's LimitRanges, which a dry run can't know yet."""
+        spec = dict(pod["spec"])
+        for limit_range in self.of_kind("LimitRange", own_namespace(pod)):
+            for item in list_at(limit_range, "spec", "limits"):
+                if text_at(item, "type") == "Container":
+                    for field in spec.keys() & {"containers", "initContainers"}:
+                        spec[field] = [_with_defaults(container, item) for container in list_at(spec, field)]
+        return pod | {"spec": spec}
+
+
+def _with_defaults(container: Object, item: Object) -> Object:
+    """Applies one item of a LimitRange, like Kubernetes' `SetDefaults_LimitRangeItem` and the LimitRanger."""
+    limits = {**dict_at(item, "max"), **dict_at(item, "default")}
+    requests = {**dict_at(item, "min"), **limits, **dict_at(item, "defaultRequest")}
+    given = dict_at(container, "resources")
+    limits.update(dict_at(given, "limits"))
+    # A container's own limit becomes its request before the LimitRanger sees the pod.
+    requests.update({**dict_at(given, "limits"), **dict_at(given, "requests")})
+    return container | {"resources": {**given, "limits": limits, "requests": requests}}

@@ -1,0 +1,217 @@
+"""Works out how much quota a workload's pods, volume claims and ResourceClaims need.
+
+A dry run of a Deployment creates no pods. So this module builds one object from each template, prices it, and
+multiplies. A *replica* is a pod with the claims that are created and deleted with it. A StatefulSet's volume claims
+outlive their pods, so they are counted separately.
+"""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from admission.quota.usage import Usage
+from apis.garden.v1beta1.meter import PODS, count_metric
+from apis.meta.types.quantity import NANOS
+from apis.meta.unstructured import at, dict_at, list_at, text_at
+from apis.meta.values import Object
+from quotaapi.console.plugin.why import workloads
+from quotaapi.console.plugin.why.existing import ClaimKey, active_pods, claims_of, kept_pods
+from quotaapi.console.plugin.why.lookup import POD_TYPE, VOLUME_CLAIM_TYPE, Lookup, ResourceType
+from quotaapi.console.plugin.why.manifest import name_of, title_of
+from quotaapi.console.plugin.why.needs import Doubt, Need, Timing, rollout_surge, summed, times
+from quotaapi.console.plugin.why.pricing import Price, Pricing, is_custom
+from quotaapi.console.plugin.why.workloads import instance_of, number_at
+from quotaapi.console.plugin.words import counted
+
+_AUTOSCALERS: Final = ResourceType("autoscaling/v2", "horizontalpodautoscalers")
+_VOLUME_CLAIM: Final = "PersistentVolumeClaim"
+_PLACEMENT: Final = ("nodeSelector", "affinity", "tolerations")
+_REFERENCES: Final = {
+    "serviceAccountName": "ServiceAccount",
+    "serviceAccount": "ServiceAccount",
+    "priorityClassName": "PriorityClass",
+    "runtimeClassName": "RuntimeClass",
+}
+"""The fields of a pod that name an object without which the pod is refused, and the kinds of those objects."""
+
+
+class WorkloadReview:
+    """Adds to a `need` what a controller creates and deletes if `workload` replaces `stored`, which may be None."""
+
+    def __init__(self, lookup: Lookup, pricing: Pricing, need: Need, workload: Object, stored: Object | None) -> None:
+        self._lookup = lookup
+        self._pricing = pricing
+        self._need = need
+        self._workload = workload
+        self._stored = stored
+
+    async def check(self, pod: Object) -> list[Need]:
+        """Checks all replicas, given one of their pods. Raises KubeError.
+
+        If an autoscaler can add more replicas, the result has another Need for those.
+        """
+        need = self._need
+        pods = await self._existing_pods()
+        if pods is None:
+            need.doubts.append(Doubt("you aren't allowed to list its pods."))
+            return []
+        price = await self._pod_price(pod)
+        claims = await self._claim_prices(price.admitted or pod)
+        replica = summed(part.usage for part in (price, *claims.values()))
+        replicas, autoscaler = await self._replicas(pod, replica)
+        kept = kept_pods(self._workload, self._stored or {}, pods, replicas)
+
+        await self._add(price, "Pod", replicas - len(kept))
+        await self._add_claims(claims, kept, replicas)
+        volumes = await self._add_stateful_volumes(replicas)
+        kept_names = set(map(name_of, kept))
+        old = [await self._current(other) for other in pods if name_of(other) not in kept_names]
+        need.final.subtract(summed(old))
+        if self._workload["kind"] != "CronJob" and at(self._workload, "spec", "strategy", "type") != "Recreate":
+            surge = workloads.max_surge(self._workload, replicas)
+            need.surge.update(rollout_surge(replica, replicas - len(kept), old, surge))
+            if self._workload["kind"] == "Deployment" and replicas > len(kept):
+                need.terminating.update(summed(old))
+        self._describe(replicas, len(pods))
+        if autoscaler is None:
+            return []
+        most = number_at(autoscaler, "spec", "maxReplicas")
+        scaling = Need(title_of(autoscaler), need.namespace, Timing.MAYBE, f"{need.title} scales to {most} replicas")
+        scaling.final.update(times(summed((replica, volumes)), max(0, most - replicas)))
+        scaling.enforced.update(scaling.final if price.is_enforced else ())
+        return [scaling]
+
+    async def _add(self, price: Price, kind: str, count: int) -> None:
+        if count > 0:
+            self._need.final.update(times(price.usage, count))
+            self._need.created.update(metric for metric, nanos in price.usage.items() if nanos)
+            await self._pricing.add_findings(self._need, price, kind, count)
+
+    async def _add_claims(self, claims: dict[ClaimKey, Price], kept: Sequence[Object], replicas: int) -> None:
+        """Adds the claims of the new pods, and those that existing pods are still waiting for."""
+        existing = [await claims_of(self._lookup, pod) for pod in kept]
+        # A Job's finished pods are kept, and so are their ephemeral volumes.
+        finished = max(0, workloads.remaining_completions(self._workload) - replicas)
+        self._need.final.update({count_metric(PODS): finished * NANOS})
+        for (kind, name), price in claims.items():
+            missing = replicas - sum((kind, name) in found for found in existing)
+            await self._add(price, kind, missing + finished if kind == _VOLUME_CLAIM else missing)
+
+    async def _add_stateful_volumes(self, replicas: int) -> Usage:
+        """Adds the volume claims that a StatefulSet lacks, and returns the usage of one replica's claims."""
+        workload = self._workload
+        namespace = self._need.namespace
+        usages = []
+        for template in list_at(workload, "spec", "volumeClaimTemplates"):
+            stored = await self._lookup.items(VOLUME_CLAIM_TYPE.path(namespace)) or ()
+            existing = sum(
+                workloads.ordinal_of(claim) in workloads.ordinals(workload, replicas)
+                for claim in self._lookup.manifest.over(stored, _VOLUME_CLAIM, namespace)
+                if name_of(claim).rpartition("-")[0] == f"{name_of(template)}-{name_of(workload)}"
+            )
+            price = await self._pricing.price(VOLUME_CLAIM_TYPE, instance_of("v1", _VOLUME_CLAIM, workload, template))
+            await self._add(price, _VOLUME_CLAIM, replicas - existing)
+            usages.append(price.usage)
+        return summed(usages)
+
+    async def _replicas(self, pod: Object, replica: Usage) -> tuple[int, Object | None]:
+        """Returns the number of pods that the workload needs, and its HorizontalPodAutoscaler if it has one."""
+        workload = self._workload
+        if workload["kind"] == "DaemonSet":
+            return await self._node_count(pod, replica), None
+        replicas = workloads.pod_count(workload)
+        namespace = self._need.namespace
+        stored = await self._lookup.items(_AUTOSCALERS.path(namespace)) or ()
+        for autoscaler in self._lookup.manifest.over(stored, "HorizontalPodAutoscaler", namespace):
+            target = dict_at(autoscaler, "spec", "scaleTargetRef")
+            # An autoscaler leaves a workload without replicas alone.
+            if replicas and (target.get("kind"), target.get("name")) == (workload["kind"], name_of(workload)):
+                return max(replicas, number_at(autoscaler, "spec", "minReplicas")), autoscaler
+        return replicas, None
+
+    async def _node_count(self, pod: Object, replica: Usage) -> int:
+        before = at(self._stored, "spec", "template", "spec")
+        desired = number_at(self._stored, "status", "desiredNumberScheduled", default=1)
+        if before and all(before.get(field) == pod["spec"].get(field) for field in _PLACEMENT):
+            return desired
+        why = "you can't list the nodes"
+        if (nodes := await self._lookup.items("/api/v1/nodes")) is not None:
+            why = "its node affinity couldn't be evaluated"
+            with suppress(ValueError):
+                return sum(workloads.runs_on(pod, node) for node in nodes)
+        text = f"it needs a pod on each node, but {why}. Counted {counted(desired, 'pod')}."
+        self._need.doubts.append(Doubt(text, lambda metric: metric in replica))
+        return desired
+
+    async def _existing_pods(self) -> list[Object] | None:
+        if self._stored is None:
+            return []
+        pods = await self._lookup.items(POD_TYPE.path(self._need.namespace))
+        return None if pods is None else active_pods(self._stored, pods)
+
+    async def _current(self, pod: Object) -> Usage:
+        """Returns what an existing replica is charged."""
+        parts = [(POD_TYPE, pod), *(await claims_of(self._lookup, pod)).values()]
+        return summed([await self._pricing.current(resource, obj) for resource, obj in parts if obj])
+
+    async def _pod_price(self, pod: Object) -> Price:
+        manifest = self._lookup.manifest
+        pod = manifest.with_default_resources(self._owned(pod))
+        price = await self._pricing.price(POD_TYPE, pod)
+        in_file = {
+            field: obj
+            for field, kind in _REFERENCES.items()
+            if (obj := manifest.find(kind, text_at(pod, "spec", field)))
+        }
+        if not (price.failure and in_file):
+            return price
+        spec = {field: value for field, value in pod["spec"].items() if field not in in_file}
+        price = await self._pricing.price(POD_TYPE, pod | {"spec": spec})
+        for obj in in_file.values():
+            text = f"its pods were checked without {title_of(obj)}, which doesn't exist yet."
+            if obj.keys() & {"overhead", "scheduling"}:
+                price.doubts.append(Doubt(text))
+            elif obj["kind"] != "ServiceAccount":
+                price.doubts.append(Doubt(text, is_custom))
+        return price
+
+    async def _claim_prices(self, pod: Object) -> dict[ClaimKey, Price]:
+        """Prices the ephemeral volume claims and the ResourceClaims that Kubernetes creates for each pod."""
+        lookup = self._lookup
+        namespace = self._need.namespace
+        claims = [
+            (name, instance_of("v1", _VOLUME_CLAIM, self._workload, template))
+            for name, template in workloads.ephemeral_volumes(pod)
+        ]
+        for entry in list_at(pod, "spec", "resourceClaims"):
+            if name := text_at(entry, "resourceClaimTemplateName"):
+                path = (await lookup.dra_type("resourceclaimtemplates")).path(namespace, name)
+                if found := lookup.manifest.find("ResourceClaimTemplate", name, namespace) or await lookup.get(path):
+                    claim = instance_of(found["apiVersion"], "ResourceClaim", self._workload, found.get("spec"))
+                    claims.append((entry["name"], claim))
+                else:
+                    self._need.doubts.append(Doubt(f"ResourceClaimTemplate/{name} is missing, or you can't read it."))
+        return {
+            (claim["kind"], name): await self._pricing.price(await lookup.type_of(claim), self._owned(claim))
+            for name, claim in claims
+        }
+
+    def _owned(self, obj: Object) -> Object:
+        """Makes the stored workload an object's controller, so that the meter can recognize a running service."""
+        stored = self._stored
+        if stored is None or stored["kind"] == "Pod":
+            return obj
+        owner = {field: stored[field] for field in ("apiVersion", "kind")}
+        owner |= {"name": name_of(stored), "uid": text_at(stored, "metadata", "uid"), "controller": True}
+        return obj | {"metadata": obj["metadata"] | {"ownerReferences": [owner]}}
+
+    def _describe(self, replicas: int, admitted: int) -> None:
+        kind = self._workload["kind"]
+        notes = self._need.notes
+        if kind != "Pod":
+            so_far = f" So far, {admitted or 'none'} {'have' if admitted > 1 else 'has'} been admitted."
+            notes.append(f"Checked the {kind} and {counted(replicas, 'pod')}.{so_far if self._stored else ''}")
+        if workloads.is_gated(self._workload):
+            notes.append("Checked the pod as it will be once its scheduling gates are removed.")
+        if at(self._workload, "spec", "suspend") or at(self._workload, "spec", "paused"):
+            notes.append("It was checked as if it had been resumed.")
