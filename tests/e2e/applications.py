@@ -1,4 +1,4 @@
-"""Builds the files of small applications, and finds out whether a cluster's controllers can create all their objects."""
+"""Builds the files of small applications, and finds out whether the controllers can create all their objects."""
 
 import random
 from collections import Counter

@@ -187,6 +187,8 @@ def test_namespaces_add_up_under_a_shared_quota_even_if_they_are_new(cluster, te
     expect(why(there, who=cluster.admin), MAY_NOT_FIT, "doesn't exist")
     expect(why(namespace, there, who=cluster.admin), FITS)
     expect(why(namespace, here, there, who=cluster.admin), DOES_NOT_FIT, "needs 6")
+    core = a_core("ResourceQuota", "core", name, spec={"hard": {"memory": "1Gi"}})
+    expect(why(namespace, core, there, who=cluster.admin), MAY_NOT_FIT, "ResourceQuota/core", "requests.memory")
 
     create_namespaces(Team(cluster, team.name, [name]), cluster)
     cluster.wait(lambda: mentions(why(here, there, who=cluster.admin)[1], "does not fit", "needs 6"))
@@ -220,14 +222,14 @@ def test_what_may_run_later_is_not_promised_to_fit(why: Why) -> None:
 
 
 @limited({"services": "1", "count/configmaps": "0", "example.com/seats": "3"})
-def test_only_what_would_be_refused_does_not_fit(why: Why) -> None:
+def test_only_what_would_be_refused_does_not_fit(cluster, why: Why) -> None:
     services = [a_core("Service", name, spec={"ports": [{"port": 80}]}) for name in ("one", "two")]
     for code, printed in (why(*services), why(a_core("ConfigMap", "unmetered"))):
         assert (code, printed.splitlines()[0]) == (FITS, "It exceeds a quota, but would be admitted.")
 
     seats = {"metrics": {"example.com/seats": 2}}
     claims = [a_kind("garden.sapcloud.io/v1beta1", "QuotaClaim", name, spec=seats) for name in ("one", "two")]
-    expect(why(*claims), DOES_NOT_FIT, "needs 4")
+    expect(why(*claims, who=cluster.admin), DOES_NOT_FIT, "needs 4")
 
 
 @pytest.mark.parametrize("seed", [*range(4), *(pytest.param(n, marks=pytest.mark.exhaustive) for n in range(4, 40))])

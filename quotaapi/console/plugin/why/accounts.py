@@ -59,7 +59,7 @@ def _account_of(quota: RawAnyQuota, *, is_applied: bool) -> Account:
     is_unused = not (is_applied or is_shared(quota))
     return Account(
         quota_of(quota) if is_applied else (own_namespace(quota), name_of(quota)),
-        [QuotaLimit(limit.name, limit.metric, limit.limit.nanos, limit.limit.format) for limit in limits],
+        [QuotaLimit(limit.name, limit.metric, Nanos(limit.limit.nanos), limit.limit.format) for limit in limits],
         {} if is_unused else {limit.metric: Nanos(limit.used_nanos) for limit in limits},
         limited_metrics(quota["spec"]),
         only_warns=action_of(quota) is Action.WARN,

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
+from admission.meter_pricing.pod_resources import with_default_requests
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
@@ -83,6 +84,17 @@ class Manifest:
                     for field in spec.keys() & {"containers", "initContainers"}:
                         spec[field] = [_with_defaults(container, item) for container in list_at(spec, field)]
         return pod | {"spec": spec}
+
+    def missing_resources(self, pod: Object) -> Iterator[tuple[str, str]]:
+        """Yields each ResourceQuota in the file that requires a request or limit that a pod lacks, with that metric."""
+        spec = with_default_requests(pod["spec"])
+        containers = [] if spec.get("resources") else spec["initContainers"] + spec["containers"]
+        for quota in self.of_kind("ResourceQuota", own_namespace(pod)):
+            for name in dict_at(quota, "spec", "hard"):
+                side, _, resource = (name if "." in name else f"requests.{name}").partition(".")
+                is_missing = any(resource not in dict_at(container, "resources", side) for container in containers)
+                if is_missing and resource in ("cpu", "memory"):
+                    yield title_of(quota), f"{side}.{resource}"
 
 
 def _with_defaults(container: Object, item: Object) -> Object:

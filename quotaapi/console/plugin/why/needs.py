@@ -118,7 +118,8 @@ def rollout_surge(new: Usage, count: int, old: Sequence[Usage], max_surge: int) 
     """
     surge = {}
     for metric, size in new.items():
-        highest = remaining = ZERO
+        highest = Nanos(0)
+        remaining = Nanos(0)
         sizes = sorted((usage.get(metric, ZERO) for usage in old), reverse=True)
         # Only moments with at least one new replica matter, because nothing can be refused before that.
         for kept, old_size in enumerate(sizes[: count + max_surge - 1] if count else (), start=1):

@@ -5,7 +5,7 @@ and sidecar injection, and the meter reports its charge. If that is impossible, 
 doesn't exist yet, the charge is estimated from the manifest. A `Doubt` then says which metrics may be wrong.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -15,7 +15,7 @@ from admission.meter_pricing.price_list import MeterPrices
 from admission.meter_pricing.quote import FIELD_MANAGER, ONLY_WARNS, parse_quote
 from admission.meter_pricing.resource_claims import requested_devices
 from admission.meter_pricing.services import service_counts
-from admission.meter_pricing.volume_claims import volume_claim_usage
+from admission.meter_pricing.volume_claims import broader_metrics, volume_claim_usage
 from admission.quota.usage import Usage, decode, encode
 from apis.garden.v1beta1.meter import DENY, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS, count_metric, meter_name
 from apis.garden.v1beta1.metric_names import ACCELERATORS, CLAIM_COUNT, COST
@@ -168,7 +168,7 @@ class Pricing:
     async def _estimate(self, resource: ResourceType, obj: Object) -> Price:
         """Prices an object from its manifest and, if the user may read it, from its Meter."""
         meters = await self._lookup.items(path_of("meters"))
-        spec = next((meter["spec"] for meter in meters or () if name_of(meter) == resource.name), {})
+        spec: Object = next((meter["spec"] for meter in meters or () if name_of(meter) == resource.name), {})
         price = Price(built_in_usage(resource, obj, GpuWeights(spec)))
         if spec:
             prices = MeterPrices(spec)
@@ -178,12 +178,26 @@ class Pricing:
             labels = await self._lookup.future_labels(own_namespace(obj))
             is_selected = LabelSelector.of_object(dict_at(spec, "namespaceSelector")).matches(labels)
             price.is_enforced = spec.get("action") == DENY and is_selected
-        unknown = f"the meter couldn't be asked what the {obj['kind']} is charged."
-        if resource.name == RESOURCE_CLAIMS:
-            price.doubts.append(Doubt(unknown, lambda metric: metric in ACCELERATORS or _needs_meter(metric)))
-        elif spec.get("charges") or (meters is None and resource.name in WITH_AMOUNTS):
-            price.doubts.append(Doubt(unknown, _needs_meter))
+        price.doubts += _doubts_about_estimate(resource, obj, None if meters is None else spec)
         return price
+
+
+def _doubts_about_estimate(resource: ResourceType, obj: Object, meter_spec: Object | None) -> Iterator[Doubt]:
+    """Yields what only a dry run could have shown. `meter_spec` is None if the user may not read Meters."""
+    unknown = f"the meter couldn't be asked what the {obj['kind']} is charged."
+    if resource.name == RESOURCE_CLAIMS:
+        yield Doubt(unknown, lambda metric: metric in ACCELERATORS or _needs_meter(metric))
+    elif list_at(meter_spec, "charges") or (meter_spec is None and resource.name in WITH_AMOUNTS):
+        yield Doubt(unknown, _needs_meter)
+    if resource.name == VOLUME_CLAIMS and "storageClassName" not in dict_at(obj, "spec"):
+        is_priced_by_class = any(map(broader_metrics, MeterPrices(meter_spec or {}).metrics))
+        yield Doubt(
+            "the default storage class is unknown without a dry run.",
+            lambda metric: is_priced_by_class if metric == COST else bool(broader_metrics(metric)),
+        )
+    has_passed_admission = "uid" in obj["metadata"]
+    if text_at(obj, "spec", "runtimeClassName") and not has_passed_admission:
+        yield Doubt("the overhead of its RuntimeClass is unknown without a dry run.")
 
 
 def _by_object(claims: Sequence[Object]) -> _Claims:

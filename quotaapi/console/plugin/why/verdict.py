@@ -4,7 +4,9 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Final
 
+from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
 from admission.quota.usage import QuotaLimit, Usage, encode
+from apis.garden.v1beta1.metric_names import ACCELERATORS, DEVICES_OF_CLASS
 from apis.garden.v1beta1.refusal_causes import (
     BUDGET_SPENT,
     NO_NEXT_STEPS,
@@ -49,6 +51,14 @@ class Account:
 
     def covers(self, need: Need) -> bool:
         return need.namespace in self.namespaces and (not self.needs_binding or self.quota in need.bound_quotas)
+
+    def condition_for(self, metric: str, needs: Sequence[Need]) -> str:
+        """Returns the `condition` for one limit. Unlike the meter, a ResourceQuota doesn't count slices as GPUs."""
+        names = {name for need in needs for name in need.created | need.final.keys()}
+        has_slices = any(DEFAULT_WEIGHTS.weight(name) or name.endswith(DEVICES_OF_CLASS) for name in names)
+        if self.is_resource_quota and metric in ACCELERATORS and has_slices:
+            return "that ResourceQuota counts slices and ResourceClaims"
+        return self.condition
 
 
 @dataclass(slots=True)
@@ -116,16 +126,17 @@ class Verdict:
         # Over a limit, even a pod that only replaces another one is refused.
         is_exceeded = total.least > left and any(need.asks_for(metric) for need in needs)
         is_enforced = account.is_resource_quota or any(metric in need.enforced for need in needs)
+        condition = account.condition_for(metric, needs)
         if account.only_warns or not is_enforced:
             if is_exceeded:
                 self.warnings.append(refusal_message([shortage(total.least)]))
-        elif is_exceeded and not account.condition:
+        elif is_exceeded and not condition:
             objection = {"reason": OBJECTION, "message": text(total.least)}
             self.causes.append(objection if account.is_resource_quota else asdict(shortage(total.least).cause()))
             if total.settled <= left:
                 self.notes.append(_rollout_note(needs, metric))
         elif is_exceeded or total.most > max(left, ZERO):
-            self.unchecked.append(f"{text(total.most)} That is if {_conditions(account, needs, metric)}.")
+            self.unchecked.append(f"{text(total.most)} That is if {_conditions(condition, needs, metric)}.")
         elif total.settled + sum((need.terminating.get(metric, ZERO) for need in needs), ZERO) > max(left, ZERO):
             self.notes.append("During the rollout, new pods may be refused and retried until old ones have terminated.")
 
@@ -138,13 +149,13 @@ def _rollout_note(needs: Sequence[Need], metric: str) -> str:
     titles = ", ".join(need.title for need in needs if need.surge.get(metric))
     return (
         f"There is no room for the rollout of {titles}, which runs old and new pods side by side. "
-        "To stop an old pod first, set maxSurge to 0 and maxUnavailable to 1."
+        "It stalls unless maxUnavailable lets an old pod stop first. With maxSurge: 0, it needs no extra pods."
     )
 
 
-def _conditions(account: Account, needs: Sequence[Need], metric: str) -> str:
+def _conditions(of_account: str, needs: Sequence[Need], metric: str) -> str:
     """Says what has to happen for the objects to need the upper end of their total."""
-    conditions = [account.condition]
+    conditions = [of_account]
     for need in needs:
         if need.peak(metric) < 0:
             conditions.append(f"{need.title} hasn't released its quota yet")

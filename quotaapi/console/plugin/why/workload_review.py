@@ -103,7 +103,7 @@ class WorkloadReview:
         namespace = self._need.namespace
         usages = []
         for template in list_at(workload, "spec", "volumeClaimTemplates"):
-            stored = await self._lookup.items(VOLUME_CLAIM_TYPE.path(namespace)) or ()
+            stored = await self._related(VOLUME_CLAIM_TYPE)
             existing = sum(
                 workloads.ordinal_of(claim) in workloads.ordinals(workload, replicas)
                 for claim in self._lookup.manifest.over(stored, _VOLUME_CLAIM, namespace)
@@ -121,7 +121,7 @@ class WorkloadReview:
             return await self._node_count(pod, replica), None
         replicas = workloads.pod_count(workload)
         namespace = self._need.namespace
-        stored = await self._lookup.items(_AUTOSCALERS.path(namespace)) or ()
+        stored = await self._related(_AUTOSCALERS) if "replicas" in workload["spec"] else []
         for autoscaler in self._lookup.manifest.over(stored, "HorizontalPodAutoscaler", namespace):
             target = dict_at(autoscaler, "spec", "scaleTargetRef")
             # An autoscaler leaves a workload without replicas alone.
@@ -143,6 +143,12 @@ class WorkloadReview:
         self._need.doubts.append(Doubt(text, lambda metric: metric in replica))
         return desired
 
+    async def _related(self, resource: ResourceType) -> list[Object]:
+        listed = await self._lookup.items(resource.path(self._need.namespace))
+        if listed is None and self._stored:
+            self._need.doubts.append(Doubt(f"you aren't allowed to list its {resource.plural}."))
+        return listed or []
+
     async def _existing_pods(self) -> list[Object] | None:
         if self._stored is None:
             return []
@@ -158,6 +164,8 @@ class WorkloadReview:
         manifest = self._lookup.manifest
         pod = manifest.with_default_resources(self._owned(pod))
         price = await self._pricing.price(POD_TYPE, pod)
+        for quota, metric in manifest.missing_resources(price.admitted or pod):
+            self._need.doubts.append(Doubt(f"{quota} refuses containers without {metric}."))
         in_file = {
             field: obj
             for field, kind in _REFERENCES.items()
