@@ -121,6 +121,8 @@ def test_a_new_image_needs_room_for_the_rollout(cluster, team: Team, why: Why) -
     apply(team, web)
     cluster.wait(lambda: is_complete(team, Counter(Pod=3)))
     expect(why(web), FITS, "3 have been admitted")
+    exported = cluster.get("deployments,replicasets,pods", "-n", team.namespaces[0])["items"]
+    expect(why(*exported), FITS)
 
     pod_spec_of(web)["containers"][0]["image"] = "newer"
     expect(why(web), DOES_NOT_FIT, "needs 6", "2 of 20", "needs 0.24", "no room for the rollout")

@@ -47,7 +47,7 @@ async def read_accounts(lookup: Lookup, namespaces: Iterable[str], verdict: Verd
             account.namespaces.add(namespace)
         core = await _resource_quotas(lookup, namespace, verdict)
         accounts.update((account.quota, account) for account in core)
-        if found == [] and not core:
+        if found == [] and not core and not lookup.manifest.of_kind("Quota"):
             verdict.notes.append(f"No quota applies in {namespace}.")
         if is_new and (quotas or core) and await _may_mutate_pods(lookup, namespace):
             verdict.unchecked.append(f"A webhook may add to the pods in {namespace}. Create that namespace first.")

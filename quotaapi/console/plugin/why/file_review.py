@@ -72,6 +72,7 @@ async def review_file(session: Session, objects: Sequence[Object], *, is_stored:
 async def _needs(lookup: Lookup, *, is_stored: bool) -> list[Need]:
     # Quotas only count objects in namespaces.
     objects = [obj for obj in lookup.manifest.objects if (await lookup.type_of(obj)).is_namespaced]
+    objects = [obj for obj in objects if not lookup.manifest.has_controller_of(obj)]
     deployed = [await lookup.stored_version(obj) for obj in objects if pod_of(obj) and not hooks_of(obj)]
     review = ObjectReview(lookup, is_upgrade=any(deployed))
     needs = []

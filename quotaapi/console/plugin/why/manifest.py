@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from admission.meter_pricing.pod_resources import with_default_requests
 from apis.meta.encoding import codec
-from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
+from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
 
@@ -70,6 +70,13 @@ class Manifest:
 
     def find(self, kind: str, name: str, namespace: str = "") -> Object | None:
         return next((obj for obj in self.of_kind(kind, namespace) if name_of(obj) == name), None)
+
+    def has_controller_of(self, obj: Object) -> bool:
+        """Reports whether an object is counted through its controller, as in the output of `kubectl get all`."""
+        owners = (owner for owner in list_at(obj, "metadata", "ownerReferences") if at(owner, "controller"))
+        return obj["kind"] in ("Pod", "ReplicaSet", "Job") and any(
+            self.find(text_at(owner, "kind"), text_at(owner, "name"), own_namespace(obj)) for owner in owners
+        )
 
     def over(self, stored: Iterable[Object], kind: str, namespace: str) -> list[Object]:
         """Returns the objects of a kind that a namespace will have, given those that are `stored` there now."""

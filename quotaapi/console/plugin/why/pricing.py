@@ -136,7 +136,8 @@ class Pricing:
     async def add_findings(self, need: Need, price: Price, kind: str, count: int) -> None:
         """Records everything about `count` new objects except their amounts, such as a budget that refuses them."""
         need.doubts += price.doubts
-        need.warnings += price.warnings
+        # The amounts in a warning only include the one object of the dry run.
+        need.warnings += (f"for one {kind} alone: {warning}" for warning in price.warnings)
         if price.failure:
             need.doubts.append(Doubt(f"the cluster refused a dry run of the {kind}: {price.failure.message}"))
         if price.is_quoted:

@@ -21,7 +21,7 @@ TAINT = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}
 @given(SIZES, st.integers(1, 5), st.lists(SIZES, max_size=5), st.integers(0, 6))
 def test_the_surge_is_the_worst_mix_of_old_and_new_pods(size: Nanos, count: int, old: list[Nanos], extra: int) -> None:
     mixes = [
-        created * size + sum(kept)
+        created * size + sum(map(int, kept))
         for created in range(1, count + 1)
         for number in range(count + extra - created + 1)
         for kept in combinations(old, number)
