@@ -19,13 +19,17 @@ class ClaimInformer(Informer[Claim]):
     """
 
     def __init__(
-        self, server: KubeClient, store: ClaimStore, changed: Callable[[Key], None], listed: Callable[[], None]
+        self,
+        server: KubeClient,
+        store: ClaimStore,
+        changed: Callable[[Key, Claim | None], None],
+        listed: Callable[[], None],
     ) -> None:
         super().__init__(
             server,
             store.collection,
             parse_claim,
-            lambda key, _before: changed(key),
+            changed,
             listed=listed,
             selector=store.selector,
             key=self._listed_key,
@@ -59,7 +63,7 @@ class ClaimInformer(Informer[Claim]):
             main[key] = _main(self._several.get(key, [claim]))
         super().replace(main)
         for key in before.keys() | self._several.keys():
-            self._touch(key)
+            self._touch(key, self.values.get(key))
 
     def _listed_key(self, claim: Object) -> Key | None:
         """Returns a key that also has the claim's namespace, so that `replace` receives all claims of an object."""
@@ -69,6 +73,7 @@ class ClaimInformer(Informer[Claim]):
     def _update(self, obj: Object, new: Sequence[Claim]) -> None:
         if (key := self._object_key(obj)) is None:
             return
+        before = self.values.get(key)
         claims = [*new, *(claim for claim in self.of(key) if claim.namespace != own_namespace(obj))]
         if len(claims) > 1:
             self._several[key] = claims
@@ -78,7 +83,7 @@ class ClaimInformer(Informer[Claim]):
             self.values[key] = _main(claims)
         else:
             self.values.pop(key, None)
-        self._touch(key)
+        self._touch(key, before)
 
 
 def _main(claims: Iterable[Claim]) -> Claim:

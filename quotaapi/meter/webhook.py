@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 from weakref import WeakValueDictionary
 
-from admission.meter_pricing.quote import quote, wants_quote
+from admission.meter_pricing.quote import ONLY_WARNS, quote, wants_quote
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter import OBSERVE, PODS, WARN, fails_closed, meter_name
 from apis.meta import metrics
@@ -26,7 +26,7 @@ from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError, KubeUnavailable, TooManyRequests
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter import refusals, rule
-from quotaapi.meter.attribution import Attribution, attribution_of
+from quotaapi.meter.attribution import Attribution, attribution_of, owning_pod_key
 from quotaapi.meter.claims import ClaimRefused, Outdated
 from quotaapi.meter.comparison import Comparison
 from quotaapi.meter.context import MeterContext
@@ -95,7 +95,7 @@ class Webhook:
         _REVIEWS.labels(name, result).inc()
         if result == "refused" and (event := refusals.gate_event(name, request, response)):
             self._context.events.offer(event)
-        if response["allowed"] and wants_quote(request):
+        if result != "error" and wants_quote(request):
             response.setdefault("warnings", []).extend(await _quote(inventory, request["object"]))
         return response
 
@@ -301,7 +301,8 @@ class Webhook:
         *,
         dry_run: bool,
     ) -> Sequence[str]:
-        attribution = attribution_of(new, inventory.labels)
+        own = attribution_of(new, inventory.labels)
+        attribution = inventory.attribution(own, owning_pod_key(new), inventory.claims.values.get(key))
         # Without the lock, n concurrent requests for the same object would cause n² conflicts.
         async with self._locks.setdefault((inventory.name, key), asyncio.Lock()):
             try:
@@ -369,7 +370,7 @@ async def _charged_to(inventory: Inventory, namespace: str) -> str:
 
 
 async def _quote(inventory: Inventory, obj: Object) -> list[str]:
-    """Returns a list with one warning, which tells the client the object's charge.
+    """Returns the warnings that tell the client the object's charge, and whether the Meter only warns.
 
     The list is empty if the object can't be priced.
     """
@@ -380,7 +381,9 @@ async def _quote(inventory: Inventory, obj: Object) -> list[str]:
     except KubeError:
         return []
     amounts = inventory.node_prices.priced(found, claim).amounts(context.limited)
-    return [] if isinstance(amounts, str) else [quote(amounts)]
+    if isinstance(amounts, str):
+        return []
+    return [quote(amounts), ONLY_WARNS] if inventory.action == WARN else [quote(amounts)]
 
 
 def _is_harmless(new: Object, old: Object) -> bool:

@@ -86,6 +86,19 @@ def excluded_namespaces(reports: Iterable[ClusterReport]) -> frozenset[str]:
     return frozenset(name for entry in entries for name in list_at(entry, "excludedNamespaces"))
 
 
+def uncontrolled_devices(meters: Iterable[ReadOnlyObject], clusters: Sequence[Object]) -> dict[str, list[str]]:
+    """Returns the metrics of the running devices that have neither a limit nor a price, by the name of their Meter.
+
+    Shoots are left out, because their devices are limited and paid for with their machines.
+    """
+    found = {}
+    for meter in meters:
+        entries = (report.entry for report in reports_for(meter, clusters) if not report.is_shoot)
+        if metrics := [device["metric"] for entry in entries for device in list_at(entry, "uncontrolled")]:
+            found[text_at(meter, "metadata", "name")] = list(dict.fromkeys(metrics))
+    return found
+
+
 def meter_status(meter: Object, reports: Sequence[ClusterReport]) -> Object:
     """Returns the status that a Meter should have."""
     if not reports:

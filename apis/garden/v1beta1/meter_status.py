@@ -62,6 +62,7 @@ MAX_UNPRICED: Final = 10
 MAX_UNPRICED_MESSAGE: Final = 512
 
 MAX_UNCONTROLLED: Final = 20
+MAX_CLASS_METRICS: Final = 16
 
 MAX_UNCOUNTED: Final = 5000
 MAX_UNCOUNTED_LABELS: Final = 32
@@ -129,8 +130,8 @@ ENTRY = Struct(
         "deviceClassMetrics": ListOf(
             doc="For the Meter `pods`, the GPU metrics for which the cluster has a DeviceClass. "
             "Limits on them also need the Meter for ResourceClaims.",
-            items=String(doc="A metric, such as `requests.nvidia.com/gpu`.", max_length=63),
-            max_items=16,
+            items=String(doc="A metric, such as `requests.nvidia.com/gpu`.", max_length=MAX_NAME_LENGTH),
+            max_items=MAX_CLASS_METRICS,
         ),
         "excludedNamespaces": ListOf(
             doc="The namespaces that the meter ignores in this cluster, even if the Meter selects them.",

@@ -144,14 +144,6 @@ rules:
   - get
   - create
   - patch
-- apiGroups:
-  - ''
-  resources:
-  - serviceaccounts
-  resourceNames:
-  - quotaapi
-  verbs:
-  - get
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 metadata:

@@ -8,7 +8,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
-from quotaapi.cli.doctor import cluster_checks, node_checks, serving_checks, setting_checks, storage_checks
+from quotaapi.cli.doctor import (
+    cluster_checks,
+    device_checks,
+    node_checks,
+    serving_checks,
+    setting_checks,
+    storage_checks,
+)
 from quotaapi.cli.doctor.findings import NEEDS_API, Finding, Severity
 from quotaapi.cli.doctor.state import ClusterState, read_state
 from quotaapi.cli.parser import CommandParser
@@ -50,6 +57,7 @@ CHECKS: Final[Mapping[str, _Check]] = {
     "Dependencies": setting_checks.check_dependencies,
     "Deletion policy": _with_api(setting_checks.check_deletion_policy),
     "Quotas": _with_api(setting_checks.check_quotas),
+    "Devices": _with_api(device_checks.check_devices),
     "Kueue": setting_checks.check_kueue,
 }
 """The hub's checks by title. Each one comes after those whose failure could make it fail too."""

@@ -53,6 +53,11 @@ def excluding(*namespaces: str) -> Object:
     return a_metered_cluster("east", an_entry(excludedNamespaces=["kube-system", "quotaapi", *namespaces]))
 
 
+def with_free_devices(**cluster: object) -> Object:
+    entry = an_entry(uncontrolled=[{"metric": "requests.example.com/fpga", "objects": 3}])
+    return {"clusters": [a_metered_cluster("east", entry, **cluster)]}
+
+
 def webhook(namespace: str, policy: str = "Fail", group: str = "", **fields: object) -> Object:
     return {
         "name": "webhook",
@@ -243,6 +248,8 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
         (unready_meter(EARLIER_WRITES), ["MeterTakingEffect"]),
         (unready_meter(EARLIER_WRITES, "WebhookNotInForce"), ["MeterNotReady"]),
         ({"namespaces": {"quotaapi": LABEL}, "workloads": WORKLOADS}, ["NoNamespaces"]),
+        (with_free_devices(), ["UncontrolledDevices"]),
+        (with_free_devices(shootRef={"namespace": "dev", "name": "east"}), []),
         ({"clusters": [excluding("vision")]}, ["NoNamespaces", "SelectedButExcluded"]),
         ({"clusters": [excluding()], "namespaces": {**SOUND.namespaces, "kube-system": LABEL}}, []),
         ({"clusters": [excluding("etcd")], "namespaces": {**SOUND.namespaces, "etcd": {}}}, []),
