@@ -34,7 +34,11 @@ BY_WORKLOAD = "namespaces/speech/bills?from=2026-10-01&groupBy=workload"
 def concerns_speech(request: StoryRequest) -> bool:
     name = (request.body or {}).get("metadata", {}).get("name")
     is_claim = "/speech/quotaclaims" in request.path and not request.is_refused
-    return is_claim or "/meters/pods" in request.path or name in ("pods", "research", "speech")
+    return (
+        is_claim
+        or "/meteredclusters/production" in request.path
+        or name in ("production", "pods", "research", "speech")
+    )
 
 
 def has_all_workloads(site: Installation) -> bool:
