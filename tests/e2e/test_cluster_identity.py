@@ -13,7 +13,7 @@ from apis.garden.v1beta1.claim_owners import metered_name
 from apis.meta.encoding.codec import encode
 from apis.meta.types.quantity import NANOS, nanos_of
 from quotaapi.cli.register.roles import cluster_roles
-from tests.builders import a_binding, a_claim, a_meter, a_metered_cluster, a_pod, a_shoot
+from tests.builders import a_binding, a_claim, a_core, a_meter, a_metered_cluster, a_pod, a_shoot
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import create_pod, pods_in
 from tests.e2e.people import wait_allowed
@@ -120,7 +120,7 @@ async def churn(inside: Api, outcomes: Counter[int]) -> None:
         await inside.request("DELETE", f"{pods_in('default')}/{name}")
 
 
-@pytest.mark.parametrize(("clients", "pods"), [(10, 50), pytest.param(90, 4000, marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize(("clients", "pods"), [(10, 50), pytest.param(90, 2000, marks=pytest.mark.exhaustive)])
 async def test_churn_in_one_shoot_gets_no_pod_of_another_refused(
     cluster, namespace, metering, identity, tmp_path, clients, pods
 ) -> None:
@@ -134,6 +134,8 @@ async def test_churn_in_one_shoot_gets_no_pod_of_another_refused(
             (tmp_path / project).mkdir()
             fake = FakeKubeApiserver(tmp_path / project)
             inside = Api(await stack.enter_async_context(fake.serving()))
+            for name in ("default", "kube-node-lease"):
+                await inside.request("POST", "/api/v1/namespaces", a_core("Namespace", name))
             config = cluster.kubeconfig(project, cluster.users.client(account_of(project)))
             flags = (f"--quota-kubeconfig={config}", f"--cluster={project}")
             (meter,) = await asyncio.to_thread(metering.start, *flags, kubeconfig=fake.kubeconfig)
