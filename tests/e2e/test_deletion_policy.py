@@ -17,6 +17,17 @@ pytestmark = pytest.mark.e2e
 POLICIES = ROOT / example("docs/reference/security.md", "deletion-policy").split()[-1]
 METERED = "quota.garden.sapcloud.io/metered"
 
+MAIN = {"name": "main", "image": "main"}
+OTHER = {"name": "other", "image": "other"}
+COMMAND = {"exec": {"command": ["true"]}}
+STALLING: dict[str, Object] = {
+    "post-start": {"containers": [MAIN | {"lifecycle": {"postStart": COMMAND}}]},
+    "two-containers": {"containers": [MAIN, OTHER]},
+    "sidecar": {"initContainers": [OTHER | {"restartPolicy": "Always"}]},
+    "patient-probe": {"containers": [MAIN | {"startupProbe": COMMAND | {"terminationGracePeriodSeconds": 6}}]},
+}
+"""Parts of a pod's spec that can hold up the kubelet, whatever the pod's grace period is."""
+
 
 @pytest.fixture
 def namespace(cluster: RealCluster) -> Iterator[str]:
@@ -61,28 +72,73 @@ def check_pods(cluster: RealCluster, namespace: str) -> None:
         obj["spec"] |= spec
         return obj
 
-    def evict(seconds: int) -> str:
+    def evict(seconds: int | None) -> str:
         options = {"gracePeriodSeconds": seconds}
         eviction = a_core("Eviction", "bound", namespace, deleteOptions=options)
         path = f"/api/v1/namespaces/{namespace}/pods/bound/eviction?dryRun=All"
         return attempt("create", "--raw", path, "-f-", body=eviction | {"apiVersion": "policy/v1"})
 
-    hasty = pod("hasty", terminationGracePeriodSeconds=0)
+    hasty = pod("hasty", terminationGracePeriodSeconds=0, **STALLING["post-start"])
     # Without a Node of this name, the garbage collector would delete the pod.
     node = a_core("Node", namespace)
-    cluster.apply(node, pod("bound", nodeName=namespace), pod("unscheduled"))
+    cluster.apply(node, pod("bound", nodeName=namespace), pod("unscheduled", **STALLING["post-start"]))
     try:
         cluster.wait(lambda: bool(attempt("create", "--dry-run=server", "-f-", body=hasty)))
-        assert attempt("delete", "pod/bound", *force) == "quotaapi-pod-deletion"
+        check_forced_deletions(cluster, namespace)
+        check_pods_without_a_grace_period(cluster, namespace)
         assert attempt("delete", "pod/bound", "--grace-period=3600", "--wait=false") == ""
         assert attempt("delete", "pod/bound", *force) == "quotaapi-pod-deletion"
         cluster.wait(lambda: evict(0) == "quotaapi-pod-eviction")
-        assert evict(60) == ""
+        assert [evict(seconds) for seconds in (None, 5, 6)] == ["", "", "quotaapi-pod-eviction"]
         assert attempt("delete", "pod/bound", "--now", "--wait=false") == ""
+        assert attempt("delete", "pod/bound", *force) == "quotaapi-pod-deletion"
         assert attempt("delete", "pod/unscheduled", *force) == ""
         cluster.kubectl("delete", "-n", namespace, "pod/bound", *force)
     finally:
         cluster.kubectl("delete", "node", namespace)
+
+
+def bound_pod(name: str, namespace: str, spec: Object) -> Object:
+    return a_core("Pod", name, namespace, spec={"nodeName": namespace, "containers": [MAIN]} | spec)
+
+
+def check_forced_deletions(cluster: RealCluster, namespace: str) -> None:
+    probed: Object = {"containers": [MAIN | {"livenessProbe": COMMAND}]}
+    allowed: dict[str, Object] = {
+        "plain": {},
+        "pre-stop": {"containers": [MAIN | {"lifecycle": {"preStop": COMMAND}, "readinessProbe": COMMAND}]},
+        "short-grace": probed | {"terminationGracePeriodSeconds": 5, "activeDeadlineSeconds": 60},
+    }
+    refused: dict[str, Object] = STALLING | {
+        "probed": probed,
+        "deadline": {"activeDeadlineSeconds": 60},
+        "changed": {},
+        "long-grace": {"terminationGracePeriodSeconds": 31},
+    }
+    specs = allowed | refused
+    cluster.apply(*(bound_pod(name, namespace, spec) for name, spec in specs.items()))
+    cluster.kubectl("set", "image", "-n", namespace, "pod/changed", "pod/short-grace", "main=new")
+    force = ("delete", "--force", "--grace-period=0", "pod")
+
+    assert {name for name in specs if refusing_policy(cluster, namespace, *force, name)} == refused.keys()
+    kept = cluster.get("-n", namespace, "pods", *refused)["items"]
+    assert not any("deletionTimestamp" in pod["metadata"] for pod in kept)
+    cluster.kubectl("-n", namespace, *force, *refused)
+
+
+def check_pods_without_a_grace_period(cluster: RealCluster, namespace: str) -> None:
+    attempt = partial(refusing_policy, cluster, namespace)
+    policy = "quotaapi-pod-deletion"
+    no_grace: Object = {"terminationGracePeriodSeconds": 0}
+    for name, spec in STALLING.items():
+        assert attempt("create", "-f-", body=bound_pod(name, namespace, spec | no_grace)) == policy
+
+    # JupyterHub's image puller has an init container for each image.
+    assert attempt("create", "-f-", body=bound_pod("puller", namespace, no_grace | {"initContainers": [OTHER]})) == ""
+    debugged = cluster.kubectl("debug", "-n", namespace, "puller", "--image=other", check=False)
+    assert b"more than one container" in debugged.stderr
+    assert attempt("delete", "pod/puller", "--grace-period=6", "--wait=false") == policy
+    assert attempt("delete", "pod/puller") == ""
 
 
 def check_claims(cluster: RealCluster, namespace: str) -> None:

@@ -17,21 +17,70 @@ spec:
       apiVersions: [v1]
       resources: [pods]
       operations: [CREATE, DELETE]
+    - apiGroups: [""]
+      apiVersions: [v1]
+      resources: [pods/ephemeralcontainers]
+      operations: [UPDATE]
+  variables:
+  - name: spec
+    expression: "request.operation == 'DELETE' ? oldObject.spec : object.spec"
+  - name: gracePeriod
+    expression: variables.spec.?terminationGracePeriodSeconds.orValue(30)
+  - name: container
+    expression: variables.spec.containers[0]
+  # What could keep a container running for more than a few seconds after its pod is gone, or an empty string.
+  # The kubelet first finishes whatever it is doing for the pod: pulling an image from the tenant's own registry, running
+  # a hook, or waiting for a grace period that has already begun. tests/node/test_forced_deletion.py measures this.
+  - name: obstacle
+    expression: >-
+      size(variables.spec.containers) + size(variables.spec.?ephemeralContainers.orValue([])) > 1 ||
+      variables.spec.?initContainers.orValue([]).exists(container, container.?restartPolicy.orValue('') == 'Always')
+      ? 'more than one container' :
+      variables.spec.?volumes.orValue([]).exists(volume, has(dyn(volume).image))
+      ? 'an image volume' :
+      variables.container.?lifecycle.?postStart.hasValue()
+      ? 'a postStart hook' :
+      [?variables.container.?livenessProbe, ?variables.container.?startupProbe].exists(probe,
+      probe.?terminationGracePeriodSeconds.orValue(variables.gracePeriod) > 5)
+      ? 'a liveness or startup probe and a grace period above 5 seconds' :
+      request.operation != 'DELETE'
+      ? '' :
+      oldObject.metadata.?deletionGracePeriodSeconds.orValue(0) > 0
+      ? 'a deletion in progress' :
+      variables.gracePeriod > 30
+      ? 'a grace period above 30 seconds' :
+      variables.gracePeriod > 5 && has(variables.spec.activeDeadlineSeconds)
+      ? 'activeDeadlineSeconds and a grace period above 5 seconds' :
+      variables.gracePeriod > 5 && oldObject.metadata.?generation.orValue(0) != 1
+      ? 'a spec that may have changed and a grace period above 5 seconds' : ''
+  # kube-apiserver evaluates a forced deletion again after it has stored the grace period of 0 and raised the generation.
+  - name: isRestrictedDeletion
+    expression: >-
+      request.operation == 'DELETE' &&
+      oldObject.metadata.?deletionGracePeriodSeconds.orValue(1) != 0 &&
+      oldObject.spec.?nodeName.orValue('') != '' &&
+      !(oldObject.?status.?phase.orValue('') in ['Succeeded', 'Failed']) &&
+      !authorizer.group('').resource('pods').check('delete').allowed()
   validations:
+  # Without a grace period, an ordinary deletion is a forced one.
   # Nobody is exempt from this rule, because controllers create and delete pods on a tenant's behalf.
-  - expression: >-
-      request.operation != 'CREATE' || object.spec.?terminationGracePeriodSeconds.orValue(30) != 0
+  - expression: request.operation == 'DELETE' || variables.gracePeriod != 0 || variables.obstacle == ''
     reason: Forbidden
-    message: Pods in a metered namespace need a spec.terminationGracePeriodSeconds of at least 1.
+    messageExpression: >-
+      'In a metered namespace, a pod with ' + variables.obstacle + ' needs a spec.terminationGracePeriodSeconds of at least 1.'
   - expression: >-
-      request.operation != 'DELETE' ||
-      request.options.?gracePeriodSeconds.orValue(1) != 0 ||
-      oldObject.spec.?nodeName.orValue('') == '' ||
-      oldObject.?status.?phase.orValue('') in ['Succeeded', 'Failed'] ||
-      authorizer.group('').resource('pods').check('delete').allowed()
+      request.?options.?gracePeriodSeconds.orValue(1) != 0 || variables.obstacle == '' || !variables.isRestrictedDeletion
+    reason: Forbidden
+    messageExpression: >-
+      'In a metered namespace, a pod with ' + variables.obstacle +
+      " can't be deleted by force, because it could keep running. Use kubectl delete --now instead."
+  # A simultaneous ordinary deletion would remove the pod just after the kubelet has seen the long grace period.
+  - expression: >-
+      variables.gracePeriod != 0 || request.?options.?gracePeriodSeconds.orValue(0) <= 5 || !variables.isRestrictedDeletion
     reason: Forbidden
     message: >-
-      A pod that may still be running can't be deleted by force in a metered namespace. Use kubectl delete --now instead.
+      In a metered namespace, a pod whose spec.terminationGracePeriodSeconds is 0 can't be deleted with a grace period
+      above 5 seconds. Leave out the grace period.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -58,11 +107,14 @@ spec:
       resources: [pods/eviction]
       operations: [CREATE]
   validations:
+  # This policy can't see the pod, so it only allows the grace periods that are safe for every pod.
   - expression: >-
-      object.?deleteOptions.?gracePeriodSeconds.orValue(1) != 0 ||
+      object.?deleteOptions.?gracePeriodSeconds.orValue(1) in [1, 2, 3, 4, 5] ||
       authorizer.group('').resource('pods').subresource('eviction').check('create').allowed()
     reason: Forbidden
-    message: An eviction in a metered namespace needs a deleteOptions.gracePeriodSeconds of at least 1.
+    message: >-
+      In a metered namespace, an eviction's deleteOptions.gracePeriodSeconds must be between 1 and 5.
+      Leave it out to use the pod's own grace period.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
