@@ -5,30 +5,14 @@ set -euo pipefail
 [[ $$ -eq 1 && $(ip -oneline link | wc -l) -eq 1 ]] || { echo "$0: run node.sh instead" >&2; exit 1; }
 folder=$1
 address=$NODE_IP
-tools=/var/lib/tools
-export PATH=$tools/usr/bin:$tools/usr/sbin:$tools/conda/bin:$PATH
-export KUBECONFIG=/var/lib/super-admin.conf KUBECACHEDIR=/var/lib/kubectl
+# shellcheck source=tests/node/common.sh
+source "$(dirname "$0")/common.sh"
 
 mount_file_systems() {
     mount -t tmpfs tmpfs /run
     mount --bind "$folder/lib" /var/lib
     mount --bind "$folder/log" /var/log
-    # These sysctls are the host's. kubelet insists on some values, so it is shown plain files that have them.
-    mount --bind -o ro /proc/sys/kernel /proc/sys/kernel
-    mount --bind -o ro /proc/sys/vm /proc/sys/vm
-    local setting file controller
-    for setting in vm/{overcommit_memory=1,panic_on_oom=0} \
-        kernel/{panic=10,panic_on_oops=1,keys/root_maxkeys=1000000,keys/root_maxbytes=25000000}; do
-        file=$(mktemp --tmpdir=/run)
-        echo "${setting#*=}" >"$file"
-        mount --bind "$file" "/proc/sys/${setting%=*}"
-    done
-    # Mounted anew, /sys shows only the node's interfaces and cgroups.
-    umount --recursive /sys
-    mount -t sysfs -o ro sysfs /sys
-    mount -t tmpfs tmpfs /sys/fs/cgroup
-    for controller in $CONTROLLERS; do mount --mkdir -t cgroup -o "$controller" cgroup "/sys/fs/cgroup/$controller"; done
-    mount --make-rshared /
+    mount_kernel_file_systems
 }
 
 create_network() {
@@ -49,16 +33,6 @@ create_network() {
         echo 1 >/proc/sys/net/ipv4/ip_forward
         echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables
     fi
-}
-
-start() { "$@" >"/var/log/$1" 2>&1 </dev/null & }
-
-retry() {
-    local deadline=$((SECONDS + 300))
-    until "$@" >>/var/log/boot 2>&1 </dev/null; do
-        ((SECONDS < deadline)) || { echo "$0: '$*' still fails; see $folder/log" >&2; exit 1; }
-        sleep 1
-    done
 }
 
 start_control_plane() {
@@ -86,24 +60,10 @@ start_control_plane() {
     start coredns -conf /var/lib/config/Corefile
 }
 
-start_node() {
-    start containerd --config /var/lib/config/containerd.toml
-    local archive
-    for archive in /var/lib/images/*; do
-        retry ctr --namespace k8s.io images import "$archive"
-        rm "$archive"
-    done
-    # The zeros keep it from setting sysctls of the host. The libraries are for nft.
-    LD_LIBRARY_PATH=$tools/usr/lib/$(uname -m)-linux-gnu start kube-proxy --kubeconfig="$KUBECONFIG" \
-        --proxy-mode=nftables --bind-address="$address" --cluster-cidr="$POD_RANGE" --oom-score-adj=0 --conntrack-max-per-core=0 \
-        --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
-    start kubelet --kubeconfig=/var/lib/kubelet.conf --config=/var/lib/config/kubelet.yaml --node-ip="$address"
-    retry kubectl wait --for=condition=Ready node/node --timeout=10s
-}
-
 mount_file_systems
 create_network
 start_control_plane
-start_node
+start_node "$address" "$POD_RANGE"
+retry kubectl wait --for=condition=Ready node/node --timeout=10s
 echo ready
 while read -r _; do :; done

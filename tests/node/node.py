@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from tempfile import TemporaryFile
 
 from apis.meta.encoding import codec
 from tests.harness.api import Object
@@ -17,7 +18,7 @@ TIMEOUT = f"--timeout={WAIT_SECONDS}s"
 BUSYBOX = "busybox:test"
 """An image with `sh`, `sleep` and `true`. By default it waits for SIGTERM."""
 
-_VOLUMES = 30
+_VOLUMES = 40
 """Each is used only once."""
 
 
@@ -69,6 +70,19 @@ class Node:
 
     def items(self, *arguments: str) -> list[Object]:
         return list(self.get(*arguments)["items"])
+
+    @contextmanager
+    def watching(self, *arguments: str) -> Iterator[list[list[str]]]:
+        """Runs `kubectl get --watch` during the block. Afterwards, the list holds the words of each printed line."""
+        # nsenter passes no signal on, so the watch ends with the shell's standard input.
+        command = self.command("sh", "-c", 'kubectl get --watch "$@" & read -r _; kill $!', "sh", *arguments)
+        rows: list[list[str]] = []
+        with TemporaryFile("w+") as output:
+            with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=output):
+                yield rows
+            output.seek(0)
+            rows.extend(line.split() for line in output)
+        assert rows, "the watch has shown nothing"
 
     def report(self) -> str:
         """Returns what helps to understand a failure."""

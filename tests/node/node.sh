@@ -69,7 +69,7 @@ create_cgroups
     cat >"$folder/run" <<END
 #!/bin/sh
 # Runs a command on the node, as the cluster's administrator.
-export PATH="$PATH:$tools/usr/bin" KUBECONFIG=/var/lib/super-admin.conf KUBECACHEDIR=/var/lib/kubectl
+export PATH="$PATH:$tools/usr/bin" KUBECONFIG=/var/lib/super-admin.conf KUBECACHEDIR=/var/lib/kubectl CONTROLLERS="$CONTROLLERS"
 exec nsenter --net=/proc/$pid/ns/net --mount=/proc/$pid/ns/mnt --pid=/proc/$pid/ns/pid_for_children --wdns="\$PWD" "\$@"
 END
     chmod +x "$folder/run"

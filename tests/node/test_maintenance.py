@@ -1,12 +1,10 @@
 """Upgrades, restarts, drains and lost volumes, while teams go on working. The commands are those of the guides."""
 
 import re
-import subprocess
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from tempfile import TemporaryFile
 
 import pytest
 
@@ -58,15 +56,8 @@ def no_process_fails(node: Node) -> Iterator[None]:
     """Watches the installation's containers. None may be restarted, or end with an error."""
     status = ".status.containerStatuses[0]"
     columns = f"pod:.metadata.name,restarts:{status}.restartCount,exit:{status}.state.terminated.exitCode"
-    watch = ("get", "pods", OURS, "--watch", "--no-headers", f"--output=custom-columns={columns}")
-    # nsenter passes no signal on, so the watch ends with the shell's standard input.
-    command = node.command("sh", "-c", 'kubectl "$@" & read -r _; kill $!', "sh", *watch)
-    with TemporaryFile("w+") as output:
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=output):
-            yield
-        output.seek(0)
-        rows = [line.split() for line in output]
-    assert rows, "the watch has shown nothing"
+    with node.watching("pods", OURS, "--no-headers", f"--output=custom-columns={columns}") as rows:
+        yield
     earlier: dict[str, str] = {}
     failed = [
         (pod, restarts, code)

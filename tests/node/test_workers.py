@@ -1,0 +1,240 @@
+"""Drains, a dead node and an outage of etcd on three real workers, with the chart's production values.
+
+Each test starts by repairing what an earlier one has left, so that one failure doesn't cause others.
+"""
+
+import os
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from uuid import uuid4
+
+import pytest
+
+from apis.meta.encoding import codec
+from apis.meta.types.quantity import nanos_of
+from tests.harness.api import Object
+from tests.node.doctor import first_error, follow
+from tests.node.installation import OURS, Team, pod_spec, wait_until_whole
+from tests.node.node import BUSYBOX, TIMEOUT, Node, until
+from tests.node.outages import ETCD, now, stop_etcd
+from tests.node.workers import WORKERS, add_workers, boot, kill, nodes_of, pod_history, remove_workers
+
+pytestmark = [pytest.mark.node, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
+
+COMPONENTS = ("quotaapi-etcd", "quotaapi", "quotaapi-meter")
+SERVICES = {"web": 2, "guarded": 3, "database": 1, "agent": len(WORKERS)}
+"""The number of pods of each service."""
+LIMIT = 5
+"""The limit on pods in the namespace that fails closed."""
+GAP_SECONDS = 90
+"""Usage that is wrong for longer than this counts as a gap in the bill."""
+
+
+def repair(node: Node) -> None:
+    for worker in WORKERS:
+        boot(node, worker)
+    node.kubectl("scale", OURS, ETCD, "--replicas=3")
+    wait_until_whole(node)
+
+
+@pytest.fixture(scope="module")
+def cluster(bare_node: Node) -> Iterator[Node]:
+    """The first node, with workers. A node that is kept between runs keeps them too."""
+    add_workers(bare_node)
+    yield bare_node
+    if not os.environ.get("NODE_DIR"):
+        repair(bare_node)
+        remove_workers(bare_node)
+
+
+@pytest.fixture
+def node(cluster: Node) -> Node:
+    repair(cluster)
+    return cluster
+
+
+@pytest.fixture
+def failing_open(node: Node) -> Iterator[Team]:
+    team = Team(node, f"team-{uuid4().hex[:8]}")
+    team.create()
+    node.kubectl("label", "namespace", team.name, "quota.garden.sapcloud.io/failure-policy=Ignore")
+    team.limit({"pods": "1k"})
+    yield team
+    node.kubectl("delete", "namespace", team.name, "--wait=false")
+
+
+def report(text: str) -> None:
+    print(text)  # noqa: T201 -- the figures for docs/reference/platforms.md
+
+
+def service(team: Team, kind: str, name: str) -> Object:
+    labels = {"app": name}
+    spec: Object = {
+        "selector": {"matchLabels": labels},
+        "template": {"metadata": {"labels": labels}, "spec": pod_spec()},
+    }
+    if kind != "DaemonSet":
+        spec["replicas"] = SERVICES.get(name, 1)
+    return team.manifest("apps/v1", kind, name, spec)
+
+
+def running_services(team: Team) -> dict[str, int]:
+    pods = team.node.items("pods", team.namespace, "--field-selector=status.phase=Running")
+    names = [pod["metadata"]["labels"].get("app") for pod in pods if "deletionTimestamp" not in pod["metadata"]]
+    return {name: names.count(name) for name in names}
+
+
+def start_services_and_spend_the_budget(team: Team) -> None:
+    guard = {"maxUnavailable": 1, "selector": {"matchLabels": {"app": "guarded"}}}
+    team.node.apply(
+        service(team, "Deployment", "web"),
+        service(team, "Deployment", "guarded"),
+        service(team, "StatefulSet", "database"),
+        service(team, "DaemonSet", "agent"),
+        team.manifest("policy/v1", "PodDisruptionBudget", "guarded", guard),
+    )
+    until(lambda: running_services(team), SERVICES)
+    budget = {"metrics": {"pods": "10m"}, "period": "Once"}
+    patch = codec.encode({"spec": {"budget": budget}}).decode()
+    team.node.kubectl("patch", team.namespace, "squota", team.name, "--type=merge", f"--patch={patch}")
+    bare_pod = ("kubectl", "run", team.namespace, "bare", f"--image={BUSYBOX}", "--dry-run=server")
+    until(lambda: team.spent("pods") > nanos_of("10m") and team.node.attempt(*bare_pod).returncode != 0)
+
+
+def refused_by_the_budget(team: Team, prefix: str) -> set[str]:
+    """Returns the kinds of the refused controllers whose names start with `prefix`."""
+    events = team.node.items("events", team.namespace, "--field-selector=reason=FailedCreate")
+    refused = [event["involvedObject"] for event in events if "budget" in event["message"]]
+    return {controller["kind"] for controller in refused if controller["name"].startswith(prefix)}
+
+
+def upgrade(team: Team, worker: str) -> None:
+    """Drains and uncordons a worker, while the team tries to start new work."""
+    node = team.node
+    name = f"new-{worker}"
+    job = team.manifest("batch/v1", "Job", name, {"template": {"spec": pod_spec(restartPolicy="Never")}})
+    node.apply(job, service(team, "Deployment", name))
+    began = now()
+    node.kubectl("drain", worker, "--ignore-daemonsets", "--delete-emptydir-data", TIMEOUT)
+    report(f"{worker} was drained in {now() - began:.0f} s")
+    # A drain spares the DaemonSet's pod, but replacing the node wouldn't.
+    node.kubectl("delete", "pods", team.namespace, f"--field-selector=spec.nodeName={worker}", TIMEOUT)
+    until(lambda: refused_by_the_budget(team, name), {"Job", "ReplicaSet"})
+    node.kubectl("uncordon", worker)
+
+
+def test_services_survive_the_drain_of_every_node_under_a_spent_budget(node: Node, team: Team) -> None:
+    # With one pod to spare, it is the budget that has to stop new work.
+    limit = sum(SERVICES.values()) + 1
+    team.limit({"pods": str(limit)})
+    start_services_and_spend_the_budget(team)
+
+    with pod_history(team) as history:
+        for worker in WORKERS:
+            upgrade(team, worker)
+        until(lambda: running_services(team), SERVICES)
+    wait_until_whole(node)
+
+    report(f"{len(history.names)} pods existed, at most {history.peak} at once under a limit of {limit}")
+    assert {name.partition("-")[0] for name in history.names} == SERVICES.keys()
+    assert history.peak <= limit
+    assert [len(nodes_of(node, component)) for component in COMPONENTS] == [3, 2, 2]
+    until(team.used, {"pods": str(limit - 1)})
+
+
+@dataclass
+class Traffic:
+    """Creates a pod every two seconds, and deletes the oldest one after each attempt to have more than `LIMIT`."""
+
+    team: Team
+    pods: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
+    seconds: list[float] = field(default_factory=list)
+    """How long each create took."""
+
+    def run(self, stop: threading.Event) -> None:
+        while not stop.wait(2):
+            name = f"pod-{len(self.seconds)}"
+            is_full = len(self.pods) >= LIMIT
+            began = now()
+            done = self.team.create_pod(name, pod_spec(schedulerName="none"))
+            self.seconds.append(now() - began)
+            if done.returncode:
+                self.errors.append(done.stderr)
+            else:
+                self.pods.append(name)
+            if is_full:
+                self.team.node.kubectl("delete", self.team.namespace, "pod", self.pods.pop(0))
+
+    def is_counted_exactly(self) -> bool:
+        return self.team.charged_objects() == set(self.pods) and self.team.used() == {"pods": str(len(self.pods))}
+
+    def __str__(self) -> str:
+        failed = sum("exceeded quota" not in error for error in self.errors)
+        slow = sum(seconds > 3 for seconds in self.seconds)
+        refused = len(self.errors) - failed
+        return f"{len(self.seconds)} creates, {refused} over the limit, {failed} failed, {slow} slower than 3 s"
+
+
+@contextmanager
+def flowing(*traffic: Traffic) -> Iterator[None]:
+    stop = threading.Event()
+    with ThreadPoolExecutor() as threads:
+        futures = [threads.submit(flow.run, stop) for flow in traffic]
+        try:
+            yield
+        finally:
+            stop.set()
+    for future in futures:
+        future.result()
+
+
+@contextmanager
+def neighbours(failing_open: Team, failing_closed: Team) -> Iterator[tuple[Traffic, Traffic]]:
+    """Checks that the first namespace loses no create in the block, and that the second keeps to its limit."""
+    failing_closed.limit({"pods": str(LIMIT)})
+    lenient = Traffic(failing_open)
+    strict = Traffic(failing_closed)
+    with pod_history(failing_closed) as history:
+        with flowing(lenient, strict):
+            until(lambda: bool(strict.errors))
+        assert "exceeded quota" in strict.errors[0], "creates fail without any fault; is the machine too busy?"
+        yield lenient, strict
+    report(f"failing open: {lenient}\nfailing closed: {strict}, at most {history.peak} pods")
+    assert lenient.errors == []
+    assert history.peak == LIMIT
+    until(lambda: lenient.is_counted_exactly() and strict.is_counted_exactly())
+
+
+def test_a_worker_vanishes_with_a_member_a_server_and_a_meter(node: Node, failing_open: Team, team: Team) -> None:
+    victim = min(set.intersection(*(nodes_of(node, component) for component in COMPONENTS)))
+
+    with neighbours(failing_open, team) as traffic:
+        with flowing(*traffic):
+            kill(node, victim)
+            died = now()
+            node.kubectl("wait", "node", victim, "--for=condition=Ready=Unknown", TIMEOUT)
+        report(f"{victim} counted as lost, and the creates stopped, after {now() - died:.0f} s")
+        until(lambda: all(flow.is_counted_exactly() for flow in traffic))
+        exact_after = now() - died
+        finding = first_error(node)
+        report(f"usage was exact after {exact_after:.0f} s\n{finding}")
+        assert victim in finding.partition("\n")[0]
+        assert "out-of-service" in finding
+        with flowing(*traffic):
+            follow(node, finding)
+            node.kubectl("rollout", "status", OURS, "deployments", TIMEOUT)
+            repair(node)
+
+    assert exact_after <= GAP_SECONDS
+
+
+def test_etcd_is_stopped_for_three_minutes(node: Node, failing_open: Team, team: Team) -> None:
+    with neighbours(failing_open, team) as traffic, flowing(*traffic):
+        stop_etcd(node)
+        stopped = now()
+        until(lambda: now() > stopped + 180)
+        repair(node)
