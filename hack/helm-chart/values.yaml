@@ -77,7 +77,7 @@ etcd:
     pullPolicy: ""
   # The minor version of etcd. A member refuses to start if its image has another one.
   version: "3.5"
-  # Resource requests and limits of each member. The memory limit defaults to `quotaGiB`.
+  # Resource requests and limits of each member. The memory limit defaults to [1 GiB more than `quotaGiB`](docs/reference/sizing.md#etcds-memory).
   resources:
     requests:
       cpu: 100m
@@ -138,6 +138,9 @@ jobs:
   tolerations: []
   securityContext: {}
   containerSecurityContext: {}
+
+# Never put two etcd members, all servers or all meters [on the same node](docs/tasks/chart.md#spread-the-pods-across-nodes). Recommended for production. Requires three nodes.
+separateNodes: false
 
 # PriorityClass of the servers, the meter and etcd. A tenant's pod with a higher priority can preempt them.
 priorityClassName: system-cluster-critical

@@ -148,6 +148,20 @@ def test_the_documented_values_for_production_install_every_part() -> None:
     assert by_name(helm(values).stdout).keys() == everything.keys()
 
 
+def test_only_the_values_for_production_require_several_nodes() -> None:
+    def required_nodes(values: Object) -> list[int]:
+        objects = by_name(helm(values).stdout)
+        return [
+            constraint.get("minDomains", 1) if constraint["whenUnsatisfiable"] == "DoNotSchedule" else 1
+            for key in (ETCD, SERVERS, ("Deployment", "quotaapi-meter"))
+            for constraint in objects[key]["spec"]["template"]["spec"]["topologySpreadConstraints"]
+            if constraint["topologyKey"] == "kubernetes.io/hostname"
+        ]
+
+    assert required_nodes(yaml.safe_load(example("docs/tasks/chart.md", "production"))) == [3, 2, 2]
+    assert required_nodes({}) == [1, 1, 1]
+
+
 @pytest.mark.parametrize("clients", [[], [{"ipBlock": {"cidr": "10.1.0.0/28"}}]])
 def test_the_notes_ask_for_the_meters_clients_and_name_what_uninstalling_keeps(clients) -> None:
     values = yaml.safe_dump({**TRIAL, "meter": {"enabled": True, "clients": clients}})
@@ -247,7 +261,7 @@ def test_etcd_gets_the_given_quota_and_volume() -> None:
 
     (container,) = spec["template"]["spec"]["containers"]
     assert {"name": "ETCD_QUOTA_BACKEND_BYTES", "value": str(8 << 30)} in container["env"]
-    assert container["resources"]["limits"] == {"memory": "8Gi"}
+    assert container["resources"]["limits"] == {"memory": "9Gi"}
     assert spec["volumeClaimTemplates"][0]["spec"]["resources"]["requests"] == {"storage": "40Gi"}
 
 

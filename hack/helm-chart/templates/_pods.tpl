@@ -56,6 +56,19 @@ securityContext:
   {{- include "quotaapi.merged" (append . "containerSecurityContext") | nindent 2 }}
 {{- end }}
 
+{{- /* How strictly the replicas of a Deployment are spread across nodes. Takes only the root context. */}}
+{{- define "quotaapi.replicaSpreading" -}}
+# If the old pods counted during a rollout, all new ones could end up on one node.
+matchLabelKeys: [pod-template-hash]
+{{- if .Values.separateNodes }}
+whenUnsatisfiable: DoNotSchedule
+nodeTaintsPolicy: Honor
+minDomains: 2
+{{- else }}
+whenUnsatisfiable: ScheduleAnyway
+{{- end }}
+{{- end }}
+
 {{- /* Takes only the component's values. */}}
 {{- define "quotaapi.strategy" -}}
 strategy:

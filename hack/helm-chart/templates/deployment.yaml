@@ -25,7 +25,7 @@ spec:
       {{- else }}
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
+        {{- include "quotaapi.replicaSpreading" $ | nindent 8 }}
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: quotaapi

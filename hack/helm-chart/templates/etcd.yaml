@@ -81,11 +81,14 @@ spec:
       {{- with $.Values.etcd.topologySpreadConstraints }}
       {{- toYaml . | nindent 6 }}
       {{- else }}
-      # Members share a node only if there are fewer nodes than members.
+      # Without minDomains, members share a node if too few nodes are available, even if only during a drain.
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: DoNotSchedule
         nodeTaintsPolicy: Honor
+        {{- if .Values.separateNodes }}
+        minDomains: {{ $members }}
+        {{- end }}
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: quotaapi-etcd
@@ -109,6 +112,12 @@ spec:
         - {name: EXPECTED_VERSION, value: {{ quote .Values.etcd.version }}}
         - {name: ETCD_DATA_DIR, value: /etcd/data}
         - {name: ETCD_QUOTA_BACKEND_BYTES, value: {{ mul .Values.etcd.quotaGiB 1073741824 | quote }}}
+        # etcd keeps this many Raft entries in memory, and 5,000 more. The default is 100,000.
+        - {name: ETCD_SNAPSHOT_COUNT, value: "1000"}
+        - name: MEMORY_LIMIT_BYTES
+          valueFrom:
+            resourceFieldRef:
+              resource: limits.memory
         - {name: ETCD_INITIAL_CLUSTER, value: {{ join "," $cluster | quote }}}
         # For etcd, 0.0.0.0 includes all IPv6 addresses, whereas [::] would fail on a host without IPv6.
         - {name: ETCD_LISTEN_CLIENT_URLS, value: "https://0.0.0.0:2379"}
@@ -158,8 +167,8 @@ spec:
           periodSeconds: 3
           timeoutSeconds: 5
         resources:
-          {{- /* etcd maps its whole database into memory. */}}
-          {{- $limits := dict "memory" (printf "%dGi" (int .Values.etcd.quotaGiB)) }}
+          {{- /* etcd maps its whole database into memory, which the kernel can reclaim. A tenant can make the Raft entries take 1.5 GiB. */}}
+          {{- $limits := dict "memory" (printf "%dGi" (add1 .Values.etcd.quotaGiB)) }}
           {{- merge (deepCopy .Values.etcd.resources) (dict "limits" $limits) | toYaml | nindent 10 }}
         {{- include "quotaapi.container" (list $ $.Values.etcd) | nindent 8 }}
         volumeMounts:

@@ -14,6 +14,8 @@ from pathlib import Path
 import pytest
 import requests
 
+from apis.meta.encoding import codec
+from apis.meta.types.quantity import nanos_of
 from hack.generate_chart import CHART
 from quotaapi.cli import backup
 from quotaapi.cli.register.etcd_secret import etcd_files
@@ -29,14 +31,28 @@ ETCD = Path(next(iter(BINARIES.values()), "etcd"))
 """In CI, the etcd of the image. The first on the PATH may be PyPI's, in .venv."""
 PATH = os.pathsep.join((str(ETCD.parent), os.environ["PATH"]))
 
+LARGEST_ENTRY_BYTES = 256 * 1024
+"""The size of all the writes that one tenant can have in progress, which a server may merge into one Raft entry."""
+ENTRIES_FOR_FOLLOWERS = 5000
+"""How many entries etcd 3.5 keeps after a snapshot. It has no flag for this."""
+
 
 class Members:
-    """Three members on loopback, each with a directory as its volume."""
+    """The members on loopback, each with a directory as its volume."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, count: int = 3) -> None:
         self.directory = directory
-        pod = rendered({"etcd": {"members": 3}})["StatefulSet", "quotaapi-etcd"]["spec"]["template"]
-        self._env = {e["name"]: e.get("value", "") for e in pod["spec"]["containers"][0]["env"]}
+        self._names = NAMES[:count]
+        pod = rendered({"etcd": {"members": count}})["StatefulSet", "quotaapi-etcd"]["spec"]["template"]
+        (container,) = pod["spec"]["containers"]
+        self.memory_limit = nanos_of(container["resources"]["limits"]["memory"]) // 10**9
+        limit = {"resourceFieldRef": {"resource": "limits.memory"}}
+        self._env = {
+            variable["name"]: str(self.memory_limit)
+            if variable.get("valueFrom") == limit
+            else variable.get("value", "")
+            for variable in container["env"]
+        }
         self._ports = {(n, p): reserved_port() for n in NAMES for p in ("2379", "2380", "2381")}
         self._running: dict[str, subprocess.Popen[bytes]] = {}
         self.files: dict[str, bytes] = {}
@@ -91,10 +107,13 @@ class Members:
         try:
             with requests.Session() as session:
                 session.trust_env = False
-                urls = (f"http://127.0.0.1:{self._ports[name, '2381']}/readyz" for name in NAMES)
+                urls = (f"http://127.0.0.1:{self._ports[name, '2381']}/readyz" for name in self._names)
                 return all(session.get(url, timeout=5).ok for url in urls)
         except requests.RequestException:
             return False
+
+    def process_file(self, name: str, file: str) -> str:
+        return Path(f"/proc/{self._running[name].pid}/{file}").read_text()
 
     def values(self, key: str) -> list[bytes]:
         """Returns what each member has stored."""
@@ -143,6 +162,55 @@ async def test_a_member_without_its_volume_rejoins_also_after_a_renewal(members:
     await until(members.are_ready, seconds=90)
     assert members.values("key") == [b"first"] * 3
     assert len(members.run("etcdctl", "member", "list").stdout.splitlines()) == 3
+
+
+async def test_the_largest_entries_that_a_member_keeps_fit_its_heap(members: Members) -> None:
+    settings = dict(re.findall(r"(\w+)=(\d+)\0", members.process_file(NAMES[0], "environ")))
+    entries = int(settings["ETCD_SNAPSHOT_COUNT"]) + ENTRIES_FOR_FOLLOWERS
+
+    assert entries * LARGEST_ENTRY_BYTES < int(settings["GOMEMLIMIT"]) < members.memory_limit
+
+
+def write_largest_entries(members: Members, count: int) -> int:
+    """Writes and compacts so many entries, and returns the member's peak resident memory in MiB."""
+    env = members.environment(NAMES[0])
+    # A PutRequest for the key "k", with the value's length as a varint. The JSON gateway is much slower than gRPC.
+    message = b"\x0a\x01k\x12\x80\x80" + bytes([LARGEST_ENTRY_BYTES >> 14]) + os.urandom(LARGEST_ENTRY_BYTES)
+    frame = len(message).to_bytes(5) + message
+    tls = ("--cacert", env["ETCDCTL_CACERT"], "--cert", env["ETCDCTL_CERT"], "--key", env["ETCDCTL_KEY"])
+    grpc = ("--http2", "--header", "Content-Type: application/grpc", "--data-binary", "@-")
+    urls = [f"{env['ETCDCTL_ENDPOINTS']}/etcdserverpb.KV/Put"] * 500
+
+    def revision() -> int:
+        status = members.run("etcdctl", "get", "none", "--write-out=json")
+        return int(codec.decode_leniently(status.stdout)["header"]["revision"])
+
+    first = revision()
+    for _ in range(count // len(urls)):
+        members.run("curl", *tls, *grpc, *urls, stdin=frame).check_returncode()
+        members.run("etcdctl", "compact", str(revision())).check_returncode()
+    assert revision() == first + count
+    (kibibytes,) = re.findall(r"VmHWM:\s*(\d+)", members.process_file(NAMES[0], "status"))
+    return int(kibibytes) >> 10
+
+
+@pytest.mark.exhaustive
+@pytest.mark.timeout(1800)
+@pytest.mark.skipif(not ETCD.with_name("etcdutl").exists(), reason="needs the image's etcd")
+async def test_memory_levels_off_below_the_limit_also_after_a_restart(tmp_path: Path) -> None:
+    members = Members(tmp_path, count=1)
+    peaks: list[int] = []
+    for rounds in (4, 2):
+        members.start(NAMES[0])
+        try:
+            await until(members.are_ready, seconds=300)
+            peaks += [write_largest_entries(members, 5000) for _ in range(rounds)]
+        finally:
+            members.stop(NAMES[0])
+    print(f"peaks in MiB after each 5,000 entries: {peaks[:4]}, and after a restart: {peaks[4:]}")  # noqa: T201
+
+    assert max(peaks) < 1.1 * peaks[1]
+    assert max(peaks) < members.memory_limit >> 20
 
 
 async def test_two_lost_volumes_make_no_empty_cluster_and_a_snapshot_restores_all(members) -> None:
