@@ -35,7 +35,7 @@ mount_kernel_file_systems() {
 
 # start_node ADDRESS RANGE_OF_ALL_PODS
 start_node() {
-    local address=$1 pod_range=$2 archive
+    local address=$1 all_pods=$2 archive
     start containerd --config /var/lib/config/containerd.toml
     retry ctr version
     for archive in /var/lib/images/*; do
@@ -45,7 +45,7 @@ start_node() {
     done
     # The zeros keep it from setting sysctls of the host. The libraries are for nft.
     LD_LIBRARY_PATH=$tools/usr/lib/$(uname -m)-linux-gnu start kube-proxy --kubeconfig="$KUBECONFIG" \
-        --proxy-mode=nftables --bind-address="$address" --cluster-cidr="$pod_range" --oom-score-adj=0 --conntrack-max-per-core=0 \
+        --proxy-mode=nftables --bind-address="$address" --cluster-cidr="$all_pods" --oom-score-adj=0 --conntrack-max-per-core=0 \
         --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
     start kubelet --kubeconfig=/var/lib/kubelet.conf --config=/var/lib/config/kubelet.yaml --node-ip="$address"
 }

@@ -39,7 +39,7 @@ def add_workers(node: Node) -> None:
     if node.attempt("kubectl", "get", "nodes", *WORKERS).returncode == 0:
         return
     uninstall(node)
-    node.kubectl("taint", "node/node", _CONTROL_PLANE, "--overwrite")
+    node.kubectl("taint", "nodes", "node", _CONTROL_PLANE, "--overwrite")
     for worker in WORKERS:
         boot(node, worker)
     _install_for_production(node)
@@ -51,7 +51,7 @@ def remove_workers(node: Node) -> None:
     for worker in WORKERS:
         kill(node, worker)
     node.kubectl("delete", "nodes", *WORKERS)
-    node.kubectl("taint", "node/node", f"{_CONTROL_PLANE}-")
+    node.kubectl("taint", "nodes", "node", f"{_CONTROL_PLANE}-")
 
 
 def _install_for_production(node: Node) -> None:
