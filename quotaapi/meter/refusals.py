@@ -11,7 +11,14 @@ from admission.meter_pricing.price_list import CostPart
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, format_of
-from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY, ExceededLimit, ExhaustedBudget, Shortage, shortages_of
+from apis.garden.v1beta1.refusal_causes import (
+    NOTE,
+    WORTH_A_RETRY,
+    ExceededLimit,
+    ExhaustedBudget,
+    Shortage,
+    shortages_of,
+)
 from apis.meta.clock import utc_now
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
@@ -134,7 +141,7 @@ def explained(
             "; this would fit without the quota that is reserved for other recent API requests: "
             f"if they fail, it is released within {inventory.context.settings.reservation_seconds:g} s"
         )
-    return forbidden(inventory, key, why, refusal.causes)
+    return forbidden(inventory, key, why, [*refusal.causes, *({"reason": NOTE, "message": note} for note in notes)])
 
 
 def _notes(inventory: Inventory, obj: Object, request: AdmittedRequest, shortages: Sequence[Shortage]) -> Iterator[str]:

@@ -9,16 +9,20 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from pathlib import Path
 
 import pytest
 
+from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, find_condition, list_at
 from apis.meta.values import Object
+from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from tests.builders import a_core, a_meter, a_pod
 from tests.e2e.batch_team import BatchTeam
 from tests.e2e.cluster import RealCluster
 from tests.e2e.metering import Metering, pods_in
+from tests.facts import mentions
 from tests.fakes.kueue import MERGE
 from tests.harness.api import Api
 from tests.harness.etcd import assert_exact, current_revision
@@ -36,6 +40,7 @@ class Site:
 
     cluster: RealCluster
     team: BatchTeam
+    directory: Path
 
     def workload(self, kind: str, name: str, **spec: object) -> Object:
         labels = {"app": name}
@@ -51,6 +56,13 @@ class Site:
     async def deploy(self, kind: str, name: str, **spec: object) -> None:
         path = f"/apis/apps/v1/namespaces/{self.team.name}/{kind.lower()}s"
         await self.team.post(path, self.workload(kind, name, **spec))
+
+    async def fits(self, name: str, replicas: int) -> bool:
+        """Runs `kubectl quota why` for a Deployment's manifest."""
+        manifest = self.directory / "manifest.json"
+        manifest.write_bytes(codec.encode(self.workload("Deployment", name, replicas=replicas)))
+        arguments = ["why", "-f", str(manifest), "-n", self.team.name, f"--kubeconfig={self.cluster.admin}"]
+        return await asyncio.to_thread(kubectl_quota, arguments) == 0
 
     async def add_node(self, name: str) -> None:
         await self.team.post("/api/v1/nodes", {"metadata": {"name": name, "labels": {"team": self.team.name}}})
@@ -112,8 +124,8 @@ def _is_ready(pod: Object) -> bool:
 
 
 @pytest.fixture
-async def site(cluster: RealCluster, api: Api, metering: Metering) -> AsyncIterator[Site]:
-    site = Site(cluster, BatchTeam(api, "services"))
+async def site(cluster: RealCluster, api: Api, metering: Metering, tmp_path: Path) -> AsyncIterator[Site]:
+    site = Site(cluster, BatchTeam(api, "services"), tmp_path)
     await site.team.create()
     async with asyncio.TaskGroup() as tasks:
         kubelets = tasks.create_task(until(site.run_pods, seconds=600))
@@ -124,7 +136,7 @@ async def site(cluster: RealCluster, api: Api, metering: Metering) -> AsyncItera
     await api.request("DELETE", pods_in(site.team.name), {"gracePeriodSeconds": 0})
 
 
-async def test_services_survive_an_upgrade_under_a_spent_budget(site, metering, environment) -> None:
+async def test_services_survive_an_upgrade_under_a_spent_budget(site, metering, environment, capsys) -> None:
     team = site.team
     first_revision = current_revision(environment.etcd_url)
     for node in ("old-1", "old-2"):
@@ -144,6 +156,8 @@ async def test_services_survive_an_upgrade_under_a_spent_budget(site, metering, 
     await site.deploy("Deployment", "fresh", replicas=1)
     await site.until_refused("batch", "budget")
     await site.until_refused("fresh", "no running pod")
+    assert [await site.fits("web", 3), await site.fits("web", 4), await site.fits("fresh", 1)] == [True, False, False]
+    assert mentions(" ".join(capsys.readouterr().out.split()), "running service", "no running pod")
 
     # The DaemonSet's third pod fills the limit, so each drained pod has to wait for its predecessor's quota.
     await site.add_node("new")

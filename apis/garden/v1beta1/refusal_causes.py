@@ -9,6 +9,7 @@ webhook's Status. So the amounts are encoded in the message, as exact canonical 
     BudgetSpent     namespace/name[metric]  spent=501500m,budget=500,renewalTime=2026-06-01T00:00:00Z,requestable=true
     BudgetTooSmall  namespace/name[metric]  requested=90k,budget=1k,currency=EUR
     Objection                               a sentence giving any other reason for the same refusal
+    Note                                    a sentence from the meter that explains the other causes
 
 This format is part of the API (docs/reference/api.md), so it must not change. The sentence for people can be
 reworded at any time, as long as it keeps the words `exceeded quota:`.
@@ -37,6 +38,7 @@ QUOTA_EXCEEDED: Final = "QuotaExceeded"
 BUDGET_SPENT: Final = "BudgetSpent"
 BUDGET_TOO_SMALL: Final = "BudgetTooSmall"
 OBJECTION: Final = "Objection"
+NOTE: Final = "Note"
 
 WORTH_A_RETRY: Final = "exceeded quota:"
 """The words in every refusal that can end without a change to the refused object.

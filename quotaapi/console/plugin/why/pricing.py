@@ -20,7 +20,7 @@ from admission.quota.usage import Usage, decode, encode
 from apis.garden.v1beta1.meter import DENY, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS, count_metric, meter_name
 from apis.garden.v1beta1.metric_names import ACCELERATORS, CLAIM_COUNT, COST
 from apis.garden.v1beta1.quotaclaim import charged_of
-from apis.garden.v1beta1.refusal_causes import OBJECTION, QUOTA_EXCEEDED, shortages_of
+from apis.garden.v1beta1.refusal_causes import NOTE, OBJECTION, QUOTA_EXCEEDED, shortages_of
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
@@ -148,7 +148,8 @@ class Pricing:
         need.enforced.update(price.usage)
         causes = price.causes if price.is_quoted else await self.review(need, price.usage)
         # Limits are checked for the whole file, which may also release quota.
-        need.causes += (cause for cause in causes if cause.get("reason") != QUOTA_EXCEEDED)
+        need.causes += (cause for cause in causes if cause.get("reason") not in (QUOTA_EXCEEDED, NOTE))
+        need.warnings += (f"{need.title}: {cause['message']}" for cause in causes if cause.get("reason") == NOTE)
 
     async def review(self, need: Need, usage: Usage) -> Sequence[Object]:
         """Asks the server about additional usage, and returns the causes if it would be refused."""

@@ -85,7 +85,7 @@ class Shop:
         if response["allowed"]:
             assert mentions(response["warnings"][0], "running service")
             return ""
-        assert {cause["reason"] for cause in response["status"]["details"]["causes"]} == {"BudgetSpent"}
+        assert {cause["reason"] for cause in response["status"]["details"]["causes"]} - {"Note"} == {"BudgetSpent"}
         return str(response["status"]["message"])
 
 
