@@ -26,6 +26,7 @@ PATHS = (
     "cloudprofiles",
     "corrections",
     "crosssecretbindings",
+    "meteredclusters",
     "meters",
     "privatesecretbindings",
     "quotaclaims",

@@ -49,7 +49,7 @@ def recorded_answers(folder: Path) -> dict[str, Object]:
 
 
 def facts(answers: dict[str, Object]) -> Object:
-    """Reduces each report to its amounts and their owners. Lists of objects are kept whole."""
+    """Reduces each report to its amounts and their owners. Lists of objects are kept whole, except for Meters."""
     found: Object = {}
     for path, answer in answers.items():
         if "bill" in path:
@@ -63,6 +63,11 @@ def facts(answers: dict[str, Object]) -> Object:
                 found[path]["total"] = picked(bill["total"], "spent roundedCost")
         elif "refusals" in path:
             found[path] = [refusal_facts(refusal) for refusal in answer["items"]]
+        elif path == "meters":
+            # The status sums up the clusters' current reports, which the samples' Meters still contain themselves.
+            found[path] = [
+                picked(meter["metadata"], "name uid generation") | meter["spec"] for meter in answer["items"]
+            ]
         else:
             found[path] = answer
     return found
