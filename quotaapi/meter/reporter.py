@@ -325,7 +325,7 @@ class Reporter:
         return stored is not None and stored.get("mayEvict", False)
 
     def _write(self, entry: RawMeterEntry) -> None:
-        if not self._is_overruled(entry):
+        if not self._inventory.membership_fault and not self._is_overruled(entry):
             self._status.offer(entry, self._stored())
 
 

@@ -38,10 +38,12 @@ class MeterRunner:
         self.reporter = Reporter(inventory, self._controller.refused, status, heard)
 
     async def run(self) -> None:
-        if self._inventory.membership_fault:
-            return
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.reporter.run())
+            if fault := self._inventory.membership_fault:
+                # This can't be written to the status, but it shows in the meter's metrics.
+                self.reporter.skipped = Readiness(False, NOT_WATCHING, fault)
+                return
             versions = versions_of(self._inventory.resource.plural, await self._discover())
             if not all(versions.values()) and not self._inventory.context.settings.shoot:
                 self.reporter.skipped = _NO_NAMESPACES

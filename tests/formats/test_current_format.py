@@ -59,6 +59,7 @@ def test_the_sample_has_every_kind_of_record() -> None:
         if name.isupper() and isinstance(value, str) and value.startswith((".", "~"))
     ]
     prefixes.remove(storage_keys.PENDING_LIFETIMES)  # These records exist only for a moment.
+    prefixes.remove(resource_prefix("meteredclusters"))  # The sample is older, and shows that none is needed.
 
     for prefix in prefixes:
         assert any(under(prefix)), prefix

@@ -101,7 +101,8 @@ async def test_a_meter_writes_nothing_under_another_clusters_name(metered: Meter
     before = await status_of(metered)
 
     await metered.delete_pod("first", team)
-    await metered.start_meter()
+    replica = await metered.start_meter()
+    await until(lambda: 'quotaapi_meter_ready{meter="pods"} 0' in replica.request("GET", "/metrics")[1])
     assert await metered.used(team) == {"pods": "1"}
     assert await status_of(metered) == before
 
@@ -123,3 +124,16 @@ async def test_only_the_owner_of_a_name_releases_its_claims_by_uninstalling(mete
         assert (done.returncode, await metered.used(team)) == (code, {"pods": pods}), done.stderr
 
     assert await status_of(metered) == {"clusterUID": own, "conditions": []}
+
+
+async def test_a_meter_ends_if_its_cluster_returns_as_a_shoot(metered: MeteredCluster) -> None:
+    meter = await metered.start_meter()
+    reference = {"namespace": "garden-dev", "name": "dev"}
+    changed = await metered.api.request("PATCH", CLUSTER, {"spec": {"shootRef": reference}}, headers=MERGE)
+    assert changed.causes == [("spec.shootRef", "FieldValueForbidden")]
+
+    await metered.api.request("DELETE", CLUSTER, params={"releaseFinalizer": "true"})
+    await metered.api.have(a_metered_cluster("local", shootRef=reference))
+
+    await until(lambda: "spec.shootRef" in meter.log() and not meter.is_ready())
+    assert "Traceback" not in meter.log()

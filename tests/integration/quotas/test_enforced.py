@@ -13,7 +13,7 @@ from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.quota import ready_condition
 from apis.meta.field_errors import go_quote
 from apis.meta.types.times import format_rfc3339
-from tests.builders import a_binding, a_core, a_meter, a_metered_cluster, a_profile, a_quota, a_shoot
+from tests.builders import a_binding, a_claim, a_core, a_meter, a_metered_cluster, a_profile, a_quota, a_shoot
 from tests.facts import mentions
 from tests.harness.api import Api, Object
 from tests.harness.cluster_reports import report_entries
@@ -32,7 +32,6 @@ NAMESPACES = {
 }
 QUOTA = "namespaces/garden-trial/quotas/quota"
 MERGE = {"Content-Type": "application/merge-patch+json"}
-APPLY = {"Content-Type": "application/apply-patch+yaml"}
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
 
 
@@ -305,3 +304,17 @@ async def test_a_limit_that_older_siblings_have_displaced_is_not_enforced(api: A
 
     await api.patch("Quota", "platform", "company", {"spec": {"metrics": {"requests.x.io/fpga": "9"}}})
     await until(lambda: reason_is("Metered"))
+
+
+async def test_a_weakened_member_affects_a_quota_once_it_has_a_claim_under_it(api: Api, clock: SetClock) -> None:
+    def of_west(namespace: str) -> Object:
+        return a_claim(namespace=namespace, binding=None, objectRef={"cluster": "west", "resource": "pods"})
+
+    await api.have(for_pods(), a_meter(), a_metered_cluster("west", action="Warn"), of_west("red"))
+    for cluster in ("east", "west"):
+        await report(api, clock, "True", name=cluster)
+    await becomes(api, "True", "Metered")
+    assert mentions((await applied(api))["message"], "west")
+
+    await api.have(of_west("blue-a"))
+    assert mentions(await becomes(api, "False", "OnlyWarns"), "kubectl patch meteredcluster west")

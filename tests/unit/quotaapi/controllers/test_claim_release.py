@@ -15,10 +15,10 @@ from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.store import Store
-from quotaapi.controllers.claim_release import claim_release
+from quotaapi.controllers.claim_release import claim_release, cluster_retirement
 from quotaapi.controllers.context import WriteRunner
 from storage.interface import ListOptions
-from tests.builders import a_binding, a_claim, a_meter, a_metered_claim, a_profile, a_shoot
+from tests.builders import a_binding, a_claim, a_meter, a_metered_claim, a_metered_cluster, a_profile, a_shoot
 from tests.fakes.controllers import context_of, directly, reconcile_all, start
 from tests.fakes.stored_registry import a_registry
 from tests.waiting import until
@@ -137,3 +137,19 @@ async def test_a_claim_stays_if_a_new_meter_raises_it_during_the_release(garden:
 def _raised(claim: Object) -> Object:
     claim["spec"]["metrics"] = {"pods": "1"}
     return claim
+
+
+async def test_only_the_deletion_of_a_cluster_releases_its_claims(garden: Garden) -> None:
+    for name in ("east", "west", "without-an-object"):
+        claim = a_metered_claim(name)
+        claim["spec"]["objectRef"]["cluster"] = name
+        await garden.create(claim)
+    await garden.create(a_metered_cluster("west"))
+    await garden.delete(await garden.create(a_metered_cluster("east")))
+
+    # Each round has a new leader, none of which has seen the deletion.
+    for _ in range(2):
+        await reconcile_all(cluster_retirement, context_of(garden.served))
+
+    assert (await garden.claims()).keys() == {"west", "without-an-object"}
+    assert len(garden.reader.cached(resource_prefix("meteredclusters")) or ()) == 1
