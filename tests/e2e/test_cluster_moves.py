@@ -154,7 +154,7 @@ def upgrade_and_rename(hub: Hub, checkout: Path, directory: Path, etcd_url: str)
         cluster.apply(a_meter("podtemplates", namespaceSelector={"matchLabels": SHOP}, prices=prices))
         hub.wait_ready("meter/podtemplates")
         assert hub.create("first") == hub.create("second") == ""
-        cluster.wait(lambda: hub.books()["used"] == ({COUNT: "2"}, "1"))
+        cluster.wait(lambda: hub.books()["used"] == ({COUNT: "2"}, "1.00"))
         before = hub.books()
         (entry,) = cluster.get("meter/podtemplates")["status"]["clusters"]
     assert (before["spent"], len(before["bill"])) == (240, 2)
@@ -187,7 +187,7 @@ def test_an_upgrade_and_a_restore_into_a_new_cluster_keep_the_books(kube_bin, ch
 
             (handover,) = re.findall("`kubectl (.*)`", hub.create("probe", "--dry-run=server"))
             hub.cluster.kubectl(*shlex.split(handover))
-            hub.cluster.wait(lambda: hub.books() == before | {"used": ({COUNT: "1"}, "500m")})
+            hub.cluster.wait(lambda: hub.books() == before | {"used": ({COUNT: "1"}, "0.50")})
             hub.cluster.wait(lambda: hub.create("next") == "")
             assert "exceeded quota" in hub.create("third")
             assert_exact(store.endpoint, "--from-revision", str(current_revision(store.endpoint)))

@@ -123,7 +123,7 @@ def test_a_status_is_read_and_written_where_there_is_one() -> None:
     assert with_status == {
         f"{GROUP_PATH}/namespaces/{{namespace}}/{plural}/{{name}}/status"
         for plural in (QUOTA.plural, "quotaclaims", QUOTA_REQUEST.plural, SHOOT.plural)
-    } | {f"{GROUP_PATH}/{plural}/{{name}}/status" for plural in ("corrections", "meters")}
+    } | {f"{GROUP_PATH}/{plural}/{{name}}/status" for plural in ("corrections", "meteredclusters", "meters")}
     for path in with_status:
         is_read_only = path.split("/")[-3] in ("corrections", "quotarequests")
         assert set(V3["paths"][path]) == ({"get"} if is_read_only else {"get", "put", "patch"})
