@@ -48,6 +48,7 @@ def add_workers(node: Node) -> None:
 def remove_workers(node: Node) -> None:
     """Leaves only the first node, without an installation."""
     uninstall(node)
+    node.kubectl("delete", OURS, "pvc", "--all", TIMEOUT)
     for worker in WORKERS:
         kill(node, worker)
     node.kubectl("delete", "nodes", *WORKERS)
