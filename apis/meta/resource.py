@@ -65,6 +65,8 @@ class Resource:
     * `watch_instead` tells clients what to watch instead, if the kind can be listed but not watched.
     * `list_parameters` declares the kind's own query parameters for lists. It maps each name to an OpenAPI
       type and a description.
+    * `table_is_summary` means that the columns of a list's first page cover all pages. A Table then has no
+      `continue`, because kubectl would print the same totals again for each page.
     * `stable_part` returns an object without its derived fields, such as a quota's usage. Derived fields
       depend on other objects, and are recomputed on every write.
     * `defaults` fills in the defaults that depend on other fields. It modifies the object in place.
@@ -100,6 +102,7 @@ class Resource:
     released_finalizer: str = ""
     watch_instead: str = ""
     list_parameters: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    table_is_summary: bool = False
     stable_part: Callable[[Object], Object] | None = None
     defaults: Callable[[Object], None] = lambda _obj: None
     rules: Callable[[Object, Object | None], list[FieldError]] = lambda _new, _old: []

@@ -133,7 +133,7 @@ class SizeAndAge:
                 with site.measured(operation, _TEAM_REPORTS):
                     for _ in range(_TEAM_REPORTS):
                         answer = site.request("GET", path)
-                        if not answer.get("items", [answer])[0]["rows"]:
+                        if not answer["items"][0]["rows"]:
                             raise BenchError(f"{path} has no rows")
         return _take_figures(site)
 

@@ -4,14 +4,13 @@ import argparse
 import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 
-from apis.garden.v1beta1 import bill
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.correction import DATE_FORMS, days_of
+from apis.garden.v1beta1.groupings import BY_ITEM, BY_NAMESPACE, Groupings
 from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
-from apis.garden.v1beta1.reports import BY_NAMESPACE, is_namespace_grouping
-from apis.garden.v1beta1.usagereport import is_object_grouping
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.cli.connection_flags import add_connection_flags
 from quotaapi.cli.kubectl_quota_help import COMMANDS, OVERVIEW, description
@@ -30,7 +29,6 @@ QUOTA: Final = "NAMESPACE/NAME"
 AMOUNT: Final = "METRIC=AMOUNT"
 BILL_GROUP: Final = "GROUPING"
 USAGE_GROUP: Final = "GROUP"
-_GROUPINGS: Final = "namespace, label:KEY, quota, workload, object-label:KEY, creator, cluster or object"
 _DATE: Final = "a date such as 2027-03-31 (the end of that day in UTC), or an RFC 3339 time"
 
 
@@ -64,7 +62,7 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
 def _fault(options: argparse.Namespace) -> str:
     if options.output in ("csv", "focus") and options.command != "report":
         return f"-o {options.output} only works with report"
-    if options.output == "focus" and options.by not in (BY_NAMESPACE, bill.BY_ITEM):
+    if options.output == "focus" and options.by not in (BY_NAMESPACE, BY_ITEM):
         return "-o focus has one row for each namespace, day and line item: leave out --by"
     if options.command == "report" and options.currency and options.output != "focus":
         return "--currency is only for -o focus"
@@ -188,9 +186,9 @@ def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
     add(
         "--by",
         action=StoreOnce,
-        type=_grouping,
+        type=partial(_grouping, Groupings.USAGE),
         metavar=USAGE_GROUP,
-        help=f"what each row stands for: {_GROUPINGS}",
+        help=f"what each row stands for: {Groupings.USAGE.text}",
     )
     add(
         "--limit", type=positive, default=50, metavar="N",
@@ -201,8 +199,8 @@ def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
 def _add_bill_flags(report: argparse.ArgumentParser) -> None:
     add = report.add_argument
     add(
-        "--by", action=StoreOnce, type=_bill_grouping, default=BY_NAMESPACE, metavar=BILL_GROUP,
-        help=f"what each row stands for: {bill.GROUPINGS}; defaults to %(default)s",
+        "--by", action=StoreOnce, type=partial(_grouping, Groupings.BILL), default=BY_NAMESPACE, metavar=BILL_GROUP,
+        help=f"what each row stands for: {Groupings.BILL.text}; defaults to %(default)s",
     )  # fmt: skip
     add("--month", metavar="YYYY-MM", help="a month in UTC, or last; defaults to this month")
     add("--quarter", metavar="YYYY-QN", help="a quarter such as 2026-Q4, or last")
@@ -299,15 +297,9 @@ def _add_request_flags(
         add("--until", type=_time, metavar="DATE", help=f"when the grant ends: {_DATE}")
 
 
-def _grouping(text: str) -> str:
-    if not (is_namespace_grouping(text) or is_object_grouping(text)):
-        raise argparse.ArgumentTypeError(f"{text!r} is not {_GROUPINGS}")
-    return text
-
-
-def _bill_grouping(text: str) -> str:
-    if not bill.is_grouping(text):
-        raise argparse.ArgumentTypeError(f"{text!r} is not {bill.GROUPINGS}")
+def _grouping(offered: Groupings, text: str) -> str:
+    if not offered.has(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not {offered.text}")
     return text
 
 

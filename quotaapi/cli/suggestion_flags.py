@@ -3,8 +3,8 @@
 import argparse
 from typing import Final
 
+from apis.garden.v1beta1.groupings import BY_NAMESPACE, LABEL_PREFIX, Groupings
 from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.reports import BY_NAMESPACE, LABEL_PREFIX, is_namespace_grouping
 from quotaapi.cli.parser import StoreOnce, non_negative
 from quotaapi.console.names import metric_named
 
@@ -39,7 +39,7 @@ def add_suggestion_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def _grouping(text: str) -> str:
-    is_label = text.startswith(LABEL_PREFIX) and is_namespace_grouping(text)
+    is_label = text.startswith(LABEL_PREFIX) and Groupings.NAMESPACES.has(text)
     if text != BY_NAMESPACE and not is_label:
         raise argparse.ArgumentTypeError(f"{text!r} is not {_GROUPINGS}")
     return text

@@ -11,10 +11,9 @@ from datetime import date
 from typing import Final, cast
 
 from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.bill import BY_ITEM
 from apis.garden.v1beta1.correction import days_of
+from apis.garden.v1beta1.groupings import BY_ITEM, BY_NAMESPACE, Groupings
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
-from apis.garden.v1beta1.reports import BY_NAMESPACE, is_namespace_grouping
 from apis.garden.v1beta1.wire.bill import (
     RawBill,
     RawBillRow,
@@ -127,7 +126,7 @@ class Bill(Report):
     @property
     def groups_namespaces(self) -> bool:
         """Whether the rows are whole namespaces, labels or quotas. All other groupings only divide the cost."""
-        return is_namespace_grouping(self.group_by)
+        return Groupings.NAMESPACES.has(self.group_by)
 
     @property
     def items(self) -> list[LineItem]:

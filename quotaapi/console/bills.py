@@ -3,8 +3,8 @@
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
 
-from apis.garden.v1beta1.bill import BILL, DAY, SUBRESOURCE
-from apis.garden.v1beta1.reports import BY_NAMESPACE
+from apis.garden.v1beta1.bill import BILL, DAY, MAX_PAGE_ROWS, SUBRESOURCE
+from apis.garden.v1beta1.groupings import BY_NAMESPACE
 from quotaapi.console.bill_values import Bill, parse_bill
 from quotaapi.console.periods import DayRange
 from quotaapi.console.reader import Asker, QuotaKey
@@ -15,7 +15,7 @@ from quotaapi.console.report_scopes import (
     read_report,
     read_topmost_quotas,
 )
-from quotaapi.console.report_values import Report
+from quotaapi.console.report_values import Report, joined_pages
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +24,7 @@ class BillQuery:
     to today.
 
     `quota`, `namespace`, `label` and `metrics` are optional filters. `label` has the form `KEY=VALUE`.
+    With `page_by_page`, only the first page is read, and `later_pages` reads the rest.
     """
 
     period: DayRange | None = None
@@ -33,6 +34,7 @@ class BillQuery:
     label: str = ""
     by_day: bool = False
     metrics: tuple[str, ...] = ()
+    page_by_page: bool = False
 
 
 def scope_of(report: Report) -> BillQuery:
@@ -41,7 +43,7 @@ def scope_of(report: Report) -> BillQuery:
 
 
 async def read_bill(asker: Asker, query: BillQuery, *, past: bool = False) -> Bill:
-    """Fetches the bill for a query. If the bill has several pages, use `later_pages` to read the rest.
+    """Fetches the bill for a query.
 
     Set `past` if the bill doesn't need to be fresh, for example because it is about past days. The web UI
     then caches it for as long as possible.
@@ -82,11 +84,15 @@ def _request(query: BillQuery, past: bool, token: str = "") -> ReportRequest:
         "groupBy": query.group_by,
         "interval": DAY if query.by_day else "",
         "metrics": ",".join(query.metrics),
+        "limit": str(MAX_PAGE_ROWS),
         "continue": token,
     }
-    return ReportRequest(BILL.plural, SUBRESOURCE, parameters, query.quota, query.namespace, past=past)
+    return ReportRequest(
+        BILL.plural, SUBRESOURCE, parameters, query.quota, query.namespace, all_pages=not query.page_by_page, past=past
+    )
 
 
 def _bill(answer: Answer) -> Bill:
     quota = "/".join(answer.quota or ())
-    return parse_bill(answer.listing.items[0], quota=quota, namespace=answer.namespace)
+    bill = parse_bill(joined_pages(answer.listing.items), quota=quota, namespace=answer.namespace)
+    return replace(bill, next_page=answer.listing.next_page)

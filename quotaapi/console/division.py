@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit, parsed_nanos
+from apis.garden.v1beta1.groupings import BY_QUOTA
 from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
-from apis.garden.v1beta1.reports import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.garden.v1beta1.wire.usagereport import RawLimit
 from apis.meta.types.quantity import Format, Quantity, nanos_of
@@ -196,7 +196,7 @@ def _limit(item: RawLimit, report: UsageReport) -> DividedLimit:
         limit=Quantity(nanos_of(item["hard"]), form),
         per_namespace=None if per_namespace is None else Quantity(per_namespace, form),
         granted=nanos_of(item.get("granted", "0")),
-        used=parsed_nanos(item.get("used")),
+        used=parsed_nanos(item.get("spent" if "period" in item else "used")),
         given=parsed_nanos(item.get("givenToChildren")),
         overcommitted_by=nanos_of(item.get("overcommittedBy", "0")),
     )

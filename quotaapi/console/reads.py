@@ -33,12 +33,14 @@ class Caller(Protocol):
 class Listing:
     """The result of a read.
 
-    `complete` is false if a limit truncated the result. `version` is a list's resourceVersion.
+    `complete` is false if a limit truncated the result. `version` is a list's resourceVersion, and `next_page` is
+    a report's continue token.
     """
 
     items: list[Object]
     complete: bool = True
     version: str = ""
+    next_page: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,11 +108,10 @@ class ReportRead:
         items: list[Object] = []
         while True:
             body = (await call(client, "GET", self.path, query=query, timeout_seconds=timeout)).body
-            page = body.get("items", [body])
-            items += page
-            token = text_at(body, "metadata", "continue") or (page and page[0].get("continue"))
+            items += body["items"]
+            token = text_at(body, "metadata", "continue")
             if not (token and self.all_pages):
-                return Listing(items, complete=not token)
+                return Listing(items, complete=not token, next_page=token)
             query["continue"] = token
 
 

@@ -13,6 +13,7 @@ from apis.garden.v1beta1.wire.reports import RawReport
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import Nanos
+from apis.meta.values import Object
 
 Amounts = Mapping[str, Nanos]
 
@@ -23,7 +24,7 @@ class Report:
 
     * `quota` (as `namespace/name`) and `namespace` are set if the report covers only that quota or namespace.
     * `units` contains the unit of each metric in the report. The cost comes first.
-    * `next_page` is the continue token, if there are more pages.
+    * `next_page` is the continue token, if a bill is being read page by page and has more.
     """
 
     as_of: datetime
@@ -68,7 +69,15 @@ class Heading(TypedDict):
     billing_labels: Sequence[str]
     units: Mapping[str, PlainUnit]
     warnings: Sequence[str]
-    next_page: str
+
+
+def joined_pages(pages: Sequence[Object]) -> Object:
+    """Returns one report with the rows, units and warnings of all pages, and the totals of the last."""
+    return pages[-1] | {
+        "rows": [row for page in pages for row in page.get("rows", ())],
+        "units": {metric: unit for page in pages for metric, unit in page.get("units", {}).items()},
+        "warnings": list(dict.fromkeys(warning for page in pages for warning in page.get("warnings", ()))),
+    }
 
 
 def parse_heading(body: RawReport) -> Heading:
@@ -85,7 +94,6 @@ def parse_heading(body: RawReport) -> Heading:
             for metric in sorted(units, key=lambda metric: (metric != COST, metric))
         },
         warnings=body.get("warnings", ()),
-        next_page=body.get("continue", ""),
     )
 
 

@@ -2,7 +2,8 @@
 
 from dataclasses import dataclass
 
-from apis.garden.v1beta1.reports import BY_NAMESPACE, MAX_LIMIT
+from apis.garden.v1beta1.groupings import BY_NAMESPACE
+from apis.garden.v1beta1.reports import MAX_LIMIT
 from apis.garden.v1beta1.usagereport import SUBRESOURCE, USAGE_REPORT
 from quotaapi.console.calls import if_readable
 from quotaapi.console.reader import Asker, QuotaKey

@@ -6,7 +6,7 @@ from typing import cast
 
 from apis.garden.v1beta1.wire.usagereport import RawUsageReport, RawUsageRow, RawUsageTotal
 from apis.meta.values import Object
-from quotaapi.console.report_values import Amounts, Report, parse_amounts, parse_heading
+from quotaapi.console.report_values import Amounts, Report, joined_pages, parse_amounts, parse_heading
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,14 +47,12 @@ class UsageReport(Report):
 
 def parse_usage(*pages: Object, quota: str = "", namespace: str = "") -> UsageReport:
     """Converts the pages of a UsageReport to typed values. The keyword arguments describe how it was requested."""
-    rows = [row for page in pages for row in page.get("rows", ())]
-    units = {metric: unit for page in pages for metric, unit in page.get("units", {}).items()}
-    body = cast("RawUsageReport", pages[-1] | {"rows": rows, "units": units})
+    body = cast("RawUsageReport", joined_pages(pages))
     return UsageReport(
         **parse_heading(body),
         quota=quota,
         namespace=namespace,
-        rows=[_row(row) for row in rows],
+        rows=[_row(row) for row in body["rows"]],
         total=_sum(body["total"]),
         remainder=_sum(body["remainder"]) if "remainder" in body else None,
         body=body,

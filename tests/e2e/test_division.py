@@ -202,7 +202,7 @@ def test_a_department_admin_finds_no_other_department_in_any_bill(company: Compa
     def read_bill(quota: str, parameters: str = "") -> Object:
         namespace, name = quota.split("/")
         path = f"{API}/{namespace}/quotas/{name}/bill?from=2000-01-01&{parameters}"
-        bill: Object = decode_json(company.tries("get", "--raw", path).stdout).value
+        bill: Object = decode_json(company.tries("get", "--raw", path).stdout).value["items"][0]
         return bill
 
     # Sales has had a quota whose name the admin of research can take over.

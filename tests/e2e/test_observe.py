@@ -217,7 +217,7 @@ def test_one_command_shows_what_a_cluster_requests(
         def selected() -> dict[str, str | None]:
             path = "/apis/garden.sapcloud.io/v1beta1/namespaces/observed/quotas/blue/usage"
             report = cluster.kubectl("get", "--raw", path, config=run.kubeconfig).stdout
-            entries = decode_json(report).value["rows"]
+            entries = decode_json(report).value["items"][0]["rows"]
             return {entry["name"]: entry["used"].get("requests.example.com/fpga") for entry in entries}
 
         cluster.wait(lambda: selected() == {"shop-dev": "5"})

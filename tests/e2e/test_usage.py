@@ -45,8 +45,8 @@ def test_an_administrator_reads_all_namespaces_and_a_user_only_the_own(cluster, 
     own, others = (f"{name}/usagereports?quota={namespace}/trial" for name in (blue, red))
     since = "from=2000-01-01"
 
-    report = read(cluster, viewer, f"{quota}/usage")
-    objects = read(cluster, viewer, f"{quota}/usage?groupBy=object")["rows"]
+    report = read(cluster, viewer, f"{quota}/usage")["items"][0]
+    objects = read(cluster, viewer, f"{quota}/usage?groupBy=object")["items"][0]["rows"]
     requests = read(cluster, viewer, f"{quota}/requests")
     (part,) = read(cluster, admin, own)["items"]
 
@@ -55,7 +55,7 @@ def test_an_administrator_reads_all_namespaces_and_a_user_only_the_own(cluster, 
     assert objects[1]["object"]["createdBy"]
     assert "Forbidden" in refused(cluster, operator, f"{blue}/shoots")
     assert [row["name"] for row in part["rows"]] == [blue]
-    billed = read(cluster, viewer, f"{quota}/bill?{since}")
+    billed = read(cluster, viewer, f"{quota}/bill?{since}")["items"][0]
     (own_bill,) = read(cluster, admin, f"{blue}/bills?quota={namespace}/trial&{since}")["items"]
     assert [row["name"] for row in billed["rows"]] == [blue, red]
     assert [row["name"] for row in own_bill["rows"]] == [blue]

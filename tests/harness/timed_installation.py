@@ -9,6 +9,7 @@ from uuid import NAMESPACE_DNS, uuid4, uuid5
 
 import aiohttp
 
+from apis.garden.v1beta1.bill import MAX_PAGE_ROWS
 from tests.faults.filling import call
 from tests.frontproxy.cluster import Cluster
 from tests.frontproxy.scene import Authorities, BehindCluster, kubeconfig
@@ -82,10 +83,10 @@ async def timed_installation(
 
 async def read_bill(api: Api, query: Mapping[str, str]) -> Object:
     """Returns the Bill for a query, which must fit on one page."""
-    answer = await api.request("GET", "bills", params=query)
+    answer = await api.request("GET", "bills", params={"limit": str(MAX_PAGE_ROWS), **query})
     assert answer.status == 200, answer
     bill: Object = answer.body["items"][0]
-    assert "continue" not in bill
+    assert not answer.body["metadata"]["continue"]
     return bill
 
 

@@ -18,9 +18,9 @@ from apis.meta.values import Object
 from quotaapi.quotaserver.reports.bill.corrections import BookedCorrection
 from quotaapi.quotaserver.reports.bill.month_spending import aligned
 from quotaapi.quotaserver.reports.bill.query import BillQuery
+from quotaapi.quotaserver.reports.bill.rows import round_to_cents
 from quotaapi.quotaserver.reports.bill.sums import (
     BillSums,
-    round_to_cents,
 )
 from quotaapi.quotaserver.reports.scope import ReportScope
 
@@ -77,8 +77,10 @@ def bill_of(history: Dates, query: BillQuery) -> Object:
         if query.first <= when <= query.last:
             sums.add(when, days)
             for namespace, entries in corrections.items():
-                sums.add_corrections(when, [BookedCorrection({namespace: entry}, {}) for entry in entries])
-    return {"rows": list(sums.rows()), **sums.totals()}
+                sums.add_corrections(
+                    when, [BookedCorrection({namespace: entry}, {"name": "credit"}) for entry in entries]
+                )
+    return {"rows": list(map(sums.row, sums.lines())), **sums.totals()}
 
 
 def sum_of(items: Iterable[Object]) -> dict[str, Fraction]:
@@ -132,7 +134,10 @@ def test_adding_runs_gives_the_same_bill_as_adding_days(
         for runs in aligned(of_accounts):
             by_runs.add_runs(runs)
 
-    assert (list(by_runs.rows()), by_runs.totals()) == (list(by_days.rows()), by_days.totals())
+    assert (list(map(by_runs.row, by_runs.lines())), by_runs.totals()) == (
+        list(map(by_days.row, by_days.lines())),
+        by_days.totals(),
+    )
 
 
 @given(histories(), queries, st.sampled_from(DATES[1:]))

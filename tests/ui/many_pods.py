@@ -66,7 +66,7 @@ def fill(site: Installation, pods: int) -> None:
         fetch("POST", f"{etcd}/txn", json={"success": puts}).raise_for_status()
     name = f"pod-{pods // _PER_WORKLOAD - 1:04}-{_PER_WORKLOAD - 1}"
     last = f"namespaces/platform/quotas/team/usage?groupBy=object&objectFieldSelector=metadata.name={name}"
-    wait_until(lambda: site.api("GET", last).json()["rows"])
+    wait_until(lambda: site.api("GET", last).json()["items"][0]["rows"])
 
 
 def _base64(text: str) -> str:

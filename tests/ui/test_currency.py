@@ -26,7 +26,7 @@ def test_clients_learn_the_currency_from_the_api(tmp_path: Path, capsys: pytest.
         )
 
         [applied] = site.api("GET", "namespaces/blue/appliedquotas").json()["items"]
-        report = site.api("GET", "namespaces/garden-trial/quotas/total/usage").json()
+        report = site.api("GET", "namespaces/garden-trial/quotas/total/usage").json()["items"][0]
         assert applied["spec"]["currency"] == report["currency"] == "EUR"
 
         for path in ("/quotas/garden-trial/total", "/namespaces/blue"):

@@ -129,7 +129,7 @@ def test_a_user_and_an_administrator_read_the_same_exact_charge(site, quota: Run
 
     items = codec.decode_yaml(text.encode()).value["items"]
     (charged,) = (item["used"] for item in items if item["object"]["metadata"]["name"] == "odd")
-    report = site.api("GET", f"namespaces/{team}-lab/quotas/share/usage?groupBy=object").json()
+    report = site.api("GET", f"namespaces/{team}-lab/quotas/share/usage?groupBy=object").json()["items"][0]
     assert charged == report["rows"][1]["used"]
     assert nanos_of(charged["cost"]) == 1_234_567_891
     assert nanos_of(charged["memory"]) == nanos_of("7499153408")

@@ -3,35 +3,30 @@
 from typing import Final
 
 from apis.garden.v1beta1.budget import UNITS_DOC
-from apis.garden.v1beta1.reports import (
-    BY_CLUSTER,
+from apis.garden.v1beta1.groupings import (
+    BY_ITEM,
     BY_NAMESPACE,
     BY_QUOTA,
-    COMMON_PARAMETERS,
+    Groupings,
+)
+from apis.garden.v1beta1.reports import (
+    FILTER_PARAMETERS,
     HEADING_FIELDS,
-    LABEL_PARAMETER,
-    LABEL_PREFIX,
     WATCH_INSTEAD,
     day_parameters,
     decimal_amounts,
-    is_namespace_grouping,
+    page_parameters,
 )
-from apis.garden.v1beta1.usagereport import BY_WORKLOAD, OBJECT_LABEL_PREFIX, is_object_grouping
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import text_cell
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import ListOf, MapOf, String, Struct
+from apis.meta.schema.structural import Integer, ListOf, MapOf, String, Struct
 from apis.meta.storage.record import Header
-from apis.meta.unstructured import list_at, text_at
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 SUBRESOURCE: Final = "bill"
-
-BY_ITEM: Final = "item"
-
-GROUPINGS: Final = "namespace, quota, label:KEY, item, cluster, workload or object-label:KEY"
-"""The values of `groupBy`, for help and error messages."""
 
 OTHER: Final = "Other"
 """The name of the line item for the cost that has no listed price."""
@@ -39,8 +34,8 @@ OTHER: Final = "Other"
 DAY: Final = "day"
 """The only valid value of the `interval` parameter."""
 
-PAGE_ROWS: Final = 20_000
-"""The target page size, in rows, for a bill with `interval=day`. A day is never split, so a page can be larger."""
+MAX_PAGE_ROWS: Final = 20_000
+"""The highest `limit`. It is higher than in the other reports, because each page has to add up the whole period."""
 
 WORKLOAD_DAYS: Final = 100
 """The number of days for which workloads and object labels are kept, not counting today."""
@@ -55,14 +50,10 @@ Without `interval=day`, it is also the maximum number of items or clusters for e
 """
 
 PARAMETERS: Final = {
-    **COMMON_PARAMETERS,
-    **LABEL_PARAMETER,
+    **FILTER_PARAMETERS,
     **day_parameters("the first day of the month of `to`"),
-    "groupBy": (
-        "string",
-        f"What a row stands for: `{BY_NAMESPACE}` (the default), `{BY_QUOTA}`, `{LABEL_PREFIX}KEY`, "
-        f"`{BY_ITEM}`, `{BY_CLUSTER}`, `{BY_WORKLOAD}` or `{OBJECT_LABEL_PREFIX}KEY`.",
-    ),
+    **page_parameters(MAX_PAGE_ROWS),
+    "groupBy": ("string", f"What a row stands for: {Groupings.BILL.text}. Defaults to {BY_NAMESPACE}."),
     "interval": ("string", f"Set this to `{DAY}` to get separate rows for each day."),
     "metrics": (
         "string",
@@ -211,11 +202,12 @@ _FIELDS: Final = {
     ),
     "rows": ListOf(doc="The groups and their corrections, ordered by date and name.", items=_ROW),
     "total": Struct(
-        doc=f"All spending, counted once. It is the sum of the rows, except with `groupBy={BY_QUOTA}`, "
+        doc=f"All spending, counted once. It is the sum of the rows on all pages, except with `groupBy={BY_QUOTA}`, "
         "because quotas can overlap.",
         fields={
             "spent": decimal_amounts("The spending including corrections, by metric. It can be negative."),
             "roundedCost": String(doc="The cost with two decimals. Absent if no row has a cost."),
+            "correctionCount": Integer(doc="The number of Corrections.", minimum=0),
             **_COMPARISON,
         },
     ),
@@ -239,23 +231,9 @@ _FIELDS: Final = {
 }
 
 
-def is_grouping(text: str) -> bool:
-    """Returns whether a string is a valid `groupBy` for a bill."""
-    return is_namespace_grouping(text) or is_workload_grouping(text) or text in (BY_ITEM, BY_CLUSTER)
-
-
-def is_workload_grouping(text: str) -> bool:
-    """Returns whether a value of `groupBy` divides the cost by workload, or by a label of the workloads' objects."""
-    return text == BY_WORKLOAD or (text.startswith(OBJECT_LABEL_PREFIX) and is_object_grouping(text))
-
-
 def _cost(obj: Object, _header: Header) -> object:
     cost = text_at(obj, "total", "roundedCost")
     return f"{cost} {text_at(obj, 'currency')}".rstrip() if cost else None
-
-
-def _corrections(obj: Object, _header: Header) -> object:
-    return len({row["correction"]["name"] for row in list_at(obj, "rows") if "correction" in row})
 
 
 BILL: Final = Resource(
@@ -276,9 +254,15 @@ BILL: Final = Resource(
         Column("From", text_cell("from"), description="The first day."),
         Column("To", text_cell("to"), description="The last day."),
         Column("Cost", _cost, description="The total cost, including corrections."),
-        Column("Corrections", _corrections, type="integer", description="The number of corrections."),
+        Column(
+            "Corrections",
+            text_cell("total", "correctionCount"),
+            type="integer",
+            description="The number of corrections.",
+        ),
     ),
     verbs=("list",),
     watch_instead=WATCH_INSTEAD,
     list_parameters=PARAMETERS,
+    table_is_summary=True,
 )

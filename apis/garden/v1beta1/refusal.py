@@ -7,14 +7,13 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import readable
 from apis.garden.v1beta1.common import Action, quota_reference
+from apis.garden.v1beta1.groupings import Groupings
 from apis.garden.v1beta1.refusal_causes import BUDGET_SPENT, BUDGET_TOO_SMALL, QUOTA_EXCEEDED
 from apis.garden.v1beta1.reports import (
-    BY_NAMESPACE,
-    BY_QUOTA,
-    COMMON_PARAMETERS,
-    LIMIT_PARAMETER,
+    FILTER_PARAMETERS,
     WATCH_INSTEAD,
     day_parameters,
+    page_parameters,
 )
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import text_cell
@@ -35,12 +34,12 @@ a workload.
 """
 
 PARAMETERS: Final = {
-    **COMMON_PARAMETERS,
+    **FILTER_PARAMETERS,
     **day_parameters(f"{DEFAULT_DAYS - 1} days before the last day"),
-    **LIMIT_PARAMETER,
+    **page_parameters(),
     "groupBy": (
         "string",
-        f"Add up the rows of all days by `{BY_NAMESPACE}` or `{BY_QUOTA}`, with one item for each action. "
+        f"Add up the rows of all days by {Groupings.REFUSALS.text}, with one item for each action. "
         "The sum of a quota includes its descendants.",
     ),
 }

@@ -17,7 +17,7 @@ from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST as QUOTA_REQUEST
 from apis.garden.v1beta1.quotareview import QUOTA_REVIEW as QUOTA_REVIEW
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE as QUOTA_USAGE
 from apis.garden.v1beta1.refusal import REFUSAL as REFUSAL
-from apis.garden.v1beta1.reports import CONTINUE_PARAMETER, LIMIT_PARAMETER, NAMESPACE_PARAMETER
+from apis.garden.v1beta1.reports import NAMESPACE_PARAMETER, page_parameters
 from apis.garden.v1beta1.secretbindings import CROSS_SECRET_BINDING as CROSS_SECRET_BINDING
 from apis.garden.v1beta1.secretbindings import PRIVATE_SECRET_BINDING as PRIVATE_SECRET_BINDING
 from apis.garden.v1beta1.secretbindings import SECRET_BINDING as SECRET_BINDING
@@ -53,13 +53,13 @@ RESOURCES: tuple[Resource, ...] = (
 BY_PLURAL: dict[str, Resource] = {resource.plural: resource for resource in RESOURCES}
 BY_KIND: dict[str, Resource] = {resource.kind: resource for resource in RESOURCES}
 
-USAGE_OF_QUOTA = Subresource(usagereport.SUBRESOURCE, USAGE_REPORT.kind, query=USAGE_REPORT.list_parameters)
-BILL_OF_QUOTA = Subresource(bill.SUBRESOURCE, BILL.kind, query=BILL.list_parameters)
+USAGE_OF_QUOTA = Subresource(usagereport.SUBRESOURCE, USAGE_REPORT.list_kind, query=USAGE_REPORT.list_parameters)
+BILL_OF_QUOTA = Subresource(bill.SUBRESOURCE, BILL.list_kind, query=BILL.list_parameters)
 REFUSALS_OF_QUOTA = Subresource(REFUSAL.plural, REFUSAL.list_kind, query=REFUSAL.list_parameters)
 REQUESTS_OF_QUOTA = Subresource(
     "requests",
     QUOTA_REQUEST.list_kind,
-    query=NAMESPACE_PARAMETER | LIMIT_PARAMETER | CONTINUE_PARAMETER,
+    query=NAMESPACE_PARAMETER | page_parameters(),
 )
 _APPROVAL = Subresource("approval", quotadecision.KIND, quotadecision.DECISION.declaration, ("update", "patch"))
 _HEARTBEAT = Subresource(

@@ -15,38 +15,29 @@ from apis.garden.v1beta1.metric_names import COST
 from apis.meta.schema.structural import Format, ListOf, MapOf, String
 from apis.meta.types.names import label_key, label_value
 
-BY_NAMESPACE: Final = "namespace"
-BY_CLUSTER: Final = "cluster"
-BY_QUOTA: Final = "quota"
-LABEL_PREFIX: Final = "label:"
-"""The values of `groupBy` that add up namespaces. `LABEL_PREFIX` is followed by the key of a billing label."""
-
 DEFAULT_LIMIT: Final = 500
 MAX_LIMIT: Final = 5000
 
 WATCH_INSTEAD: Final = "they are computed on demand and cannot be watched. List them again instead"
 
-CONTINUE_PARAMETER: Final = {"continue": ("string", "The `continue` token of the previous page.")}
 NAMESPACE_PARAMETER: Final = {"namespace": ("string", "Include only this namespace.")}
-COMMON_PARAMETERS: Final = {
+FILTER_PARAMETERS: Final = {
     **NAMESPACE_PARAMETER,
     "quota": ("string", "Include only this quota, given as `NAMESPACE/NAME`, and its descendants."),
-    **CONTINUE_PARAMETER,
-}
-"""The query parameters of every report, each with its type and description."""
-
-LABEL_PARAMETER: Final = {
     "label": (
         "string",
         "Include only the namespaces with this billing label, as `KEY=VALUE`. `KEY=` selects those without it.",
-    )
+    ),
 }
-LIMIT_PARAMETER: Final = {
-    "limit": (
-        "integer",
-        f"The number of rows on a page: {DEFAULT_LIMIT} by default, and at most {MAX_LIMIT}.",
-    )
-}
+"""The filters of every report, each with its type and description."""
+
+
+def page_parameters(maximum: int = MAX_LIMIT) -> dict[str, tuple[str, str]]:
+    """Declares the parameters `limit` and `continue`. `maximum` is the size of the largest page, in rows."""
+    return {
+        "limit": ("integer", f"The number of rows on a page: {DEFAULT_LIMIT} by default, and at most {maximum}."),
+        "continue": ("string", "The `metadata.continue` of the previous page."),
+    }
 
 
 def day_parameters(default_first: str) -> dict[str, tuple[str, str]]:
@@ -75,13 +66,6 @@ def unit_of(metric: str) -> Unit:
     return Unit.BYTES if is_size(metric) else Unit.PLAIN
 
 
-def is_namespace_grouping(text: str) -> bool:
-    """Returns whether a value of `groupBy` adds up namespaces: by their name, their quotas or a label."""
-    if text.startswith(LABEL_PREFIX):
-        return not label_key(text.removeprefix(LABEL_PREFIX))
-    return text in (BY_NAMESPACE, BY_QUOTA)
-
-
 def is_label_filter(text: str) -> bool:
     """Returns whether a string is a valid value for the `label` parameter."""
     key, equals, value = text.partition("=")
@@ -108,10 +92,6 @@ HEADING_FIELDS: Final = {
     "warnings": ListOf(
         doc="Reasons why this report may be incomplete or differ from what you expect.",
         items=String(doc="A sentence."),
-    ),
-    "continue": String(
-        doc="Present if there are more rows. Pass it as the parameter `continue` to get the next page, "
-        "which shows the state at the time of that request."
     ),
 }
 """The fields that a UsageReport and a Bill both have."""

@@ -6,21 +6,17 @@ from typing import Final
 from apis.garden.v1beta1.amounts import PlainUnit, money_text
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
 from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT, quota_reference
+from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA, OBJECT_LABEL_PREFIX, Groupings
 from apis.garden.v1beta1.metric_names import COST, measured
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import QUOTA
 from apis.garden.v1beta1.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC
 from apis.garden.v1beta1.reports import (
-    BY_CLUSTER,
-    BY_NAMESPACE,
-    BY_QUOTA,
-    COMMON_PARAMETERS,
+    FILTER_PARAMETERS,
     HEADING_FIELDS,
-    LABEL_PARAMETER,
-    LABEL_PREFIX,
-    LIMIT_PARAMETER,
     WATCH_INSTEAD,
     decimal_amounts,
+    page_parameters,
 )
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, CROSS_SECRET_BINDING
 from apis.group import GARDEN_V1BETA1
@@ -37,29 +33,11 @@ from apis.meta.schema.structural import (
     Struct,
 )
 from apis.meta.storage.record import Header
-from apis.meta.types.names import label_key
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
 SUBRESOURCE: Final = "usage"
-
-BY_WORKLOAD: Final = "workload"
-BY_CREATOR: Final = "creator"
-BY_OBJECT: Final = "object"
-OBJECT_LABEL_PREFIX: Final = "object-label:"
-"""The values of `groupBy` that add up objects. `OBJECT_LABEL_PREFIX` is followed by the key of a label."""
-
-GROUPINGS: Final = (
-    BY_NAMESPACE,
-    BY_QUOTA,
-    f"{LABEL_PREFIX}KEY",
-    f"{OBJECT_LABEL_PREFIX}KEY",
-    BY_WORKLOAD,
-    BY_CREATOR,
-    BY_CLUSTER,
-    BY_OBJECT,
-)
 
 OBJECT_FIELDS: Final = (
     "eviction.quota",
@@ -75,11 +53,10 @@ OBJECT_FIELDS: Final = (
 """The fields of a row's `object` that `objectFieldSelector` can use."""
 
 PARAMETERS: Final = {
-    **COMMON_PARAMETERS,
-    **LABEL_PARAMETER,
+    **FILTER_PARAMETERS,
     "groupBy": (
         "string",
-        f"What a row stands for: {', '.join(GROUPINGS)}. Defaults to {BY_NAMESPACE}.",
+        f"What a row stands for: {Groupings.USAGE.text}. Defaults to {BY_NAMESPACE}.",
     ),
     "within": (
         "string",
@@ -95,7 +72,7 @@ PARAMETERS: Final = {
         "Sort the rows by their running amount of this metric, highest first. `cpu` includes `requests.cpu`, "
         "and so on; `gpu` includes `requests.*/gpu`.",
     ),
-    **LIMIT_PARAMETER,
+    **page_parameters(),
 }
 """The query parameters of a usage report, each with its type and description."""
 
@@ -162,11 +139,10 @@ _LIMIT = Struct(
         "hard": String(doc="The maximum for all of the quota's namespaces together, including grants."),
         "hardPerNamespace": String(doc="For scope `project`: the maximum for each namespace, without grants."),
         "granted": String(doc="The part of `hard` that comes from grants, if any."),
-        "used": String(
-            doc="The amount in use, or for a budget the amount spent. Absent for a budget with scope `project`."
-        ),
+        "used": String(doc="For a limit: the amount in use."),
+        "spent": String(doc="For a budget: the amount spent in its current period. Absent with scope `project`."),
         "state": String(
-            doc="How `used` compares with `hard`. With scope `project`, a single namespace can be fuller.",
+            doc="How `used` or `spent` compares with `hard`. With scope `project`, a single namespace can be fuller.",
             enum=(BELOW_THRESHOLD, NEAR_LIMIT, EXHAUSTED),
         ),
         "exhaustionTime": String(
@@ -287,14 +263,8 @@ USAGE_REPORT: Final = Resource(
     verbs=("list",),
     watch_instead=WATCH_INSTEAD,
     list_parameters=PARAMETERS,
+    table_is_summary=True,
 )
-
-
-def is_object_grouping(text: str) -> bool:
-    """Returns whether a value of `groupBy` adds up objects rather than namespaces."""
-    if text.startswith(OBJECT_LABEL_PREFIX):
-        return not label_key(text.removeprefix(OBJECT_LABEL_PREFIX))
-    return text in (BY_WORKLOAD, BY_CREATOR, BY_CLUSTER, BY_OBJECT)
 
 
 def is_group(text: str) -> bool:
@@ -303,7 +273,7 @@ def is_group(text: str) -> bool:
     That parameter restricts a report to one group of objects.
     """
     group_by, equals, _ = text.partition("=")
-    return bool(equals) and is_object_grouping(group_by)
+    return bool(equals) and Groupings.OBJECTS.has(group_by)
 
 
 def revealed(obj: Object, *fields: str) -> Object:

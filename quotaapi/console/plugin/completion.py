@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from typing import cast
 
-from apis.garden.v1beta1.bill import BY_ITEM
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.reports import BY_CLUSTER, BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
-from apis.garden.v1beta1.usagereport import BY_CREATOR, BY_OBJECT, BY_WORKLOAD, OBJECT_LABEL_PREFIX
+from apis.garden.v1beta1.groupings import (
+    Groupings,
+)
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import ReadOnlyObject
@@ -18,7 +18,6 @@ from quotaapi.console.periods import DayRange
 from quotaapi.console.plugin.requests import read_requests
 from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.report_values import Report
 from quotaapi.console.usage_reports import UsageQuery, read_usage
 
 
@@ -46,18 +45,13 @@ async def _bill_groupings(session: Session) -> list[str]:
     today = session.clock().date()
     query = BillQuery(DayRange(today, today), namespace=session.namespace)
     bill = await if_allowed(read_bill(session, query))
-    labels = [OBJECT_LABEL_PREFIX + key for key in bill.object_labels] if bill else []
-    return [*_namespace_groupings(bill), BY_ITEM, BY_CLUSTER, BY_WORKLOAD, *labels]
+    billing_labels = bill.billing_labels if bill else ()
+    return Groupings.BILL.choices(billing_labels, bill.object_labels if bill else ())
 
 
 async def _usage_groupings(session: Session) -> list[str]:
     usage = await if_allowed(read_usage(session, UsageQuery(namespace=session.namespace, limit=1)))
-    return [*_namespace_groupings(usage), BY_WORKLOAD, BY_CREATOR, BY_CLUSTER, BY_OBJECT]
-
-
-def _namespace_groupings(report: Report | None) -> list[str]:
-    labels = report.billing_labels if report else ()
-    return [BY_NAMESPACE, BY_QUOTA, *(LABEL_PREFIX + key for key in labels)]
+    return Groupings.USAGE.choices(usage.billing_labels if usage else (), ())
 
 
 def _spellings(objects: Sequence[ReadOnlyObject], here: str) -> list[str]:

@@ -6,9 +6,8 @@ from dataclasses import replace
 from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, rounded_parts
-from apis.garden.v1beta1.bill import BY_ITEM
+from apis.garden.v1beta1.groupings import BY_ITEM, BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST, OTHER_ACCELERATORS, counts_as
-from apis.garden.v1beta1.reports import BY_QUOTA
 from quotaapi.console import focus
 from quotaapi.console.bill_values import Bill, BillRow
 from quotaapi.console.bills import BillQuery, later_pages, read_bill, read_quota_bills
@@ -125,13 +124,13 @@ def print_csv(rows: Iterable[Iterable[object]]) -> None:
 
 async def print_focus(session: Session, query: BillQuery, period: DayRange, only: Choice, currency: str) -> None:
     """Prints the bill as FOCUS CSV, one page at a time. `currency` is used if the server has none. Raises KubeError."""
-    query = replace(query, period=period, group_by=BY_ITEM, by_day=True, metrics=(COST,))
+    query = replace(query, period=period, group_by=BY_ITEM, by_day=True, metrics=(COST,), page_by_page=True)
     first = only_bill(await read_report(session, query, period, only))
     currency = _focus_currency(first.currency, currency)
     print_csv([focus.COLUMNS, *focus.focus_rows(first, currency)])
     shown = set(first.warnings)
     async for page in later_pages(session, query, first):
-        # Each page only warns about its own days.
+        # Some warnings are about a page's own rows.
         for warning in page.warnings:
             if warning not in shown:
                 note(f"Warning: {warning}")

@@ -40,14 +40,15 @@ async def read_spent(context: MeterContext, quota: Key) -> dict[str, Spent]:
     query: dict[str, str] = {}
     found: dict[str, Spent] = {}
     while True:
-        report: RawUsageReport = (await context.server.request("GET", path, query=query)).body
+        page = (await context.server.request("GET", path, query=query)).body
+        report: RawUsageReport = page["items"][0]
         now_seconds = context.settings.unix_time()
         for row in report["rows"]:
             if spent := _spent(quota, row["appliedQuota"], now_seconds):
                 found[row["name"]] = spent
-        if "continue" not in report:
+        if not page["metadata"].get("continue"):
             return found
-        query["continue"] = report["continue"]
+        query["continue"] = page["metadata"]["continue"]
 
 
 async def read_spent_in(context: MeterContext, quota: Key, namespace: str) -> Spent:

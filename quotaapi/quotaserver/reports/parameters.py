@@ -1,11 +1,13 @@
 """Parses the query parameters that several reports take. Invalid values raise a 400 error that names the parameter."""
 
 import re
+from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from datetime import date
 from typing import Final
 
+from apis.garden.v1beta1.groupings import Groupings
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.reports import DEFAULT_LIMIT, MAX_LIMIT, is_label_filter
 from apis.meta import errors
@@ -17,25 +19,27 @@ from quotaapi.apiserver.endpoints.request.query import Query
 
 _DATE: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
-GET_OPTIONS: Final = frozenset({"includeObject", "limit", "pretty", "resourceVersion", "timeout"})
-LIST_OPTIONS: Final = GET_OPTIONS | {
-    "allowWatchBookmarks", "continue", "fieldSelector", "labelSelector", "resourceVersionMatch", "timeoutSeconds",
-    "watch",
+_LIST_OPTIONS: Final = {
+    "allowWatchBookmarks", "continue", "fieldSelector", "includeObject", "labelSelector", "limit", "pretty",
+    "resourceVersion", "resourceVersionMatch", "timeout", "timeoutSeconds", "watch",
 }  # fmt: skip
 """The parameters that Kubernetes clients add to their requests."""
 
+Position = tuple[str, ...]
+"""The sort key of a row."""
 
-def refuse_unknown(given: Query, known: Collection[str], standard: Collection[str]) -> None:
-    """Raises a 400 error if a parameter is neither `known` nor `standard`, or if it has several values.
+
+def refuse_unknown(given: Query, known: Collection[str]) -> None:
+    """Raises a 400 error if a parameter is neither `known` nor a list option, or if it has several values.
 
     If such a parameter were ignored, the client would get a report that looks plausible but is wrong.
     """
-    if unknown := set(given).difference(known, standard):
+    if unknown := set(given).difference(known, _LIST_OPTIONS):
         name = go_quote(min(unknown)[:64])
         raise errors.bad_request(f"unknown parameter {name}: use {', '.join(known)}")
     for name in known:
         # As in kube-apiserver, the first value of a list option counts.
-        if name not in LIST_OPTIONS and len(set(given.get(name, ()))) > 1:
+        if name not in _LIST_OPTIONS and len(set(given.get(name, ()))) > 1:
             raise invalid(name, given[name][-1], "given only once")
 
 
@@ -75,10 +79,34 @@ def label_parameter(given: Query) -> tuple[str, str] | None:
     return (key, value) if text else None
 
 
-def limit_parameter(given: Query) -> int:
+def limit_parameter(given: Query, maximum: int = MAX_LIMIT) -> int:
     """Returns the number of rows on a page. As in Kubernetes, that can be less than the client asked for."""
     limit = query.integer(given, "limit") or 0
-    return min(limit, MAX_LIMIT) if limit > 0 else DEFAULT_LIMIT
+    return min(limit, maximum) if limit > 0 else DEFAULT_LIMIT
+
+
+def grouping_parameter(given: Query, offered: Groupings) -> str:
+    """Returns the parameter `groupBy`, or an empty string."""
+    text = query.first(given, "groupBy")
+    if text and not offered.has(text):
+        raise invalid("groupBy", text, offered.text)
+    return text
+
+
+def continue_token(order: str, last: Position) -> str:
+    """Returns the token for the page after a row. It names the order, because a position is meaningless in another."""
+    return urlsafe_b64encode("\0".join((order, *last)).encode()).decode()
+
+
+def continue_parameter(given: Query, order: str) -> Position:
+    """Returns the position of the previous page's last row. It is empty for the first page."""
+    if not (token := query.first(given, "continue")):
+        return ()
+    with suppress(ValueError):
+        its_order, *position = urlsafe_b64decode(token).decode().split("\0")
+        if its_order == order:
+            return tuple(position)
+    raise invalid_token(token)
 
 
 def metric_parameter(parameter: str, name: str) -> str:

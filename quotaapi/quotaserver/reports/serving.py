@@ -25,7 +25,7 @@ from quotaapi.apiserver.endpoints.response import transform
 from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery, Rest
 from quotaapi.quotaserver.computed.computed_rest import ComputedRest
-from quotaapi.quotaserver.reports.parameters import GET_OPTIONS, LIST_OPTIONS, refuse_unknown
+from quotaapi.quotaserver.reports.parameters import refuse_unknown
 from quotaapi.quotaserver.reports.scope import (
     ReportScope,
     cluster_scope,
@@ -66,11 +66,10 @@ class ReportRest(ComputedRest):
         self.subresource = subresource
         self._read = read
         self._sources = sources
-        self._is_list = subresource.kind == resource.list_kind
 
     async def list(self, namespace: str, query: ListQuery) -> Page:
         given = query.parameters
-        refuse_unknown(given, self.resource.list_parameters, LIST_OPTIONS)
+        refuse_unknown(given, self.resource.list_parameters)
         try:
             if namespace:
                 scope = await namespace_scope(self._sources, namespace, given)
@@ -83,7 +82,7 @@ class ReportRest(ComputedRest):
     async def of_quota(self, namespace: str, name: str, query_string: str) -> Page:
         """Returns the report for a quota and its descendants. Raises StatusError."""
         given = parse(query_string)
-        refuse_unknown(given, self.subresource.query, LIST_OPTIONS if self._is_list else GET_OPTIONS)
+        refuse_unknown(given, self.subresource.query)
         query = list_query(self.resource, query_string)
         try:
             return await self._page(await quota_scope(self._sources, namespace, name, given), given, query)
@@ -96,9 +95,7 @@ class ReportRest(ComputedRest):
         representation = accepted(exchange.header("Accept"))
         page = await self.of_quota(info.namespace, info.name, info.query)
         resource = api.group.for_tables(self.resource)
-        if self._is_list:
-            return await transform.list_response(exchange, resource, page, representation)
-        return await transform.record_response(exchange, resource, page.records[0], representation)
+        return await transform.list_response(exchange, resource, page, representation)
 
     async def _page(self, scope: ReportScope, given: Query, query: ListQuery) -> Page:
         # This also gives the watch cache a moment to catch up with etcd.

@@ -32,7 +32,7 @@ async def test_groups_follow_owners_and_labels_whatever_tenants_write(
     async def counts(by: str) -> dict[str, int]:
         path = f"namespaces/{team}/quotas/quota/usage"
         asked = {"groupBy": by}
-        report = (await metered.api.request("GET", path, params=asked)).body
+        report = (await metered.api.request("GET", path, params=asked)).body["items"][0]
         return {group["name"]: group["count"] for group in report["rows"]}
 
     async def is_relabelled() -> bool:

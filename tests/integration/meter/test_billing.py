@@ -28,7 +28,7 @@ def pod(name: str, team: str, cpu: str = "1", **spec: object) -> Object:
 
 async def states(metered: MeteredCluster, team: str) -> dict[str, str]:
     answer = await metered.api.request("GET", f"namespaces/{team}/quotas/quota/usage?groupBy=object")
-    objects = [row["object"] for row in answer.body["rows"]]
+    objects = [row["object"] for row in answer.body["items"][0]["rows"]]
     return {obj["objectRef"]["name"]: obj["state"] for obj in objects}
 
 

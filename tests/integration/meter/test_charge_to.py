@@ -50,7 +50,7 @@ async def test_namespaces_share_the_quota_of_the_hubs_namespace_and_reports_tell
     }.items():
         path = f"namespaces/{team}/quotas/quota/usage"
         report = await metered.api.request("GET", path, params={"groupBy": group_by})
-        assert {row["name"] for row in report.body["rows"]} == names
+        assert {row["name"] for row in report.body["items"][0]["rows"]} == names
 
 
 async def test_running_pods_stay_counted_while_two_replicas_follow_a_label_back_and_forth(

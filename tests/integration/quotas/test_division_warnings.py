@@ -40,7 +40,7 @@ async def test_the_warning_about_a_grant_and_the_report_have_the_same_sums(api: 
     approval = "namespaces/a/quotarequests/more/approval"
 
     async def limits() -> Object:
-        report = (await api.request("GET", f"{PARENT}/usage?groupBy=quota")).body
+        report = (await api.request("GET", f"{PARENT}/usage?groupBy=quota")).body["items"][0]
         return {row["quota"]["metadata"]["name"]: row["limits"] for row in report["rows"]}
 
     async def has_given(gpus: str) -> bool:

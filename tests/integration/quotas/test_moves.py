@@ -47,7 +47,7 @@ async def move(api: Api, namespace: str, parent: str | None) -> Answer:
 async def billed_days(api: Api, parent: str) -> list[str]:
     """Returns the days on which the bill of a parent shows the team's quota."""
     path = f"namespaces/{parent}/quotas/quota/bill?groupBy=quota&interval=day"
-    rows = (await api.request("GET", path)).body["rows"]
+    rows = (await api.request("GET", path)).body["items"][0]["rows"]
     return [row["date"] for row in rows if row["name"] == "teams/quota"]
 
 

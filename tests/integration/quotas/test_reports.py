@@ -37,8 +37,8 @@ async def test_the_documented_example_shows_the_three_largest_workloads(api: Api
 @pytest.mark.parametrize(
     ("subresource", "kind"),
     [
-        ("usage", "UsageReport"),
-        ("bill", "Bill"),
+        ("usage", "UsageReportList"),
+        ("bill", "BillList"),
         ("refusals", "RefusalList"),
         ("requests", "QuotaRequestList"),
     ],
@@ -52,6 +52,17 @@ async def test_a_quotas_subresources_are_served_like_any_kind(api: Api, subresou
     assert (await api.request("GET", path, headers=table)).body["kind"] == "Table"
     assert (await api.request("GET", f"{path}?project=lab")).status == 400
     assert (await api.request("GET", f"namespaces/garden-trial/quotas/missing/{subresource}")).status == 404
+
+
+async def test_a_table_of_totals_is_not_repeated_for_each_page(api: Api) -> None:
+    await api.have(a_meter())
+    for name in "ab":
+        await have_pod(api, name, 1)
+    path = "usagereports?groupBy=workload&limit=1"
+    table = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
+
+    assert (await api.request("GET", path)).body["metadata"]["continue"]
+    assert "continue" not in (await api.request("GET", path, headers=table)).body["metadata"]
 
 
 async def test_a_dry_run_shows_what_the_first_prices_would_cost(api: Api) -> None:

@@ -42,6 +42,7 @@ class RawBillRow(TypedDict, total=False):
 
 
 class RawBillTotal(TypedDict, total=False):
+    correctionCount: int
     spent: RawAmounts
     roundedCost: str
     previousCost: str

@@ -30,6 +30,7 @@ class RawLimit(TypedDict, total=False):
     hardPerNamespace: str
     granted: str
     used: str
+    spent: str
     state: str
     exhaustionTime: str
     givenToChildren: str

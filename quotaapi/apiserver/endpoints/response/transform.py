@@ -276,6 +276,8 @@ def _shaped(exchange: Exchange, resource: Resource, found: Page, representation:
     version = representation.version
     records = found.records
     if representation.shape is Shape.TABLE:
+        if resource.table_is_summary:
+            metadata.pop("continue", None)
         made = tables(exchange, resource, representation)
         return LongObject(made.of((), metadata), "rows", records, made.rows)
     if representation.shape is Shape.METADATA_LIST:

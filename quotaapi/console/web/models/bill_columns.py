@@ -5,9 +5,8 @@ from dataclasses import replace
 from decimal import Decimal
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_title
+from apis.garden.v1beta1.groupings import BY_QUOTA, BY_WORKLOAD
 from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.reports import BY_QUOTA
-from apis.garden.v1beta1.usagereport import BY_WORKLOAD
 from quotaapi.console.bill_values import Bill, BillRow, Correction
 from quotaapi.console.display import day_text
 from quotaapi.console.line_items import LineItem, quantity_decimals

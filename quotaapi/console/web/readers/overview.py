@@ -10,8 +10,8 @@ from datetime import datetime
 from urllib.parse import urlencode
 
 from apis.garden.v1beta1.appliedquota import with_currency
+from apis.garden.v1beta1.groupings import BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.reports import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawQuota
 from quotaapi.console import reader
 from quotaapi.console.bill_values import Bill

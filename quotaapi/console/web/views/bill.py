@@ -14,11 +14,18 @@ from datetime import timedelta
 from typing import Final
 
 from admission.quota.history import KEPT_DAYS
-from apis.garden.v1beta1.bill import BILL, BY_ITEM, DAY, GROUPINGS, is_grouping
+from apis.garden.v1beta1.bill import BILL, DAY
 from apis.garden.v1beta1.correction import CORRECTION
+from apis.garden.v1beta1.groupings import (
+    BY_CLUSTER,
+    BY_ITEM,
+    BY_NAMESPACE,
+    BY_QUOTA,
+    BY_WORKLOAD,
+    OBJECT_LABEL_PREFIX,
+    Groupings,
+)
 from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.reports import BY_CLUSTER, BY_NAMESPACE, BY_QUOTA
-from apis.garden.v1beta1.usagereport import BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.meta.types.units import ZERO
 from quotaapi.console.bill_values import Bill, BillRow
 from quotaapi.console.bills import BillQuery, read_bill, read_bills
@@ -91,8 +98,8 @@ def _query(visit: Visit, filters: Filters, by: str) -> BillQuery:
     """Returns the query for the view's URL. Raises ConsoleError if the URL is invalid."""
     if filters.within:
         raise ConsoleError("The bill can be filtered only by quota, label and namespace.", 400)
-    if by not in ("", DAY) and not is_grouping(by):
-        raise ConsoleError(f"The bill can be grouped by day, {GROUPINGS}.", 400)
+    if by not in ("", DAY) and not Groupings.BILL.has(by):
+        raise ConsoleError(f"The bill can be grouped by day, {Groupings.BILL.text}.", 400)
     # If no period is selected, the API server's clock determines the current month.
     is_chosen = any(map(visit.query.get, PERIOD_PARAMETERS))
     return BillQuery(

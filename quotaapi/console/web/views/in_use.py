@@ -13,16 +13,18 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any, Final
 
-from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.reports import BY_CLUSTER, BY_NAMESPACE, BY_QUOTA
-from apis.garden.v1beta1.usagereport import (
+from apis.garden.v1beta1.groupings import (
+    BY_CLUSTER,
     BY_CREATOR,
+    BY_NAMESPACE,
     BY_OBJECT,
+    BY_QUOTA,
     BY_WORKLOAD,
     OBJECT_LABEL_PREFIX,
-    USAGE_REPORT,
-    is_object_grouping,
+    Groupings,
 )
+from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.usagereport import USAGE_REPORT
 from apis.meta.unstructured import dict_at, list_at
 from quotaapi.console import object_reader, reader
 from quotaapi.console.calls import if_allowed
@@ -64,7 +66,7 @@ async def breakdown(visit: Visit) -> Screen:
     filters = Filters.parse("/usage", visit.query)
     by = visit.query.get("by", "")
     query = UsageQuery(quota=filters.quota_key, namespace=filters.namespace, label=filters.label)
-    if by and not is_object_grouping(by):
+    if by and not Groupings.OBJECTS.has(by):
         # The server refuses an unknown grouping, and one that doesn't go with `within`.
         query = replace(query, group_by=by, within=filters.within)
     found = await breakdowns.choose(visit, filters, await read_usages(visit, query), USAGE_REPORT.plural)
@@ -72,7 +74,7 @@ async def breakdown(visit: Visit) -> Screen:
     variables: dict[str, Any]
     if by == BY_OBJECT:
         variables = await _objects(visit, found)
-    elif is_object_grouping(by):
+    elif Groupings.OBJECTS.has(by):
         variables = {"table": await _groups(visit, found, by)}
     else:
         variables = {"table": _ledgers(visit, found)}

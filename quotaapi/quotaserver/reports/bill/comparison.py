@@ -17,9 +17,8 @@ from admission.quota.books import Books
 from admission.quota.history import KEPT_DAYS
 from admission.quota.month_records import Run
 from admission.quota.spending import DAY, millis_of
-from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.groupings import BY_NAMESPACE, Groupings
 from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.reports import BY_NAMESPACE, is_namespace_grouping
 from apis.meta.types.quantity import nano_hours_of
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections
@@ -27,7 +26,8 @@ from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
 from quotaapi.quotaserver.reports.bill.forecast import daily_costs
 from quotaapi.quotaserver.reports.bill.month_spending import between
 from quotaapi.quotaserver.reports.bill.query import BillQuery
-from quotaapi.quotaserver.reports.bill.sums import BillSums, nearest_cent
+from quotaapi.quotaserver.reports.bill.rows import money, nearest_cent
+from quotaapi.quotaserver.reports.bill.sums import BillSums
 from quotaapi.quotaserver.reports.sources import ReportSources
 
 
@@ -39,12 +39,12 @@ async def add_comparison(bill: Object, sources: ReportSources, query: BillQuery,
     if not (days := whole.daily_costs()):
         return
     bill["previousMonth"] = {
-        "cost": _money(nearest_cent(whole.total_cost())),
+        "cost": money(nearest_cent(whole.total_cost())),
         "days": daily_costs(days),
     }
     _compare(bill["total"], nearest_cent(comparable.total_cost()))
     if previous.group_by == query.group_by:
-        costs = comparable.rounded_costs()
+        costs = {line.name: line.rounded_cost for line in comparable.lines() if not line.number}
         for row in bill["rows"]:
             if "correction" not in row and ("roundedCost" in row or row["name"] in costs):
                 _compare(row, costs.get(row["name"], 0))
@@ -61,7 +61,7 @@ def _month_before(query: BillQuery) -> BillQuery | None:
     first = last.replace(day=1)
     if first < oldest or not min(today, end_of_month) <= query.last <= end_of_month:
         return None
-    group_by = query.group_by if is_namespace_grouping(query.group_by) else BY_NAMESPACE
+    group_by = query.group_by if Groupings.NAMESPACES.has(query.group_by) else BY_NAMESPACE
     return replace(query, first=first, last=last, group_by=group_by, metrics=frozenset({COST}))
 
 
@@ -99,9 +99,5 @@ def _prorated(run: Run, day: date, millis: int) -> Run:
 
 def _compare(row: Object, previous: int) -> None:
     cost = nano_hours_of(row.get("roundedCost", "0"))
-    row["previousCost"] = _money(previous)
-    row["costChange"] = _money(int(cost) - previous)
-
-
-def _money(nanos: int) -> str:
-    return decimal_text(nanos, is_money=True)
+    row["previousCost"] = money(previous)
+    row["costChange"] = money(int(cost) - previous)

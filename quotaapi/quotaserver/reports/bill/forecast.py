@@ -9,22 +9,22 @@ from datetime import UTC, date, datetime, time, timedelta
 
 from admission.quota.books import Books
 from admission.quota.usage import rate_of
-from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.groupings import BY_QUOTA, Groupings
 from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.reports import BY_QUOTA, is_namespace_grouping
 from apis.meta.types.times import next_month
 from apis.meta.types.units import ZERO, NanoHours, Nanos, spent_during, to_nano_hours
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.accounts import included_accounts
 from quotaapi.quotaserver.reports.bill.query import BillQuery
-from quotaapi.quotaserver.reports.bill.sums import BillSums, nearest_cent, round_to_cents
+from quotaapi.quotaserver.reports.bill.rows import money, nearest_cent, round_to_cents
+from quotaapi.quotaserver.reports.bill.sums import BillSums
 
 
 def has_forecast(query: BillQuery) -> bool:
     """Reports whether a bill has each group's cost for exactly the current month so far."""
     today = query.now.date()
     is_this_month = query.first == today.replace(day=1) and today <= query.last < next_month(query.now).date()
-    has_rows = is_namespace_grouping(query.group_by) and not query.by_day
+    has_rows = Groupings.NAMESPACES.has(query.group_by) and not query.by_day
     return is_this_month and query.has_metric(COST) and has_rows
 
 
@@ -47,8 +47,8 @@ def forecast(query: BillQuery, sums: BillSums, books: Mapping[str, Books]) -> Ob
     exact = [costs[name] for name in names]
     rounded = map(nearest_cent, exact) if query.group_by == BY_QUOTA else round_to_cents(exact)
     return {
-        "cost": _money(nearest_cent(total)),
-        "rows": [{"name": name, "cost": _money(cost)} for name, cost in zip(names, rounded, strict=True)],
+        "cost": money(nearest_cent(total)),
+        "rows": [{"name": name, "cost": money(cost)} for name, cost in zip(names, rounded, strict=True)],
         "days": daily_costs(_remaining_days(total_hourly, query.now, end)),
     }
 
@@ -70,8 +70,4 @@ def _cost(hourly: Nanos, start: datetime, end: datetime) -> NanoHours:
 def daily_costs(costs: Mapping[date, NanoHours]) -> list[Object]:
     """Formats the cost of each day, rounded so that the days add up to their rounded sum."""
     rounded = zip(costs, round_to_cents(list(costs.values())), strict=True)
-    return [{"date": day.isoformat(), "cost": _money(cost)} for day, cost in rounded]
-
-
-def _money(nanos: int) -> str:
-    return decimal_text(nanos, is_money=True)
+    return [{"date": day.isoformat(), "cost": money(cost)} for day, cost in rounded]

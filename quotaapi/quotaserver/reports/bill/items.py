@@ -3,7 +3,7 @@
 The cost that the line items leave over goes to one more row, so the rows always add up to the total. By item, that row
 is `Other`. By cluster, it has an empty name. This module does no I/O.
 
-The books bound the items of a day, but a tenant can have different ones every day. So in a bill that has no pages, each
+The books bound the items of a day, but a tenant can have different ones every day. So in a bill without dates, each
 namespace only adds a limited number of rows.
 """
 
@@ -16,8 +16,8 @@ from admission.quota.books import Day
 from admission.quota.line_items import LineItem
 from apis.garden.v1beta1.amounts import decimal_text, is_size, metric_noun, metric_title
 from apis.garden.v1beta1.bill import MAX_NAMED_ROWS, OTHER
+from apis.garden.v1beta1.groupings import BY_CLUSTER
 from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.reports import BY_CLUSTER
 from apis.garden.v1beta1.wire.bill import RawRowItem
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, NanoHours

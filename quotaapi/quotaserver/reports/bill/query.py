@@ -1,22 +1,25 @@
 """Parses the query parameters of a request for a bill (see `apis.garden.v1beta1.bill.PARAMETERS`)."""
 
+from dataclasses import replace
 from datetime import date, datetime
 
-from apis.garden.v1beta1.bill import (
+from apis.garden.v1beta1.bill import DAY, MAX_PAGE_ROWS
+from apis.garden.v1beta1.groupings import (
+    BY_CLUSTER,
     BY_ITEM,
-    DAY,
-    GROUPINGS,
-    is_grouping,
-    is_workload_grouping,
+    BY_NAMESPACE,
+    Groupings,
 )
 from apis.garden.v1beta1.metric_names import COST, counts_as
-from apis.garden.v1beta1.reports import BY_CLUSTER, BY_NAMESPACE, is_namespace_grouping
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.quotaserver.reports.parameters import (
+    Position,
+    continue_parameter,
     day_range,
+    grouping_parameter,
     invalid,
-    invalid_token,
+    limit_parameter,
     metric_parameter,
     parsed_date,
 )
@@ -26,7 +29,7 @@ from quotaapi.quotaserver.reports.serving import ReportRequest
 
 @valueclass
 class BillQuery:
-    """The parsed request for one page of a bill, which covers the days from `first` to `last` inclusive.
+    """The parsed request for one page of a bill. The whole bill covers the days from `first` to `last` inclusive.
 
     If `metrics` is empty, the bill has all metrics. A short name such as `gpu` selects every metric that counts as it.
     """
@@ -38,11 +41,25 @@ class BillQuery:
     group_by: str = BY_NAMESPACE
     by_day: bool = False
     metrics: frozenset[str] = frozenset()
+    limit: int = MAX_PAGE_ROWS
+    after: Position = ()
+    """The position of the previous page's last row. It begins with the row's date, if it has one."""
+
+    @property
+    def order(self) -> str:
+        """Identifies the rows in a token. It has the first day, whose default changes when a month ends."""
+        return f"{self.group_by} {self.by_day} {self.first}"
+
+    @property
+    def page_start(self) -> date:
+        """The first day that the page's rows can cover."""
+        resumed = parsed_date(self.after[0]) if self.by_day and self.after else None
+        return max(self.first, resumed or self.first)
 
     @property
     def by_workload(self) -> bool:
         """Whether the rows are workloads, or the values of an object label."""
-        return is_workload_grouping(self.group_by)
+        return Groupings.OBJECTS.has(self.group_by) and not self.needs_items
 
     @property
     def needs_items(self) -> bool:
@@ -57,19 +74,11 @@ def bill_query(request: ReportRequest) -> BillQuery:
     """Parses the query parameters of a bill. Raises a 400 error that names the invalid parameter."""
     given = request.parameters
     first, last = day_range(given, request.now.date(), lambda last: last.replace(day=1))
-    if token := query.first(given, "continue"):
-        # The token is the date on which the page starts.
-        following = parsed_date(token)
-        if following is None or following > last:
-            raise invalid_token(token)
-        first = following
-    group_by = query.first(given, "groupBy") or BY_NAMESPACE
-    if not is_grouping(group_by):
-        raise invalid("groupBy", group_by, GROUPINGS)
+    group_by = grouping_parameter(given, Groupings.BILL) or BY_NAMESPACE
     interval = query.first(given, "interval")
     if interval not in ("", DAY):
         raise invalid("interval", interval, f"{DAY}, or omitted to get the sum of all days")
-    return BillQuery(
+    asked = BillQuery(
         scope=request.scope,
         now=request.now,
         first=first,
@@ -77,12 +86,14 @@ def bill_query(request: ReportRequest) -> BillQuery:
         group_by=group_by,
         by_day=interval == DAY,
         metrics=_metrics(query.first(given, "metrics"), group_by),
+        limit=limit_parameter(given, MAX_PAGE_ROWS),
     )
+    return replace(asked, after=continue_parameter(given, asked.order))
 
 
 def _metrics(text: str, group_by: str) -> frozenset[str]:
     metrics = frozenset(metric_parameter("metrics", name) for name in text.split(",") if name)
-    if is_namespace_grouping(group_by):
+    if Groupings.NAMESPACES.has(group_by):
         return metrics
     if metrics and COST not in metrics:
         raise invalid("metrics", text, f"{COST}, which is the only metric of a bill by {group_by}")

@@ -1,12 +1,13 @@
 """Computes the pages of a bill. It reads the daily spending with `days_reader.py`, and adds it up with `sums.py`.
 
-Only a bill that is split by day can have several pages. A page ends once it has `PAGE_ROWS` rows, but never in the
-middle of a day.
+Everything but the rows covers the whole period, on every page. A bill by day can have millions of rows, so it only
+builds those of the days on the page. Its totals then come from a second, much faster pass that ignores dates.
 """
 
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import aclosing
+from dataclasses import replace
 from datetime import date, timedelta
 from typing import Final
 
@@ -14,8 +15,9 @@ from admission.quota.books import Books
 from admission.quota.history import KEPT_DAYS
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.bill import PAGE_ROWS
+from apis.garden.v1beta1.groupings import BY_NAMESPACE
 from apis.garden.v1beta1.quota import QUOTA
+from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.accounts import visible_quotas
 from quotaapi.quotaserver.reports.bill.comparison import add_comparison
@@ -27,6 +29,7 @@ from quotaapi.quotaserver.reports.bill.query import BillQuery, bill_query
 from quotaapi.quotaserver.reports.bill.sums import BillSums
 from quotaapi.quotaserver.reports.bill.workloads import WorkloadSums
 from quotaapi.quotaserver.reports.heading import heading, limits_of, warnings
+from quotaapi.quotaserver.reports.parameters import continue_token
 from quotaapi.quotaserver.reports.scope import ReportScope
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
 from quotaapi.quotaserver.reports.sources import ReportSources
@@ -44,13 +47,15 @@ async def read_bill(sources: ReportSources, request: ReportRequest) -> ReportPag
     days = DaysReader(sources, query)
     books = await days.books(days.ledgers())
     quotas = await _quotas(sources, query.scope, books)
-    sums, last = await _sums(sources, query, days, books, workloads)
+    sums, is_whole = await _sums(sources, query, books, workloads)
+    whole = sums if is_whole else await _totals(sources, query, books)
+    rows, token = await _page(query, sums, whole)
     restricted = {limit.metric for quota in quotas for limit in limits_of(quota)}
-    gaps = await read_gaps(sources, query, last, books, sums.namespaces)
+    gaps = await read_gaps(sources, query, query.last, books, whole.namespaces)
     bill = {
-        **heading(sources, request, f"{query.first}.{last}", sums.metrics(), quotas),
+        **heading(sources, request, f"{query.first}.{query.last}", whole.metrics() | sums.metrics(), quotas),
         "from": query.first.isoformat(),
-        "to": last.isoformat(),
+        "to": query.last.isoformat(),
         "groupBy": query.group_by,
         "objectLabels": sorted(sources.workloads.label_keys()),
         "restricted": sorted(filter(query.has_metric, restricted)),
@@ -59,42 +64,30 @@ async def read_bill(sources: ReportSources, request: ReportRequest) -> ReportPag
             *gap_warnings(gaps),
             *workloads.warnings(),
             *sums.warnings,
-            *await warnings(sources, request, query.group_by, last),
+            *await warnings(sources, request, query.group_by, query.last),
         ],
-        "rows": await _collected(sums.rows()),
-        **sums.totals(),
+        "rows": rows,
+        **whole.totals(),
     }
     if gaps:
         bill["gaps"] = [gap.fields() for gap in gaps]
     if has_forecast(query):
         bill["forecast"] = forecast(query, sums, books)
     await add_comparison(bill, sources, query, books)
-    if last < query.last:
-        bill["continue"] = (last + timedelta(1)).isoformat()
-    return ReportPage([bill])
+    return ReportPage([bill], token)
 
 
 async def _sums(
-    sources: ReportSources,
-    query: BillQuery,
-    reader: DaysReader,
-    books: Mapping[str, Books],
-    workloads: WorkloadSums,
-) -> tuple[BillSums, date]:
-    """Adds up one page of the bill, and returns the sums and the page's last date."""
-    today = query.now.date()
-    first = max(query.first, query.scope.since, today - timedelta(KEPT_DAYS))
-    last = min(query.last, today)
+    sources: ReportSources, query: BillQuery, books: Mapping[str, Books], workloads: WorkloadSums
+) -> tuple[BillSums, bool]:
+    """Adds up the days that the page's rows need. Returns the sums, and whether they cover the whole bill."""
+    if not (query.by_day or query.needs_items or query.by_workload):
+        return await _sums_of_runs(sources, query, books), True
+    first, last = _stored_days(query)
     sums = BillSums(query)
     corrections = await booked_corrections(sources, query.scope, first, last)
-    if not (query.by_day or query.needs_items or query.by_workload):
-        async with aclosing(reader.runs(books, first, last)) as all_runs:
-            async for runs in all_runs:
-                sums.add_runs(runs)
-        for when in sorted(corrections):
-            sums.add_corrections(when, corrections[when])
-        return sums, query.last
-    async with aclosing(reader.days(books, first, last)) as dates:
+    skipped = 0
+    async with aclosing(DaysReader(sources, query).days(books, first, last)) as dates:
         async for when, days in dates:
             sums.add(when, days)
             sums.add_corrections(when, corrections.get(when, ()))
@@ -102,9 +95,42 @@ async def _sums(
                 await workloads.add(when, days)
                 if query.by_day or when == last:
                     sums.attribute(when, workloads.take())
-            if query.by_day and sums.group_count >= PAGE_ROWS and when < last:
-                return sums, when
-    return sums, query.last
+            if query.after and when == first:
+                skipped = sums.group_count  # Earlier pages may have had all rows of this day.
+            if query.by_day and sums.group_count - skipped > query.limit and when < last:
+                return sums, False
+    return sums, query.page_start == query.first
+
+
+async def _totals(sources: ReportSources, query: BillQuery, books: Mapping[str, Books]) -> BillSums:
+    return await _sums_of_runs(sources, replace(query, group_by=BY_NAMESPACE, by_day=False), books)
+
+
+async def _sums_of_runs(sources: ReportSources, query: BillQuery, books: Mapping[str, Books]) -> BillSums:
+    first, last = _stored_days(query)
+    sums = BillSums(query)
+    corrections = await booked_corrections(sources, query.scope, first, last)
+    async with aclosing(DaysReader(sources, query).runs(books, first, last)) as all_runs:
+        async for runs in all_runs:
+            sums.add_runs(runs)
+    for when in sorted(corrections):
+        sums.add_corrections(when, corrections[when])
+    return sums
+
+
+def _stored_days(query: BillQuery) -> tuple[date, date]:
+    """Returns the first and the last day to read."""
+    today = query.now.date()
+    return max(query.page_start, query.scope.since, today - timedelta(KEPT_DAYS)), min(query.last, today)
+
+
+async def _page(query: BillQuery, sums: BillSums, whole: BillSums) -> tuple[list[Object], str]:
+    """Returns the rows of the page, and the token for the next page if there is one."""
+    start = query.page_start
+    cost_before = sum((cost for when, cost in whole.daily_costs().items() if when < start), ZERO)
+    lines = [line for line in sums.lines(cost_before) if line.position > query.after]
+    token = continue_token(query.order, lines[query.limit - 1].position) if len(lines) > query.limit else ""
+    return await _collected(map(sums.row, lines[: query.limit])), token
 
 
 async def _quotas(sources: ReportSources, scope: ReportScope, books: Mapping[str, Books]) -> list[QuotaView]:

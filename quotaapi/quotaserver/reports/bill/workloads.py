@@ -11,8 +11,8 @@ from typing import Final
 
 from admission.quota.books import Day
 from apis.garden.v1beta1.bill import MAX_NAMED_ROWS, WORKLOAD_DAYS
+from apis.garden.v1beta1.groupings import BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.usagereport import BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.meta.types.units import ZERO, NanoHours
 from quotaapi.quotaserver.reports.accounts import included_accounts
 from quotaapi.quotaserver.reports.bill.query import BillQuery

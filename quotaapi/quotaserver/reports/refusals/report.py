@@ -11,13 +11,13 @@ from typing import Final
 
 from admission.quota.refusal_records import Tally
 from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.groupings import BY_QUOTA, Groupings
 from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
-from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.quotaserver.reports.parameters import (
     day_range,
-    invalid,
+    grouping_parameter,
     invalid_token,
     limit_parameter,
 )
@@ -26,7 +26,6 @@ from quotaapi.quotaserver.reports.refusals.rows import Row, read_rows
 from quotaapi.quotaserver.reports.scope import ReportScope
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
 from quotaapi.quotaserver.reports.sources import ReportSources
-from storage.interface import Backend
 
 _ROW_TOKEN: Final = re.compile(r"([0-9]{1,11})\.([-a-z0-9]+)\.([0-9]{1,3})")
 
@@ -45,14 +44,12 @@ class _RefusalQuery:
 async def read_refusals(sources: ReportSources, request: ReportRequest) -> ReportPage:
     """Returns a page of Refusals. Raises a 400 error for invalid parameters, and storage errors."""
     asked = _parse(request)
-    return await (_sums if asked.group_by else _newest_rows)(sources.backend, asked)
+    return await (_sums if asked.group_by else _newest_rows)(sources, asked)
 
 
 def _parse(request: ReportRequest) -> _RefusalQuery:
     given = request.parameters
-    group_by = query.first(given, "groupBy")
-    if group_by not in ("", BY_NAMESPACE, BY_QUOTA):
-        raise invalid("groupBy", group_by, f"{BY_NAMESPACE} or {BY_QUOTA}")
+    group_by = grouping_parameter(given, Groupings.REFUSALS)
     today = request.now.date()
     first, last = day_range(given, today, _default_first)
     kept = (today - timedelta(age) for age in range(KEPT_DAYS + 1))
@@ -64,7 +61,7 @@ def _default_first(last: date) -> date:
     return date.fromordinal(max(1, last.toordinal() - DEFAULT_DAYS + 1))
 
 
-async def _newest_rows(backend: Backend, asked: _RefusalQuery) -> ReportPage:
+async def _newest_rows(sources: ReportSources, asked: _RefusalQuery) -> ReportPage:
     days = asked.days
     after = None
     if asked.token:
@@ -76,7 +73,7 @@ async def _newest_rows(backend: Backend, asked: _RefusalQuery) -> ReportPage:
     found: list[tuple[date, Row]] = []
     following = ""
     for day in days:
-        rows = [row async for row in read_rows(backend, asked.scope, day)]
+        rows = [row async for row in read_rows(sources, asked.scope, day)]
         rows.sort(key=_newest_first)
         found += ((day, row) for row in rows if after is None or _newest_first(row) > after)
         if len(found) > asked.limit:
@@ -94,14 +91,14 @@ def _newest_first(row: Row) -> tuple[int, str, int]:
     return -_seconds(row), row.namespace, row.position
 
 
-async def _sums(backend: Backend, asked: _RefusalQuery) -> ReportPage:
+async def _sums(sources: ReportSources, asked: _RefusalQuery) -> ReportPage:
     last_group, _, last_action = asked.token.rpartition(".")
     if asked.token and last_action not in list(Action):
         raise invalid_token(asked.token)
     by_quota = asked.group_by == BY_QUOTA
     sums: dict[tuple[str, Action], Tally] = {}
     for day in asked.days:
-        async for row in read_rows(backend, asked.scope, day):
+        async for row in read_rows(sources, asked.scope, day):
             groups = (row.subject.quotas() or {""}) if by_quota else {row.namespace}
             for group in groups:
                 key = (group, row.subject.action)

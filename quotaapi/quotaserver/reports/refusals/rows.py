@@ -15,7 +15,9 @@ from typing import Final, NamedTuple
 from admission.quota.refusal_records import DayRefusals, Subject, Tally
 from apis.garden.storage_keys import refusal_index_prefix, refusals_key
 from apis.meta.storage.record import Record
+from apis.meta.unstructured import text_at
 from quotaapi.quotaserver.reports.scope import ReportScope
+from quotaapi.quotaserver.reports.sources import ReportSources
 from storage.interface import Backend
 from storage.paging import read_pages
 
@@ -36,10 +38,12 @@ class Row(NamedTuple):
     tally: Tally
 
 
-async def read_rows(backend: Backend, scope: ReportScope, day: date) -> AsyncIterator[Row]:
+async def read_rows(sources: ReportSources, scope: ReportScope, day: date) -> AsyncIterator[Row]:
     """Yields the rows of one day that are in the scope. Raises storage errors."""
-    async for page in _record_pages(backend, scope, day):
+    async for page in _record_pages(sources.backend, scope, day):
         for record in page:
+            if scope.label and not await _has_label(sources, _namespace_of(record), *scope.label):
+                continue
             # Merge the rows that differ only in details that the client may not see.
             rows: dict[Subject, Tally] = {}
             for subject, tally in DayRefusals.of_record(record).rows.items():
@@ -47,6 +51,12 @@ async def read_rows(backend: Backend, scope: ReportScope, day: date) -> AsyncIte
                     rows[visible] = tally.plus(rows.get(visible))
             for position, (subject, tally) in enumerate(rows.items()):
                 yield Row(_namespace_of(record), position, subject, tally)
+
+
+async def _has_label(sources: ReportSources, name: str, key: str, value: str) -> bool:
+    """Reports whether a namespace has a billing label now. Refusals don't record labels."""
+    namespace = await sources.namespaces.namespace(name) if key in sources.billing_labels else None
+    return text_at(namespace or {}, "metadata", "labels", key) == value
 
 
 async def _record_pages(backend: Backend, scope: ReportScope, day: date) -> AsyncIterator[Sequence[Record]]:

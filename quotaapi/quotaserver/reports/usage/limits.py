@@ -61,14 +61,14 @@ def _used(sources: ReportSources, record: Record, quota: QuotaView) -> Usage:
 
 
 def _budget_states(record: Record, quota: QuotaView, now: datetime) -> dict[str, Object]:
-    """Returns `used`, `state` and `exhaustionTime` for each metric in a budget that all namespaces share."""
+    """Returns `spent`, `state` and `exhaustionTime` for each metric in a budget that all namespaces share."""
     if not quota.scope.has_total:
         return {}
     now_millis = millis_of(now)
     spending = total_spending(record.header, quota.uid, now_millis).advanced(now_millis)
     states = {}
     for use in budget_uses(granted_budget(quota.budget, record.header.grants), spending):
-        states[use.name] = {"used": decimal_text(use.spent), "state": use.state(quota.warn_at)}
+        states[use.name] = {"spent": decimal_text(use.spent), "state": use.state(quota.warn_at)}
         if use.runs_out:
             states[use.name]["exhaustionTime"] = format_rfc3339(use.runs_out)
     return states

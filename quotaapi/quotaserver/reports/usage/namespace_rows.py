@@ -14,8 +14,8 @@ from admission.quota.usage import add
 from apis.garden.storage_keys import idle_spending_prefix, resource_prefix
 from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.register import QUOTA_USAGE
-from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.usagereport import revealed
 from apis.meta.storage.record import Record
 from apis.meta.types.units import Sums

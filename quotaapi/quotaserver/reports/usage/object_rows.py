@@ -14,9 +14,10 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.usage import decode
 from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.common import EXPIRING
+from apis.garden.v1beta1.groupings import BY_OBJECT
 from apis.garden.v1beta1.quotaclaim import PENDING, RUNNING, evicting_quota
 from apis.garden.v1beta1.register import BY_PLURAL, SHOOT
-from apis.garden.v1beta1.usagereport import BY_OBJECT, OBJECT_FIELDS
+from apis.garden.v1beta1.usagereport import OBJECT_FIELDS
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object

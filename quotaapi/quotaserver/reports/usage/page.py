@@ -14,10 +14,14 @@ from typing import Final, NamedTuple
 
 from admission.quota.usage import Usage, add, pending_of, rate_of, without_adjustments
 from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.groupings import Groupings
 from apis.garden.v1beta1.metric_names import measured
-from apis.garden.v1beta1.usagereport import is_object_grouping
 from apis.meta.values import Object
-from quotaapi.quotaserver.reports.usage.query import Position, UsageQuery, continue_token
+from quotaapi.quotaserver.reports.parameters import (
+    Position,
+    continue_token,
+)
+from quotaapi.quotaserver.reports.usage.query import UsageQuery
 
 MAX_AMOUNTS: Final = 25_000
 """The number of stored amounts that ends a page, about 2 MB of JSON. Only rows with many metrics reach it."""
@@ -65,7 +69,7 @@ class UsagePage:
     def __init__(self, query: UsageQuery) -> None:
         self.total = RowSum()
         self._query = query
-        self._counts_objects = is_object_grouping(query.group_by)
+        self._counts_objects = Groupings.OBJECTS.has(query.group_by)
         self._row_count = 0
         self._candidates: list[_Row] = []
         self._remainder = RowSum()
@@ -83,7 +87,7 @@ class UsagePage:
             await asyncio.sleep(0)
 
     async def fields(self) -> Object:
-        """Returns the report's `rows` and `total`, and its `remainder` and `continue` if there are more rows."""
+        """Returns the report's `rows` and `total`, and its `remainder` if there are more rows."""
         self._keep_first(self._query.limit)
         rows = []
         size = 0
@@ -104,8 +108,11 @@ class UsagePage:
                 "rowCount": self._remainder_count,
                 **self._amounts(self._remainder),
             }
-            fields["continue"] = continue_token(self._query, self._candidates[-1].position)
         return fields
+
+    def token(self) -> str:
+        """Returns the token for the next page, or an empty string on the last. Call `fields` first."""
+        return continue_token(self._query.order, self._candidates[-1].position) if self._remainder_count else ""
 
     def _keep_first(self, count: int) -> None:
         self._candidates.sort(key=attrgetter("position"))

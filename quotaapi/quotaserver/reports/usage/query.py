@@ -1,18 +1,19 @@
 """Parses the query parameters of a usage report (see `apis.garden.v1beta1.usagereport.PARAMETERS`)."""
 
-from base64 import urlsafe_b64decode, urlsafe_b64encode
 from contextlib import suppress
 from datetime import datetime
 from typing import Final
 
-from apis.garden.v1beta1.reports import BY_NAMESPACE, is_namespace_grouping
-from apis.garden.v1beta1.usagereport import GROUPINGS, OBJECT_FIELDS, is_group, is_object_grouping
+from apis.garden.v1beta1.groupings import BY_NAMESPACE, Groupings
+from apis.garden.v1beta1.usagereport import OBJECT_FIELDS, is_group
 from apis.meta.types.selectors import FieldSelector
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.quotaserver.reports.parameters import (
+    Position,
+    continue_parameter,
+    grouping_parameter,
     invalid,
-    invalid_token,
     limit_parameter,
     metric_parameter,
 )
@@ -21,15 +22,12 @@ from quotaapi.quotaserver.reports.serving import ReportRequest
 
 _MAX_SELECTOR: Final = 1024
 
-Position = tuple[str, ...]
-"""The sort key of a row: its rank if the rows are sorted by a metric, followed by the parts of its name."""
-
 
 @valueclass
 class UsageQuery:
     """The parsed request for one page of a UsageReport, which begins after the row at the position `after`.
 
-    `within` and `sort_by` are empty if they weren't given.
+    `within` and `sort_by` are empty if they weren't given. `order` identifies the order of the rows in a token.
     """
 
     scope: ReportScope
@@ -39,29 +37,24 @@ class UsageQuery:
     object_fields: FieldSelector
     sort_by: str
     limit: int
+    order: str
     after: Position
 
 
 def usage_query(request: ReportRequest) -> UsageQuery:
     """Parses the query parameters of a UsageReport. Raises a 400 error that names the invalid parameter."""
     given = request.parameters
-    group_by = query.first(given, "groupBy") or BY_NAMESPACE
-    if is_namespace_grouping(group_by):
+    group_by = grouping_parameter(given, Groupings.USAGE) or BY_NAMESPACE
+    if Groupings.NAMESPACES.has(group_by):
         for name in ("within", "objectFieldSelector"):
             if text := query.first(given, name):
-                raise invalid(
-                    name,
-                    text,
-                    "omitted unless groupBy is workload, creator, cluster, object or object-label:KEY",
-                )
-    elif not is_object_grouping(group_by):
-        raise invalid("groupBy", group_by, f"one of {', '.join(GROUPINGS)}")
+                raise invalid(name, text, f"omitted unless groupBy is {Groupings.OBJECTS.text}")
     within = query.first(given, "within")
     if within and not is_group(within):
         raise invalid("within", within, "a grouping and a row's name, such as object-label:owner=ada")
     if sort_by := query.first(given, "sortBy"):
         sort_by = metric_parameter("sortBy", sort_by)
-    token = query.first(given, "continue")
+    order = f"{group_by} {sort_by}"
     return UsageQuery(
         scope=request.scope,
         now=request.now,
@@ -70,21 +63,9 @@ def usage_query(request: ReportRequest) -> UsageQuery:
         object_fields=_object_fields(query.first(given, "objectFieldSelector")),
         sort_by=sort_by,
         limit=limit_parameter(given),
-        after=_position(token, group_by, sort_by) if token else (),
+        order=order,
+        after=continue_parameter(given, order),
     )
-
-
-def continue_token(asked: UsageQuery, last: Position) -> str:
-    """Returns the token for the page after a row. It names the order, because a position is meaningless in another."""
-    return urlsafe_b64encode(f"{asked.group_by} {asked.sort_by} {'/'.join(last)}".encode()).decode()
-
-
-def _position(token: str, group_by: str, sort_by: str) -> Position:
-    with suppress(ValueError):
-        *order, position = urlsafe_b64decode(token).decode().split(" ", 2)
-        if order == [group_by, sort_by]:
-            return tuple(position.split("/"))
-    raise invalid_token(token)
 
 
 def _object_fields(text: str) -> FieldSelector:

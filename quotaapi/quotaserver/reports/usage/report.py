@@ -6,8 +6,7 @@ the rows. Pages aren't tied to a revision. Each shows the current state, startin
 
 from admission.enforcement.condition import unbilled_warnings
 from admission.enforcement.gaps import merged
-from apis.garden.v1beta1.reports import BY_QUOTA
-from apis.garden.v1beta1.usagereport import is_object_grouping
+from apis.garden.v1beta1.groupings import BY_QUOTA, Groupings
 from quotaapi.quotaserver.reports.heading import heading, limits_of, warnings
 from quotaapi.quotaserver.reports.scope import ReportScope
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
@@ -24,7 +23,7 @@ async def read_usage(sources: ReportSources, request: ReportRequest) -> ReportPa
     query = usage_query(request)
     coverage = await read_coverage(sources, query.scope, query.group_by)
     page = UsagePage(query)
-    add_rows = add_object_rows if is_object_grouping(query.group_by) else add_namespace_rows
+    add_rows = add_object_rows if Groupings.OBJECTS.has(query.group_by) else add_namespace_rows
     await add_rows(page, sources, query, coverage)
     quotas = [sources.views.quota(record) for record in coverage.quotas.values()]
     metrics = {name.lstrip("+-") for name in page.total.charge}
@@ -39,7 +38,7 @@ async def read_usage(sources: ReportSources, request: ReportRequest) -> ReportPa
         ],
         **await page.fields(),
     }
-    return ReportPage([report])
+    return ReportPage([report], page.token())
 
 
 async def _unmetered(sources: ReportSources, scope: ReportScope) -> list[str]:

@@ -90,8 +90,8 @@ def a_session(bodies: Mapping[str, Object], namespace: str = "") -> Session:
     return Session(client, namespace)
 
 
-def a_list(*items: Object) -> Object:
-    return {"metadata": {"resourceVersion": "1"}, "items": list(items)}
+def a_list(*items: Object, token: str = "") -> Object:
+    return {"metadata": {"resourceVersion": "1", "continue": token}, "items": list(items)}
 
 
 def test_a_narrow_table_keeps_the_corrections_and_the_servers_rounding() -> None:
@@ -131,7 +131,7 @@ def test_the_csv_has_numbers_and_no_formulas(capsys: pytest.CaptureFixture[str])
 async def test_quota_rights_give_a_bill_for_each_top_most_quota(readable: list[str], expected: list[str]) -> None:
     parents = {"vision": "top/research", "speech": "top/research", "interns": "lab/vision"}
     quotas = [a_quota(name=name, namespace="lab", parent=parent) for name, parent in parents.items()]
-    bodies = {f"namespaces/{name.replace('/', '/quotas/')}/bill": CORRECTED for name in readable}
+    bodies = {f"namespaces/{name.replace('/', '/quotas/')}/bill": a_list(CORRECTED) for name in readable}
     session = a_session({**bodies, "namespaces/lab/quotas": a_list(*quotas)}, "lab")
 
     bills = await read_bills(session, BillQuery())
@@ -158,8 +158,8 @@ def a_day(day: str, **fields: object) -> Object:
 
 async def test_focus_has_the_exact_costs_of_all_pages(capsys: pytest.CaptureFixture[str]) -> None:
     pages = {
-        "bills": a_list(a_day("2026-11-01") | {"continue": "-2"}),
-        "bills-2": a_list(a_day("2026-11-02") | {"continue": "-3"}),
+        "bills": a_list(a_day("2026-11-01"), token="-2"),
+        "bills-2": a_list(a_day("2026-11-02"), token="-3"),
         "bills-3": a_list(a_day("2026-11-03")),
     }
 
@@ -174,8 +174,8 @@ async def test_focus_shows_the_warnings_of_all_pages_once(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     pages = {
-        "bills": a_list(a_day("2026-11-01", warnings=["early"]) | {"continue": "-2"}),
-        "bills-2": a_list(a_day("2026-11-02", warnings=["early", "late"]) | {"continue": "-3"}),
+        "bills": a_list(a_day("2026-11-01", warnings=["early"]), token="-2"),
+        "bills-2": a_list(a_day("2026-11-02", warnings=["early", "late"]), token="-3"),
         "bills-3": a_list(a_day("2026-11-03", warnings=["late"])),
     }
 

@@ -35,7 +35,7 @@ class ManyPods:
         _, narrowed, wanted = query["objectFieldSelector"].partition(".name=")
         names = [f"pod-{n}" for n in range(10) if not narrowed or wanted == f"pod-{n}"]
         page = report(names, int(query["limit"]))
-        return KubeResponse(200, page if path.endswith("/usage") else {"metadata": {}, "items": [page]})
+        return KubeResponse(200, {"metadata": {"continue": "more" if "remainder" in page else ""}, "items": [page]})
 
 
 def report(pods: list[str], limit: int) -> Object:
@@ -46,7 +46,7 @@ def report(pods: list[str], limit: int) -> Object:
         "groupBy": "object",
         "total": {},
     }
-    more = {"continue": "more", "remainder": {"rowCount": len(pods) - limit}} if pods[limit:] else {}
+    more = {"remainder": {"rowCount": len(pods) - limit}} if pods[limit:] else {}
     return {**heading, **more, "rows": [row(name) for name in pods[:limit]]}
 
 

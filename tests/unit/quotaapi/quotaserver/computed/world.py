@@ -111,11 +111,12 @@ class World:
         pages: list[Object] = []
         following = ""
         while True:
-            (record,) = (await self.read(plural, parameters + following, **scope)).records
+            page = await self.read(plural, parameters + following, **scope)
+            (record,) = page.records
             pages.append(record.object())
-            if "continue" not in pages[-1]:
+            if not page.continue_token:
                 return pages
-            following = f"&continue={pages[-1]['continue']}"
+            following = f"&continue={page.continue_token}"
 
     async def bill(self, parameters: str = "", **scope: str) -> Object:
         """Returns the cost of this year, unless `parameters` ask for something else."""

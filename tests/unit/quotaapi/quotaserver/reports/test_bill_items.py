@@ -101,7 +101,7 @@ async def test_a_namespace_cannot_add_rows_without_bound(world: World) -> None:
     await run(world, "shop", "east", "1", T4)
     world.wait(hours=1)
 
-    bill = await world.bill("groupBy=item&from=2026-01-01")
+    bill = await world.bill("groupBy=item&from=2026-01-01&limit=5000")
     daily = await world.bill("groupBy=item&from=2026-01-01&interval=day", within="lab")
 
     clusters = Counter(row["item"]["cluster"] for row in bill["rows"] if "item" in row)

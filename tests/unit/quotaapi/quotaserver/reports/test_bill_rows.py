@@ -9,7 +9,6 @@ import pytest
 from apis.garden.storage_keys import DAYS, namespace_ledgers_prefix
 from apis.garden.v1beta1.register import BILL
 from apis.meta.table import cells
-from quotaapi.quotaserver.reports.bill import report
 from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
 from storage.interface import RawPage
 from tests.builders import a_binding, a_claim, a_quota
@@ -34,7 +33,7 @@ async def test_every_grouping_has_all_spending(world: World, later) -> None:
         ("platform/sales", "960"),
     ]
     assert by_namespace["total"] == by_label["total"]
-    assert by_label["total"] == {"spent": {"cost": "10848"}, "roundedCost": "10848.00"}
+    assert by_label["total"] == {"spent": {"cost": "10848"}, "roundedCost": "10848.00", "correctionCount": 0}
     assert by_namespace["rows"][3]["labels"] == {"department": "research", "team": "vision"}
     assert (by_quota["total"], by_quota["days"]) == (by_label["total"], by_label["days"])
 
@@ -190,25 +189,31 @@ async def test_a_day_counts_once_if_a_selector_takes_over_the_name_of_a_bound_qu
     assert costs(bill) == [("shop", "60"), ("shop", "300")]
 
 
-async def test_pages_by_day_are_bills_of_adjacent_ranges(world: World, later) -> None:
-    await later(4)
-    asked = "interval=day&from=2026-01-01&to=2026-12-31"
-
+@pytest.mark.parametrize("interval", ["", "day"])
+@pytest.mark.parametrize("grouping", ["namespace", "quota", "item", "workload"])
+async def test_every_page_has_the_totals_of_the_whole_bill(world: World, grouping: str, interval: str) -> None:
+    await world.create_namespace("fractions", "0.0003")
+    world.wait(days=2)
+    for name in ("first", "second"):
+        await world.correct(name, "shop", "2026-01-29", "-1.004")
+    await world.record_days()
+    world.wait(days=2)
+    asked = f"interval={interval}&groupBy={grouping}&from=2026-01-01&to=2026-12-31"
     (whole,) = await world.pages("bills", asked)
-    with patch.object(report, "PAGE_ROWS", 7):
-        pages = await world.pages("bills", asked)
 
-    assert [page["metadata"]["name"] for page in pages] == [
-        *("2026-01-01.2026-01-30", "2026-01-31.2026-02-01", "2026-02-02.2026-12-31")
-    ]
-    assert [row for page in pages for row in page["rows"]] == whole["rows"]
+    for limit in (1, 2, 7):
+        pages = await world.pages("bills", f"{asked}&limit={limit}")
+
+        assert [page["rows"] for page in pages] == [
+            whole["rows"][start : start + limit] for start in range(0, len(whole["rows"]), limit)
+        ]
+        assert all(page | {"rows": []} == whole | {"rows": []} for page in pages)
 
 
 async def test_the_bill_of_a_quota_has_pages(world: World) -> None:
     world.wait(days=2)
 
-    with patch.object(report, "PAGE_ROWS", 4):
-        pages = await world.pages("bills", "interval=day", quota=RESEARCH)
+    pages = await world.pages("bills", "interval=day&limit=4", quota=RESEARCH)
 
     assert [len(page["rows"]) for page in pages] == [4, 2]
 

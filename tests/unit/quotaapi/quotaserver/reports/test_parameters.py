@@ -53,8 +53,7 @@ async def test_a_refused_claim_only_warns_in_the_reports_that_should_count_it(wo
 @pytest.mark.parametrize("selector", ["labelSelector=team", "fieldSelector=metadata.name%3Dx"])
 async def test_selectors_apply_to_the_bill_as_to_any_object(world: World, selector: str) -> None:
     assert not (await world.read("bills", selector)).records
-    with pytest.raises(StatusError, match="unknown parameter"):
-        await world.read("bills", selector, quota=RESEARCH)
+    assert not (await world.read("bills", selector, quota=RESEARCH)).records
 
 
 async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_reports_namespaces(

@@ -246,6 +246,15 @@ async def test_a_new_namespace_does_not_see_the_refusals_of_its_namesake(world: 
     assert await listed(world, within="speech") == []
 
 
+async def test_refusals_can_be_filtered_by_a_billing_label(world: World) -> None:
+    await world.relabel("speech", research="yes", team="voice")
+    await attempt(world, a_pod("a", "speech", "Job/a", cpu="11"), a_pod("b", "vision", "Job/b", cpu="11"))
+
+    assert fields(await listed(world, "label=team%3Dvoice"), "workload") == [("Job/a",)]
+    assert fields(await listed(world, "label=team%3D", quota=RESEARCH), "workload") == [("Job/b",)]
+    assert await listed(world, "label=audit%3Dyes", quota=RESEARCH) == []  # Other labels are private.
+
+
 async def test_a_list_covers_a_week_by_default_and_never_more_than_is_kept(world: World) -> None:
     for _ in range(KEPT_DAYS + 3):
         world.wait(days=1)

@@ -7,8 +7,9 @@ import pytest
 import pytest_asyncio
 
 from admission.quota.usage import decode
+from apis.garden.v1beta1.groupings import Groupings
 from apis.garden.v1beta1.metric_names import measured
-from apis.garden.v1beta1.usagereport import GROUPINGS, USAGE_REPORT
+from apis.garden.v1beta1.usagereport import USAGE_REPORT
 from apis.meta.encoding.codec import Decoded
 from apis.meta.storage.record import Record
 from apis.meta.table import cells
@@ -150,7 +151,7 @@ async def test_within_adds_up_only_the_objects_of_one_group(world: World, scope:
 
 @pytest.mark.parametrize("scope", SCOPES, ids=str)
 async def test_every_grouping_is_valid_and_has_the_same_total(world: World, scope: dict[str, str]) -> None:
-    for grouping in GROUPINGS:
+    for grouping in Groupings.USAGE.choices(["team"], ["app"]):
         report = await world.usage(f"groupBy={grouping}", **scope)
 
         assert (USAGE_REPORT.schema.prune(report), USAGE_REPORT.schema.validate(report)) == ([], [])

@@ -142,8 +142,9 @@ async def test_pages_have_every_row_once_and_the_sum_of_the_later_rows(world: Wo
     assert [row for page in pages for row in page["rows"]] == whole["rows"]
     assert all(page["total"] == whole["total"] for page in pages)
     assert [page["remainder"]["count"] for page in pages[:-1]] == list(range(8 - limit, 0, -limit))
+    by_name = await world.read("usagereports", "groupBy=object&limit=1")
     with pytest.raises(StatusError, match="invalid continue"):
-        await world.usage(f"groupBy=object&sortBy=cpu&continue={pages[0]['continue']}")
+        await world.usage(f"groupBy=object&sortBy=cpu&continue={by_name.continue_token}")
 
 
 async def test_the_requests_of_a_quota_have_pages_and_a_filter(world: World) -> None:
@@ -284,7 +285,7 @@ async def test_a_quotas_row_has_the_current_state_of_its_limits_and_budgets(
 
     limit, budget = row["limits"]
     assert limit == {"metric": "cost", "hard": hard, "used": "2", "state": state}
-    assert (budget["period"], budget["used"], budget["exhaustionTime"]) == (
+    assert (budget["period"], budget["spent"], budget["exhaustionTime"]) == (
         "Month",
         "12",
         "2026-01-30T12:00:00Z",

@@ -1,0 +1,133 @@
+"""Orders, rounds and formats the rows of a bill. This module does no I/O.
+
+Only `roundedCost` is rounded, to whole cents, and in such a way that the rows add up to the rounded total. In a bill by
+day, each day's rows make up the difference between the rounded totals before and after that day. So a row is rounded
+the same way on whichever page it is, and whatever is spent on later days.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import groupby
+from operator import attrgetter
+from typing import Final
+
+from apis.garden.v1beta1.amounts import decimal_text, rounded_parts
+from apis.garden.v1beta1.metric_names import COST
+from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO, NanoHours
+from apis.meta.values import Object, valueclass
+from quotaapi.quotaserver.reports.parameters import Position
+
+_CENT: Final = NANOS // 100
+
+Amounts = dict[str, NanoHours]
+
+
+@valueclass
+class CorrectionLine:
+    """A Correction as it appears in a bill. `spent` can be negative, and `details` is the row's `correction` field."""
+
+    spent: Mapping[str, NanoHours]
+    labels: Mapping[str, str]
+    details: Object
+
+
+@dataclass(slots=True)
+class Group:
+    """The sums for one row of a bill, and the corrections that are listed below that row."""
+
+    spent: Amounts = field(default_factory=dict)
+    labels: Mapping[str, str] = field(default_factory=dict)
+    corrections: list[CorrectionLine] = field(default_factory=list)
+    quantity: NanoHours = ZERO
+    """For a line item, the amount of its metric."""
+
+
+@dataclass(slots=True)
+class Line:
+    """A row that hasn't been formatted yet. A group's own row has the `number` 0, and its corrections follow."""
+
+    date: str
+    name: str
+    number: int
+    group: Group
+    rounded_cost: int = 0
+
+    @property
+    def source(self) -> Group | CorrectionLine:
+        return self.group.corrections[self.number - 1] if self.number else self.group
+
+    @property
+    def position(self) -> Position:
+        return self.date, self.name, f"{self.number:09}"
+
+    def fields(self) -> Object:
+        """Returns the fields that the row has in every grouping."""
+        source = self.source
+        row: Object = {"name": self.name, "date": self.date} if self.date else {"name": self.name}
+        row |= spending_fields(source.spent, self.rounded_cost)
+        if isinstance(source, CorrectionLine):
+            row["correction"] = source.details
+        elif source.corrections:
+            row["net"] = texts(sum_of((source.spent, *(line.spent for line in source.corrections))))
+        return row
+
+
+def ordered_lines(groups: Mapping[tuple[str, str], Group], cost_before: NanoHours, *, overlap: bool) -> list[Line]:
+    """Returns the rows of groups that are keyed by date and name. Rows that `overlap` are rounded one by one."""
+    lines = [
+        Line(when, name, number, group)
+        for (when, name), group in sorted(groups.items())
+        for number in range(1 + len(group.corrections))
+    ]
+    for _, of_date in groupby(lines, key=attrgetter("date")):
+        priced = [line for line in of_date if COST in line.source.spent]
+        costs = [line.source.spent[COST] for line in priced]
+        cost_after = sum(costs, cost_before)
+        total = nearest_cent(cost_after) - nearest_cent(cost_before)
+        rounded = map(nearest_cent, costs) if overlap else rounded_parts(costs, _CENT, total)
+        for line, cost in zip(priced, rounded, strict=True):
+            line.rounded_cost = cost
+        cost_before = cost_after
+    return lines
+
+
+def round_to_cents(amounts: Sequence[int]) -> list[int]:
+    """Rounds amounts in nanos to whole cents, in such a way that they add up to the rounded total.
+
+    The amounts may be negative. The total is rounded half up.
+    """
+    return rounded_parts(amounts, _CENT)
+
+
+def nearest_cent(nanos: int) -> int:
+    """Rounds an amount in nanos to whole cents, half up."""
+    return (nanos + _CENT // 2) // _CENT * _CENT
+
+
+def money(nanos: int) -> str:
+    return decimal_text(nanos, is_money=True)
+
+
+def spending_fields(spent: Mapping[str, NanoHours], rounded_cost: int) -> Object:
+    """Returns the field `spent`, and `roundedCost` if the amounts include a cost."""
+    fields: Object = {"spent": texts(spent)}
+    if COST in spent:
+        fields["roundedCost"] = money(rounded_cost)
+    return fields
+
+
+def add_to(sums: Amounts, amounts: Mapping[str, NanoHours]) -> None:
+    for metric, nanos in amounts.items():
+        sums[metric] = sums.get(metric, ZERO) + nanos
+
+
+def sum_of(parts: Iterable[Mapping[str, NanoHours]]) -> Amounts:
+    sums: Amounts = {}
+    for amounts in parts:
+        add_to(sums, amounts)
+    return sums
+
+
+def texts(amounts: Mapping[str, NanoHours]) -> dict[str, str]:
+    return {metric: decimal_text(amounts[metric]) for metric in sorted(amounts)}
