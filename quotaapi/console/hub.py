@@ -4,9 +4,9 @@ from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.meteredcluster import CHARGE_TO
 from apis.meta.unstructured import text_at
-from quotaapi.console.calls import GROUP_PATH, ConsoleError, if_allowed, if_readable
+from quotaapi.console.calls import GROUP_PATH, ConsoleError, if_readable
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import Forbidden, NotFound
+from quotaapi.kube.errors import Forbidden, KubeError, NotFound
 
 _CONFIG_MAP: Final = "/api/v1/namespaces/kube-public/configmaps/quotaapi-hub"
 
@@ -34,7 +34,7 @@ async def refuse_member(client: KubeClient, namespace: str) -> None:
     The errors of ordinary requests can't tell, because RBAC refuses them before it matters that the API is missing.
     """
     try:
-        await if_allowed(client.request("GET", GROUP_PATH))
+        await client.request("GET", GROUP_PATH)
     except NotFound:
         if hub := await find_hub(client):
             raise ConsoleError(
@@ -42,6 +42,9 @@ async def refuse_member(client: KubeClient, namespace: str) -> None:
                 f"Run the command with the hub's --context{await _namespace_advice(client, namespace)}. "
                 "If you have no access to the hub, ask your administrator."
             ) from None
+    except KubeError as error:
+        if not error.status:
+            raise  # Without any response, the command's own request would only wait a second time.
 
 
 async def _namespace_advice(client: KubeClient, namespace: str) -> str:
