@@ -1,15 +1,19 @@
-"""What `quotaapi join` does on the hub. These tests need no member cluster."""
+"""What `quotaapi join` and `quotaapi doctor` do on the hub. These tests need no member cluster."""
 
+import re
+import sys
 from pathlib import Path
 
 import pytest
 import yaml
 
 from quotaapi.cli.join.member import LABEL
-from tests.builders import a_core
+from tests.builders import a_core, a_meter, a_metered_claim, a_metered_cluster
+from tests.e2e.conftest import Environment
 from tests.e2e.fleet import Fleet
 from tests.e2e.people import wait_allowed
 from tests.facts import mentions
+from tests.harness.chart import run
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -64,3 +68,24 @@ def test_a_dry_run_prints_the_objects_for_git_and_joining_keeps_their_settings(f
     assert joined.returncode == 0
     assert not mentions(joined.stderr, "created")
     assert fleet.hub.get("meteredclusters/git")["spec"]["action"] == "Warn"
+
+
+@pytest.mark.exhaustive
+@pytest.mark.usefixtures("metering")
+def test_doctors_command_releases_the_claims_of_a_cluster_without_an_object(environment: Environment) -> None:
+    hub = environment.cluster
+    claim = a_metered_claim()
+    claim["metadata"]["namespace"] = "default"
+    hub.apply(a_meter(), a_metered_cluster("east"), claim)
+    # Only a restore or an upgrade leads to this state, because deleting the object would release the claim.
+    etcdctl = ("etcdctl", f"--endpoints={environment.etcd_url}")
+    (key,) = re.findall(r"\S*/meteredclusters/east$", run(*etcdctl, "get", "--prefix", "--keys-only", "/").stdout, re.M)
+    run(*etcdctl, "del", key)
+    setup = f"export KUBECONFIG={hub.admin} PATH={Path(sys.executable).parent}:$PATH; "
+
+    diagnosis = run("bash", "-c", setup + "quotaapi doctor").stdout
+    (command,) = re.findall(r"\$ (quotaapi meter .*)", diagnosis)
+    done = run("bash", "-c", setup + command)
+
+    assert done.returncode == 0, done.stderr
+    assert hub.get("quotaclaims", "--namespace=default")["items"] == []
