@@ -33,7 +33,8 @@ class ScriptedApi:
             return web.json_response({"metadata": {"resourceVersion": "1"}, "items": []})
         if request.path.endswith("/usagereports"):
             return web.json_response({}, status=403)
-        step = "200" if "selfsubject" in request.path else self.script.pop(0)
+        is_preliminary = "selfsubject" in request.path or request.path.endswith("/v1beta1")
+        step = "200" if is_preliminary else self.script.pop(0)
         if step == "close" and request.transport:
             request.transport.close()
         if step in ("hang", "close"):

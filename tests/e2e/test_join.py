@@ -76,6 +76,7 @@ def test_doctors_command_releases_the_claims_of_a_cluster_without_an_object(envi
     hub = environment.cluster
     claim = a_metered_claim()
     claim["metadata"]["namespace"] = "default"
+    del claim["spec"]["secretBindingRef"]
     hub.apply(a_meter(), a_metered_cluster("east"), claim)
     # Only a restore or an upgrade leads to this state, because deleting the object would release the claim.
     etcdctl = ("etcdctl", f"--endpoints={environment.etcd_url}")
