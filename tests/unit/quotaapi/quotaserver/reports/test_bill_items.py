@@ -102,7 +102,7 @@ async def test_a_namespace_cannot_add_rows_without_bound(world: World) -> None:
     world.wait(hours=1)
 
     bill = await world.bill("groupBy=item&from=2026-01-01&limit=5000")
-    daily = await world.bill("groupBy=item&from=2026-01-01&interval=day", within="lab")
+    daily = await world.bill("groupBy=item&from=2026-01-01&interval=day&limit=5000", within="lab")
 
     clusters = Counter(row["item"]["cluster"] for row in bill["rows"] if "item" in row)
     assert clusters == {"dev": 1000, "east": 1}
