@@ -1,60 +1,80 @@
-"""Gaps are the periods in which a cluster wasn't metered. `heartbeats` explains how they are detected.
+"""Gaps are the periods in which a Meter's claims didn't follow their objects. `heartbeats` detects them.
 
 Each ordinary cluster has one record of its gaps. All Shoots of a namespace share a record, because a tenant can
 create any number of them over time.
 
 A full record never forgets a gap, because the bill would then look complete. Instead, the two gaps that are closest
-to each other are joined, and the time between them counts as a gap too.
+to each other are joined, and the time between them counts as a gap too. If it has too many names, the longest list of
+them is dropped, so that this gap concerns all namespaces or all Meters.
 """
 
-from collections.abc import Iterable, Sequence
-from datetime import UTC, date, datetime
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from datetime import UTC, date, datetime, timedelta
+from itertools import pairwise
 from typing import Final, NamedTuple
 
+from apis.garden.v1beta1.common import some_names
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.values import Object
 
 MAX_PER_CLUSTER: Final = 200
 MAX_PER_NAMESPACE: Final = 20
+MAX_NAMES: Final = 4000
+"""The maximum number of names of Meters and namespaces in one record."""
+
+_SAME_OUTAGE: Final = timedelta(minutes=1)
+"""The gaps of several Meters are listed as one if they begin and end within this time of each other."""
 
 ONGOING: Final = datetime.max.replace(tzinfo=UTC)
 """The end of a gap that hasn't ended yet."""
 
 
 class Gap(NamedTuple):
-    """A period without heartbeats.
+    """A period in which the bill may be wrong.
 
     `namespace` is only set for a Shoot. `cluster` is empty if the gaps of different Shoots have been joined.
+    `meters` and `affected_namespaces` are sorted. If one of them is empty, any Meter or namespace may be affected.
     """
 
     namespace: str
     cluster: str
     start: datetime
     end: datetime = ONGOING
+    meters: tuple[str, ...] = ()
+    affected_namespaces: tuple[str, ...] = ()
 
     def overlaps(self, first: date, last: date) -> bool:
         """Reports whether the gap touches any day from `first` to `last` inclusive."""
         return max(self.start.date(), first) <= min(self.end.date(), last)
 
-    def fields(self) -> dict[str, str]:
+    def fields(self) -> Object:
         """Returns the form in which the gap is stored, and in which a Bill lists it."""
         fields = {
             "cluster": self.cluster,
             "namespace": self.namespace,
             "startTime": format_rfc3339(self.start),
             "endTime": "" if self.end == ONGOING else format_rfc3339(self.end),
+            "meters": list(self.meters),
+            "affectedNamespaces": list(self.affected_namespaces),
         }
         return {name: value for name, value in fields.items() if value}
 
     def warning(self) -> str:
-        """Describes the gap to a report's readers. It omits a Shoot's `cluster`, which is free text from a tenant."""
+        """Describes the gap to a report's readers."""
         subject = f"a Shoot in {self.namespace}" if self.namespace else f"the cluster {self.cluster}"
+        verb = "has not been" if self.end == ONGOING else "was not"
+        if self.meters:
+            subject = f"{some_names(self.meters)} in {subject}"
+            verb = "have not been" if self.end == ONGOING else "were not"
+        problem = f"{subject} {verb} metered"
+        if self.affected_namespaces:
+            problem += f" for {some_names(self.affected_namespaces)}"
         start = format_rfc3339(self.start)
         if self.end == ONGOING:
-            return f"{subject} has not been metered since {start}, so usage and spending from then on may be wrong"
-        end = format_rfc3339(self.end)
-        return f"{subject} was not metered from {start} to {end}, so the spending in that time may be wrong"
+            return f"{problem} since {start}, so usage and spending from then on may be wrong"
+        return f"{problem} from {start} to {format_rfc3339(self.end)}, so the spending in that time may be wrong"
 
 
 def decode_gaps(record: Record | None) -> list[Gap]:
@@ -66,6 +86,8 @@ def decode_gaps(record: Record | None) -> list[Gap]:
             fields.get("cluster", ""),
             parse_rfc3339(fields["startTime"]),
             parse_rfc3339(fields["endTime"]),
+            tuple(fields.get("meters", ())),
+            tuple(fields.get("affectedNamespaces", ())),
         )
         for fields in codec.decode_leniently(record.body)["gaps"]
     ]
@@ -76,30 +98,68 @@ def encode_gaps(gaps: Iterable[Gap]) -> bytes:
 
 
 def merged(gaps: Iterable[Gap]) -> list[Gap]:
-    """Joins each cluster's overlapping gaps, such as those of its different Meters, and sorts them by their start."""
-    result: list[Gap] = []
-    for gap in sorted(gaps):
-        if result and _continues(result[-1], gap):
-            result[-1] = _joined(result[-1], gap)
+    """Joins the gaps that describe the same outage, and sorts them by their start."""
+    gaps = _join_within(gaps, lambda gap: (gap.meters, gap.affected_namespaces), _overlap)
+    gaps = _join_within(gaps, lambda gap: (gap.meters, gap.start, gap.end), _overlap)
+    return _join_within(gaps, lambda gap: gap.affected_namespaces, _coincide)
+
+
+def with_gaps(stored: Sequence[Gap], *new: Gap) -> list[Gap]:
+    """Adds one or more gaps that have ended to those of one record, and keeps the record within its bounds."""
+    gaps = merged((*stored, *new))
+    while len(gaps) > (MAX_PER_NAMESPACE if new[0].namespace else MAX_PER_CLUSTER):
+        # One team's gaps must not lengthen a gap that is on everyone's bill.
+        general = [gap for gap in gaps if not gap.affected_namespaces]
+        confined = [gap for gap in gaps if gap.affected_namespaces]
+        earlier, later = min((*pairwise(general), *pairwise(confined)), key=lambda pair: pair[1].start - pair[0].end)
+        gaps.remove(later)
+        gaps[gaps.index(earlier)] = _joined(earlier, later)
+    while sum(map(_name_count, gaps)) > MAX_NAMES:
+        largest = max(gaps, key=_name_count)
+        if len(largest.meters) > len(largest.affected_namespaces):
+            gaps[gaps.index(largest)] = largest._replace(meters=())
         else:
-            result.append(gap)
-    return sorted(result, key=lambda gap: gap.start)
-
-
-def with_gap(stored: Sequence[Gap], new: Gap) -> list[Gap]:
-    """Adds a gap that has ended to those of one record, and keeps their number within the bound."""
-    gaps = merged((*stored, new))
-    while len(gaps) > (MAX_PER_NAMESPACE if new.namespace else MAX_PER_CLUSTER):
-        closest = min(range(len(gaps) - 1), key=lambda index: gaps[index + 1].start - gaps[index].end)
-        gaps[closest] = _joined(gaps[closest], gaps.pop(closest + 1))
+            gaps[gaps.index(largest)] = largest._replace(affected_namespaces=())
     return gaps
 
 
-def _continues(earlier: Gap, later: Gap) -> bool:
-    is_same_cluster = (earlier.namespace, earlier.cluster) == (later.namespace, later.cluster)
-    return is_same_cluster and later.start < earlier.end
+def _join_within(
+    gaps: Iterable[Gap], group_of: Callable[[Gap], Hashable], belong_together: Callable[[Gap, Gap], bool]
+) -> list[Gap]:
+    """Joins consecutive gaps of the same cluster and group if they belong together."""
+    result: list[Gap] = []
+    latest: dict[Hashable, int] = {}
+    for gap in sorted(gaps, key=lambda gap: (gap.start, gap)):
+        group = gap.namespace, gap.cluster, group_of(gap)
+        if (index := latest.get(group)) is not None and belong_together(result[index], gap):
+            result[index] = _joined(result[index], gap)
+        else:
+            latest[group] = len(result)
+            result.append(gap)
+    return result
+
+
+def _overlap(earlier: Gap, later: Gap) -> bool:
+    return later.start < earlier.end
+
+
+def _coincide(earlier: Gap, later: Gap) -> bool:
+    return max(later.start - earlier.start, abs(later.end - earlier.end)) <= _SAME_OUTAGE
 
 
 def _joined(earlier: Gap, later: Gap) -> Gap:
-    cluster = earlier.cluster if earlier.cluster == later.cluster else ""
-    return Gap(earlier.namespace, cluster, earlier.start, max(earlier.end, later.end))
+    return earlier._replace(
+        cluster=earlier.cluster if earlier.cluster == later.cluster else "",
+        end=max(earlier.end, later.end),
+        meters=_union(earlier.meters, later.meters),
+        affected_namespaces=_union(earlier.affected_namespaces, later.affected_namespaces),
+    )
+
+
+def _union(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:
+    """Combines two lists of names, where an empty list stands for all names."""
+    return tuple(sorted({*first, *second})) if first and second else ()
+
+
+def _name_count(gap: Gap) -> int:
+    return len(gap.meters) + len(gap.affected_namespaces)

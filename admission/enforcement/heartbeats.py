@@ -1,12 +1,22 @@
-"""The stored time at which each meter was last known to work.
+"""The stored time up to which each Meter's claims are known to have followed their objects.
 
 A meter that has died cannot report it, and neither can a server whose etcd is down. So nothing here waits for a
-report of a failure. Each replica of the meter sends heartbeats that name the Meters whose watches work, and the server
-stores the time of arrival for each. A meter is *silent* once that time is older than `TIMEOUT`. The next heartbeat
-then stores the silence as a gap (see `gaps`), in the same transaction as the new time.
+report of a failure. Each replica of the meter sends heartbeats, and each heartbeat moves that time to the present,
+except in the namespaces that it names as *delayed*. A time that is older than `TIMEOUT` is an ongoing gap (see `gaps`).
+The heartbeat that moves it again stores the gap, in the same transaction. That one rule covers every cause:
 
-A heartbeat takes the same path as the meter's claims, and is stored next to them. So it is missing whenever they
-may be wrong: the meter, the servers or etcd were down, or etcd was full. A restore or an import brings back an old
+* Without heartbeats, the time stands still for all namespaces, because nobody knows which ones the cluster now has.
+* If writes fail, are refused or wait in a backlog, it stands still for their namespaces.
+* If a replica cannot watch a Meter's objects, it names all namespaces that the Meter selects.
+* If a Meter or a MeteredCluster is deleted, the record is *retired*. It is picked up again if they come back.
+
+Each replica does all the work, so a namespace only stays delayed while all replicas say so. They needn't remember
+anything across a restart, and their clocks don't matter.
+
+A meter is *silent* if no replica has been able to watch the objects for `TIMEOUT`. Only that affects the conditions.
+
+A heartbeat takes the same path as the meter's claims, and is stored next to them. So it is missing if
+the meter, the servers or etcd were down, or etcd was full. A restore or an import brings back an old
 time along with the old claims, so the gap covers exactly what was lost.
 
 The time has a hidden record of its own, because a field in the MeteredCluster would wake its watchers. Readers compare
@@ -14,14 +24,15 @@ it with their clock, so they notice a silence even while nothing can be written.
 into the conditions (`quotaapi.controllers.meter_liveness`).
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
 from functools import lru_cache
+from types import MappingProxyType
 from typing import Final, NamedTuple, Self
 
 from admission.enforcement.gaps import Gap
-from apis.garden.storage_keys import heartbeat_key
-from apis.garden.v1beta1.heartbeat import TIMEOUT_SECONDS
+from apis.garden.storage_keys import heartbeat_key, retired_heartbeat_key
+from apis.garden.v1beta1.heartbeat import ALL_NAMESPACES, TIMEOUT_SECONDS
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
@@ -29,6 +40,9 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 TIMEOUT: Final = timedelta(seconds=TIMEOUT_SECONDS)
+
+_MAX_BACKDATING_SECONDS: Final = 60
+"""Covers the time that it takes to notice a dead watch, but lets another replica end the delay before it is a gap."""
 
 
 class Sender(NamedTuple):
@@ -46,34 +60,86 @@ class Sender(NamedTuple):
     def key(self) -> str:
         return heartbeat_key(self.meter, self.cluster, self.namespace)
 
+    @property
+    def retired_key(self) -> str:
+        return retired_heartbeat_key(self.key)
+
+
+class Progress(NamedTuple):
+    """What one heartbeat says about one Meter. `delays` maps namespaces, or `ALL_NAMESPACES`, to seconds."""
+
+    is_watching: bool = True
+    delays: Mapping[str, int] = MappingProxyType({})
+
 
 class Heartbeat(NamedTuple):
-    """A sender's latest heartbeat."""
+    """The combined heartbeats of a sender's replicas.
+
+    `time` is that of the last one from a replica that was watching the objects, and `heard` is that of the last one
+    from any replica. `delayed` maps namespaces, or `ALL_NAMESPACES`, to the time at which their delay began.
+    """
 
     sender: Sender
     time: datetime
+    heard: datetime
+    delayed: Mapping[str, datetime] = MappingProxyType({})
 
     @staticmethod
     def of_record(record: Record) -> "Heartbeat":
         return _decode(record.body)
 
     def encode(self) -> bytes:
-        return codec.encode(self.sender._asdict() | {"time": format_rfc3339(self.time)})
+        fields = self.sender._asdict() | {"time": format_rfc3339(self.time)}
+        if self.heard != self.time:
+            fields["heard"] = format_rfc3339(self.heard)
+        if self.delayed:
+            fields["delayed"] = {name: format_rfc3339(since) for name, since in self.delayed.items()}
+        return codec.encode(fields)
 
     def is_overdue(self, now: datetime) -> bool:
         return now - self.time > TIMEOUT
 
-    @property
-    def gap(self) -> Gap:
-        """The ongoing gap that has begun with this heartbeat, if the next one is overdue."""
-        return Gap(self.sender.namespace, self.sender.cluster, self.time)
+    def gaps(self, now: datetime) -> list[Gap]:
+        """Returns the ongoing gaps, with a separate one for each delayed namespace."""
+        meter, cluster, namespace = self.sender
+        return [
+            Gap(
+                namespace,
+                cluster,
+                since,
+                meters=(meter,),
+                affected_namespaces=() if name == ALL_NAMESPACES else (name,),
+            )
+            for name, since in {ALL_NAMESPACES: self.heard, **self.delayed}.items()
+            if now - since > TIMEOUT
+        ]
+
+    def after(self, progress: Progress, now: datetime) -> "Heartbeat":
+        """Returns the record after another heartbeat. The caller must store the gaps that it no longer has."""
+        delayed = dict(self.delayed) if ALL_NAMESPACES in progress.delays else {}
+        for name, seconds in progress.delays.items():
+            since = self.delayed.get(name) or self.delayed.get(ALL_NAMESPACES) or self._start_of_delay(seconds, now)
+            delayed[name] = min(since, now)
+        return Heartbeat(self.sender, now if progress.is_watching else min(self.time, now), now, delayed)
+
+    def _start_of_delay(self, seconds: int, now: datetime) -> datetime:
+        if now - self.heard > TIMEOUT:
+            return now  # The time until now is already a gap.
+        if seconds > TIMEOUT_SECONDS:
+            return self.heard  # It has been reported before, so another replica has done the work since.
+        return min(self.heard, now - timedelta(seconds=min(seconds, _MAX_BACKDATING_SECONDS)))
 
 
 # Every AppliedQuota and report reads all heartbeats. This is enough for 500 clusters with 16 Meters.
 @lru_cache(maxsize=8192)
 def _decode(body: bytes) -> Heartbeat:
     fields = codec.decode_leniently(body)
-    return Heartbeat(Sender(fields["meter"], fields["cluster"], fields["namespace"]), parse_rfc3339(fields["time"]))
+    return Heartbeat(
+        Sender(fields["meter"], fields["cluster"], fields["namespace"]),
+        parse_rfc3339(fields["time"]),
+        parse_rfc3339(fields.get("heard", fields["time"])),
+        {name: parse_rfc3339(since) for name, since in fields.get("delayed", {}).items()},
+    )
 
 
 def overdue(records: Iterable[Record], now: datetime) -> list[Heartbeat]:

@@ -16,7 +16,8 @@ The internal records have these keys:
     ~refusals/{date}/{namespace}                      the refusals on one day (`admission.quota.refusal_records`)
     ~refused-by/{date}/{namespace}/{name}/{namespace} an index of the namespaces that a quota has refused
     .heartbeats/{owner}/{meter}/{cluster}             a meter's last heartbeat (`admission.enforcement.heartbeats`)
-    .gaps/{owner}/{cluster}                           the periods without heartbeats (`admission.enforcement.gaps`)
+    .retired-heartbeats/{owner}/{meter}/{cluster}     the same, once no more heartbeats are expected
+    .gaps/{owner}/{cluster}                           the periods without metering (`admission.enforcement.gaps`)
     ~workloads/{date}/{namespace}                     the most expensive workloads of one day
     .internal/selectors                               written whenever a quota's selector changes
     .internal/lifetimes/{namespace}/{name}            a work item: apply a quota's lifetime to its clusters
@@ -38,6 +39,7 @@ SELECTORS = f"{INTERNAL}selectors"
 PENDING_LIFETIMES = f"{INTERNAL}lifetimes/"
 IDLE_SPENDING = ".spending/idle/"
 HEARTBEATS = ".heartbeats/"
+RETIRED_HEARTBEATS = ".retired-heartbeats/"
 GAPS = ".gaps/"
 RETIRED_SPENDING = f"{UNCACHED}spending/"
 DAYS = f"{UNCACHED}days/"
@@ -185,6 +187,11 @@ def heartbeats_prefix(namespace: str = "") -> str:
 
 def heartbeat_key(meter: str, cluster: str, namespace: str) -> str:
     return f"{heartbeats_prefix(namespace)}{meter}/{quote(cluster, safe='')}"
+
+
+def retired_heartbeat_key(key: str) -> str:
+    """Returns the key that a heartbeat moves to once no more are expected."""
+    return RETIRED_HEARTBEATS + key.removeprefix(HEARTBEATS)
 
 
 def gaps_prefix(namespace: str = "") -> str:

@@ -26,6 +26,7 @@ from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Final
 
+from admission.enforcement.heartbeats import Heartbeat
 from admission.quota.history import KEPT_DAYS
 from admission.quota.spending import day_of, millis_of, spending_of
 from apis.garden.storage_keys import (
@@ -34,6 +35,7 @@ from apis.garden.storage_keys import (
     GAPS,
     REFUSAL_INDEX,
     REFUSALS,
+    RETIRED_HEARTBEATS,
     RETIRED_SPENDING,
     WORKLOADS,
     account_index_prefix,
@@ -165,6 +167,8 @@ class _HistoryPruning:
         store = HeartbeatStore(context.transactor, context.clock, context.fencing_token)
         for record in context.cached(GAPS):
             await context.run_write(store.prune(record.key, first_kept))
+        retired = context.cached(RETIRED_HEARTBEATS)
+        await _remove(context, [record for record in retired if Heartbeat.of_record(record).heard.date() < first_kept])
 
     async def _prune_workloads(self, first_kept: date) -> None:
         for _ in range(_WORKLOAD_DATES_PER_DAY):

@@ -6,10 +6,10 @@ This controller also decides when heartbeats are expected:
 
 * They begin with the first one. If an entry has `sendsHeartbeats` and is ready, the timeout starts even without
   one, because a meter can die before its first heartbeat. Other entries, such as the demo's, never become silent.
-* They end when the entry is removed, which happens when the meter is uninstalled, or when the MeteredCluster, its
-  Shoot or the Meter is deleted. But if a cluster without any entry still has claims, nothing keeps those up to date,
-  so its gap lasts until they are released.
-* They pause while a Shoot hibernates.
+* They end when the entry is removed, which happens when the meter is uninstalled, or when the MeteredCluster
+  or the Meter is deleted. But if a cluster without any entry still has claims, nothing keeps those up to date,
+  so its gap lasts until they are released. If the heartbeats resume later, the time in between is a gap.
+* They pause while a Shoot hibernates or is missing. Nothing runs then, so that is no gap.
 
 Heartbeats cannot be watched, so the controller compares them with the MeteredClusters every few seconds.
 """
@@ -19,7 +19,7 @@ from datetime import timedelta
 from functools import partial
 from typing import Final
 
-from admission.enforcement.heartbeats import Heartbeat, Sender
+from admission.enforcement.heartbeats import Heartbeat, Progress, Sender
 from apis.garden.storage_keys import HEARTBEATS, object_key, resource_prefix
 from apis.garden.v1beta1.claim_owners import CLUSTER_INDEX, namespaces_by_cluster
 from apis.garden.v1beta1.heartbeat import INTERVAL_SECONDS
@@ -63,11 +63,11 @@ class _Liveness:
         clusters = [record.object() for record in self._context.cached(resource_prefix(METERED_CLUSTER.plural))]
         stored = map(Heartbeat.of_record, self._context.cached(HEARTBEATS))
         heartbeats = {heartbeat.sender: heartbeat for heartbeat in stored}
-        await self._forget_unlisted(heartbeats.keys(), clusters)
+        await self._retire_unlisted(heartbeats.keys(), clusters)
         await for_each(clusters, partial(self._check_cluster, heartbeats))
         return _ROUND_SECONDS
 
-    async def _forget_unlisted(self, senders: Set[Sender], clusters: Sequence[Object]) -> None:
+    async def _retire_unlisted(self, senders: Set[Sender], clusters: Sequence[Object]) -> None:
         """Stops expecting the heartbeats that have no entry. If they were overdue, that stores a gap."""
         listed = {Sender.of_entry(cluster, entry) for cluster in clusters for entry in entries_of(cluster)}
         if not (unlisted := senders - listed):
@@ -76,13 +76,15 @@ class _Liveness:
         abandoned = charged.keys() - {sender.cluster for sender in listed}
         for sender in unlisted:
             if sender.cluster not in abandoned:
-                await self._context.run_write(self._store.forget(sender))
+                await self._context.run_write(self._store.retire(sender))
 
     async def _check_cluster(self, heartbeats: Mapping[Sender, Heartbeat], cluster: Object) -> None:
         key = object_key(METERED_CLUSTER.plural, "", cluster["metadata"]["name"])
         reference = shoot_of_cluster(cluster)
         shoot = await self._context.get(object_key(SHOOT.plural, *reference)) if reference else None
         if reference and shoot is None:
+            for entry in entries_of(cluster):
+                await self._context.run_write(self._store.forget(Sender.of_entry(cluster, entry)))
             if cluster["status"].keys() != {"conditions"}:
                 await self._context.patch(USER, key, _idle, "status")
             return
@@ -107,9 +109,9 @@ class _Liveness:
             return self._unknown(HIBERNATED, "the Shoot is hibernated, so its meter is not running")
         if last is None:
             if owes_heartbeats(entry, in_shoot=shoot is not None):
-                await self._context.run_write(self._store.renew(sender))
+                await self._context.run_write(self._store.renew({sender: Progress()}))
             return None
-        if last.is_overdue(now) and not explains_silence(entry, in_shoot=shoot is not None):
+        if last.is_overdue(now) and not explains_silence(entry):
             return self._unknown(NO_HEARTBEAT, _silence_message(last))
         return None
 

@@ -107,6 +107,7 @@ class Informer(Generic[T]):
     * `tried` is set after the first attempt to list, even if it failed.
     * `error` is the most recent failure since the last successful list.
     * `is_watching` is false while the informer is waiting for a new list, so `values` may be stale.
+    * `heard_at` is the monotonic time of the last sign of life: a list, an event or the regular end of a watch.
     * `has_expired` is true during that wait if the last watch ended with a 410, as happens after etcd is
       restored from a backup.
     """
@@ -147,6 +148,7 @@ class Informer(Generic[T]):
         self.error: Exception | None = None
         self.is_watching = False
         self.has_expired = False
+        self.heard_at = time.monotonic()
 
     @property
     def fault(self) -> str:
@@ -207,6 +209,7 @@ class Informer(Generic[T]):
             self._selection,
             lambda obj: (self._key(obj), self._convert(obj)),
         )
+        self.heard_at = time.monotonic()
         self._optional = False
         self.error = None
         self.has_expired = False
@@ -246,10 +249,12 @@ class Informer(Generic[T]):
                 if kind == "ERROR":
                     self.has_expired = obj.get("code") == HTTPStatus.GONE
                     return ""
+                self.heard_at = time.monotonic()
                 version = text_at(obj, "metadata", "resourceVersion") or version
                 if kind != "BOOKMARK":
                     (self.remove if kind == "DELETED" else self.put)(obj)
                     self._updated()
+        self.heard_at = time.monotonic()
         return "" if self._relist_seconds or time.monotonic() < earliest_end else version
 
     def _failed(self, error: Exception) -> None:

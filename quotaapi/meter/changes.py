@@ -13,12 +13,16 @@ class Changes:
     An object's key is *unsettled* from the moment the object or its claim changes, until the controller calls
     `settled`. The controller sets the `enqueue` callback in order to be told about each change. The uids of
     deleted objects are remembered for `reservation_seconds`.
+
+    `unconfirmed` has the unsettled keys whose claims may be wrong, with the monotonic time of their first change. The
+    other unsettled keys only wait for a watch event or for the end of a reservation.
     """
 
     def __init__(self, reservation_seconds: float) -> None:
         self.enqueue: Callable[[Key], None] = lambda _key: None
         self._reservation_seconds = reservation_seconds
         self._unsettled: defaultdict[str, set[Key]] = defaultdict(set)
+        self.unconfirmed: dict[Key, float] = {}
         self._event_uids: dict[Key, str] = {}
         self._deleted: OrderedDict[str, float] = OrderedDict()
         """Maps the uid of each deleted object to the monotonic time at which it can be forgotten."""
@@ -26,10 +30,20 @@ class Changes:
     def add(self, key: Key) -> None:
         """Marks a key as unsettled, and tells the controller."""
         self._unsettled[key.namespace].add(key)
+        self.doubt(key)
         self.enqueue(key)
+
+    def doubt(self, key: Key) -> None:
+        """Records that the stored claim may be wrong."""
+        self.unconfirmed.setdefault(key, time.monotonic())
+
+    def confirm(self, key: Key) -> None:
+        """Records that the stored claim is right, even if the caches don't show it yet."""
+        self.unconfirmed.pop(key, None)
 
     def settled(self, key: Key) -> None:
         """Records that the claim for this key matches its object."""
+        self.confirm(key)
         self._event_uids.pop(key, None)
         self._unsettled[key.namespace].discard(key)
         if not self._unsettled[key.namespace]:

@@ -119,6 +119,10 @@ class ClaimController:
         is_waiting = self._comparison.is_waiting(key)
         if not differs and not is_waiting:
             return self._forget(key)
+        if differs:
+            inventory.changes.doubt(key)
+        else:
+            inventory.changes.confirm(key)
         reservations = self._follow(key, inventory.claims.values.get(key))
         wait_seconds = (reservations.next_read or 0) - time.monotonic()
         if not differs and wait_seconds > 0:
@@ -135,6 +139,7 @@ class ClaimController:
         try:
             result = await (self._move(key) if self._inventory.misplaced_claims(key) else self._sync(key))
             self.refused.pop(key, None)
+            self._inventory.changes.confirm(key)
         except Outdated:
             result = "conflict"
         except ClaimRefused as error:

@@ -5,6 +5,7 @@ The inventory only keeps the caches up to date. `quotaapi.meter.comparison` comp
 """
 
 import asyncio
+import math
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
@@ -88,6 +89,7 @@ class Inventory:
         self.backlog = Backlog()
         self.slow_start = SlowStart(settings.reservation_seconds * _RELEASE_MARGIN)
         self._is_listed = False
+        self.first_listed_at = math.inf
         self.scope = Scope(meter, context)
         self.changes = Changes(settings.reservation_seconds)
 
@@ -242,6 +244,7 @@ class Inventory:
     def _objects_listed(self) -> None:
         if not self._is_listed:
             self._is_listed = True
+            self.first_listed_at = time.monotonic()
             self._find_backlog(self.objects.values)
 
     def _find_backlog(self, keys: Iterable[Key]) -> None:
@@ -249,6 +252,7 @@ class Inventory:
             amounts = self.objects.values[key].amounts(self.context.limited)
             if not isinstance(amounts, str):
                 self.backlog.add(key, amounts)
+                self.changes.doubt(key)
                 self.enqueue_backlog(key.namespace)
 
     def _lacks_claim(self, key: Key) -> bool:

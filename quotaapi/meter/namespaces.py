@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from apis.garden.v1beta1.meteredcluster import CHARGE_TO
+from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
@@ -91,6 +92,15 @@ class Namespaces:
         if labels is None:
             labels = self.labels(namespace) or {}
         return labels.get(CHARGE_TO) or namespace
+
+    def reported_name(self, namespace: str) -> str:
+        """Like `charged_to`, but ignores a label that isn't a valid name, because the server would refuse it."""
+        name = self.charged_to(namespace)
+        return namespace if dns1123_label(name) else name
+
+    def names(self) -> Iterator[str]:
+        """Yields the names of all namespaces in this cluster."""
+        return (key.name for key in self._own.values)
 
     def on_hub(self, namespace: str) -> Namespace | None:
         """Returns the hub's namespace that a namespace is charged to, or None if the hub doesn't have it.

@@ -41,13 +41,13 @@ from apis.garden.v1beta1.wire.meter import (
     RawUnpricedObject,
 )
 from apis.meta import metrics
-from apis.meta.types.names import dns1123_label
 from apis.meta.types.times import format_rfc3339
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
 from quotaapi.meter.census import count_objects
 from quotaapi.meter.cluster_status import ClusterStatus, Readiness
 from quotaapi.meter.comparison import Comparison
+from quotaapi.meter.delays import find_delays
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.status_entry import uncounted_namespaces
 
@@ -174,16 +174,19 @@ class Reporter:
         return self._inventory.context.membership.entry(self._inventory.meter)
 
     def is_working(self) -> bool:
-        """Reports whether this replica should send heartbeats. The server only accepts them once the entry exists."""
-        if self._settings.shoot and self._refused:
-            return False  # The Shoot's bill is incomplete, and only a gap can say so. See decision 93.
+        """Reports whether heartbeats should name the Meter. The server only accepts that once the entry exists."""
         is_watching = self.skipped.ready if self.skipped else not self._inventory.fault
         return is_watching and self._stored() is not None
 
+    def delays(self) -> dict[str, int]:
+        """Returns the namespaces in which the claims aren't following their objects (see `find_delays`)."""
+        if self.skipped and self.skipped.ready and not self._inventory.claims.values:
+            return {}
+        return find_delays(self._inventory, self._refused)
+
     def _is_overruled(self, entry: RawMeterEntry) -> bool:
         """Reports whether the server would replace the entry's condition again, because no heartbeat has arrived."""
-        is_explained = explains_silence(entry, in_shoot=bool(self._settings.shoot))
-        return is_silent(self._stored()) and entry["name"] not in self._heard and not is_explained
+        return is_silent(self._stored()) and entry["name"] not in self._heard and not explains_silence(entry)
 
     def _readiness(self) -> Readiness:
         inventory = self._inventory
@@ -253,7 +256,7 @@ class Reporter:
             return []
         context = self._inventory.context
         own = sorted({*(key.namespace for key in self._refused), *self._overdue_namespaces()})
-        labels = {self._name_on_hub(name): context.labels(name) for name in own}
+        labels = {context.namespaces.reported_name(name): context.labels(name) for name in own}
         names = set(labels)
         if readiness.reason != NOT_CHARGED and (stored := self._stored()):
             # This replica may not have tried all claims yet.
@@ -261,11 +264,6 @@ class Reporter:
         if len(names) > MAX_UNCOUNTED:
             return []
         return uncounted_namespaces(names, lambda name: labels.get(name) or context.labels(name))
-
-    def _name_on_hub(self, namespace: str) -> str:
-        name = self._inventory.context.namespaces.charged_to(namespace)
-        # A label can have a value that isn't a valid name, and the server would refuse the whole status for it.
-        return namespace if dns1123_label(name) else name
 
     def _condition(self, readiness: Readiness) -> RawCondition:
         status = str(readiness.ready)

@@ -22,6 +22,7 @@ from quotaapi.meter.hub import explain_outage
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
 from quotaapi.meter.namespace_check import NamespaceCheck
+from quotaapi.meter.reporter import Reporter
 from quotaapi.meter.runner import MeterRunner
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.update_conditions import update_condition
@@ -98,7 +99,7 @@ class MeterService:
         self._inventories: dict[str, Inventory] = {}
         self._running: dict[str, tuple[MeterRunner, asyncio.Task[None]]] = {}
         self._webhook = Webhook(self._context, self._inventories)
-        self._heartbeats = Heartbeats(self._context, self._working_meters)
+        self._heartbeats = Heartbeats(self._context, self._reporters)
         self.status = ClusterStatus(self._context, self._inventories)
         self.synced = False
         """True once `resources` is known and reviews can be answered."""
@@ -206,10 +207,10 @@ class MeterService:
         response = await self._webhook.respond(request)
         return {**_REVIEW, "response": {"uid": request["uid"], **response}}
 
-    def _working_meters(self) -> set[str]:
+    def _reporters(self) -> dict[str, Reporter]:
         if self._context.membership.fault:
-            return set()
-        return {name for name, (runner, _) in self._running.items() if runner.reporter.is_working()}
+            return {}
+        return {name: runner.reporter for name, (runner, _) in self._running.items()}
 
     def _follow_meters(self, tasks: asyncio.TaskGroup) -> bool:
         """Stops and starts tasks so that they match the current Meters. Returns whether any task was stopped

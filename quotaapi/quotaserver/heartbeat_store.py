@@ -8,14 +8,15 @@ from typing import Final
 
 from prometheus_client import Metric
 
-from admission.enforcement.gaps import decode_gaps, encode_gaps, with_gap
-from admission.enforcement.heartbeats import Heartbeat, Sender
+from admission.enforcement.gaps import Gap, decode_gaps, encode_gaps, with_gaps
+from admission.enforcement.heartbeats import Heartbeat, Progress, Sender
 from admission.interface import FencingToken
 from apis.garden.storage_keys import gaps_key, heartbeats_prefix
 from apis.garden.v1beta1.meteredcluster import HEARTBEAT_COLUMN, METERED_CLUSTER, entries_of
 from apis.meta import metrics
 from apis.meta.clock import Clock
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import (
     Delete,
     Put,
@@ -31,7 +32,7 @@ from apis.meta.values import Object
 from storage.interface import Reader
 
 _MIN_INTERVAL: Final = timedelta(seconds=10)
-"""A heartbeat that follows the stored one sooner than this isn't stored, so no sender can cause many writes."""
+"""A heartbeat that follows the stored one sooner than this is only stored if it ends a delay."""
 
 _ATTEMPTS: Final = 5
 
@@ -60,29 +61,53 @@ class HeartbeatStore:
         self._clock = clock
         self._fencing_token = fencing_token
 
-    async def renew(self, *senders: Sender) -> None:
-        """Stores the current time for one or more senders of the same cluster. That ends the gaps of silent ones."""
+    async def renew(self, reported: Mapping[Sender, Progress]) -> None:
+        """Stores a heartbeat for one or more senders of the same cluster, and the gaps that it ends."""
 
         def writes(stored: _Stored) -> Iterator[Write]:
             now = self._clock()
-            records = [stored[sender.key].record for sender in senders]
-            previous = [Heartbeat.of_record(record) for record in records if record]
-            yield from _end_gaps(stored, previous, now)
-            # A stored time in the future is replaced, because it would hide the next outage.
-            recent = {last.sender for last in previous if abs(now - last.time) < _MIN_INTERVAL}
-            yield from (Put(sender.key, Heartbeat(sender, now).encode()) for sender in senders if sender not in recent)
+            ended: set[Gap] = set()
+            for sender, progress in reported.items():
+                retired = stored[sender.retired_key].record
+                record = stored[sender.key].record or retired
+                if record is None and not progress.is_watching:
+                    continue  # Metering hasn't begun yet.
+                last = Heartbeat.of_record(record) if record else Heartbeat(sender, now, now)
+                new = last.after(progress, now)
+                if retired:
+                    new = new._replace(time=now)  # It wasn't expected to watch until now.
+                    yield Delete(sender.retired_key)
+                elif record and _is_repetition(last, new):
+                    continue
+                ended |= set(last.gaps(now)).difference(new.gaps(now))
+                yield Put(sender.key, new.encode())
+            yield from _end_gaps(stored, list(ended), now)
 
-        await self._update((_gaps_key(senders[0]), *(sender.key for sender in senders)), writes)
+        await self._update(_keys(*reported), writes)
 
-    async def forget(self, sender: Sender) -> None:
-        """Stops expecting heartbeats from a sender. If it was silent, that ends its gap."""
+    async def retire(self, sender: Sender) -> None:
+        """Stops expecting heartbeats from a sender, and ends its gaps. If it comes back, its absence becomes a gap."""
 
         def writes(stored: _Stored) -> Iterator[Write]:
             if record := stored[sender.key].record:
-                yield from _end_gaps(stored, [Heartbeat.of_record(record)], self._clock())
-                yield Delete(sender.key)
+                yield from self._remove(stored, record)
+                yield Put(sender.retired_key, record.body)
 
-        await self._update((_gaps_key(sender), sender.key), writes)
+        await self._update(_keys(sender), writes)
+
+    async def forget(self, sender: Sender) -> None:
+        """Like `retire`, but for a cluster in which nothing runs, so that its absence is no gap."""
+
+        def writes(stored: _Stored) -> Iterator[Write]:
+            if record := stored[sender.key].record:
+                yield from self._remove(stored, record)
+
+        await self._update(_keys(sender), writes)
+
+    def _remove(self, stored: _Stored, record: Record) -> Iterator[Write]:
+        now = self._clock()
+        yield from _end_gaps(stored, Heartbeat.of_record(record).gaps(now), now)
+        yield Delete(record.key)
 
     async def prune(self, key: str, first_kept: date) -> None:
         """Removes the gaps that ended before the day `first_kept` from one record."""
@@ -112,17 +137,22 @@ class HeartbeatStore:
         raise Unavailable(f"other servers keep changing {keys[-1]}")
 
 
-def _gaps_key(sender: Sender) -> str:
-    return gaps_key(sender.cluster, sender.namespace)
+def _keys(*senders: Sender) -> list[str]:
+    own = (key for sender in senders for key in (sender.retired_key, sender.key))
+    return [gaps_key(senders[0].cluster, senders[0].namespace), *own]
 
 
-def _end_gaps(stored: _Stored, previous: Sequence[Heartbeat], now: datetime) -> Iterator[Write]:
-    if silent := [last for last in previous if last.is_overdue(now)]:
-        key = _gaps_key(silent[0].sender)
-        gaps = decode_gaps(stored[key].record)
-        for last in silent:
-            gaps = with_gap(gaps, last.gap._replace(end=now))
-        yield Put(key, encode_gaps(gaps))
+def _is_repetition(last: Heartbeat, new: Heartbeat) -> bool:
+    # A stored time in the future is replaced, because it would hide the next outage.
+    is_recent = max(abs(new.time - last.time), abs(new.heard - last.heard)) < _MIN_INTERVAL
+    return is_recent and last.delayed.keys() <= new.delayed.keys()
+
+
+def _end_gaps(stored: _Stored, ongoing: Sequence[Gap], now: datetime) -> Iterator[Write]:
+    if ongoing:
+        key = gaps_key(ongoing[0].cluster, ongoing[0].namespace)
+        ended = (gap._replace(end=now) for gap in ongoing)
+        yield Put(key, encode_gaps(with_gaps(decode_gaps(stored[key].record), *ended)))
 
 
 def cluster_table(transactor: Transactor) -> Resource:
@@ -148,4 +178,6 @@ class HeartbeatCollector:
     def collect(self) -> Iterator[Metric]:
         now = self.clock()
         heartbeats = map(Heartbeat.of_record, self.reader.cached(heartbeats_prefix()) or ())
-        yield _AGE.by({(sender.meter, sender.cluster): (now - time).total_seconds() for sender, time in heartbeats})
+        yield _AGE.by(
+            {(last.sender.meter, last.sender.cluster): (now - last.time).total_seconds() for last in heartbeats}
+        )

@@ -18,7 +18,7 @@ def newest_time(reader: Reader) -> datetime | None:
 
 def _times(reader: Reader) -> Iterator[datetime]:
     for record in reader.cached(HEARTBEATS) or ():
-        yield Heartbeat.of_record(record).time
+        yield Heartbeat.of_record(record).heard
     for record in reader.cached(NAMESPACE_LEDGERS) or ():
         if books := record.header.books:
             yield moment_of(books["at"])

@@ -13,6 +13,8 @@ from io import BytesIO
 
 import pytest
 
+from admission.enforcement.gaps import decode_gaps, encode_gaps
+from admission.enforcement.heartbeats import Heartbeat
 from admission.quota import usage
 from admission.quota.charge_targets import usage_key
 from admission.quota.grants import grant_of
@@ -60,6 +62,7 @@ def test_the_sample_has_every_kind_of_record() -> None:
     ]
     prefixes.remove(storage_keys.PENDING_LIFETIMES)  # These records exist only for a moment.
     prefixes.remove(resource_prefix("meteredclusters"))  # The sample is older, and shows that none is needed.
+    prefixes.remove(storage_keys.RETIRED_HEARTBEATS)  # These are heartbeats under another key.
 
     for prefix in prefixes:
         assert any(under(prefix)), prefix
@@ -117,6 +120,10 @@ def test_internal_records_are_encoded_as_in_the_sample() -> None:
     for record in under(storage_keys.WORKLOADS):
         assert (workloads := read_workloads(record))
         assert workloads.encode() == record.body
+    for record in under(storage_keys.HEARTBEATS):
+        assert Heartbeat.of_record(record).encode() == record.body
+    for record in under(storage_keys.GAPS):
+        assert encode_gaps(decode_gaps(record)) == record.body
     for record in under(storage_keys.REFUSALS):
         assert DayRefusals.of_record(record).encode() == record.body
 

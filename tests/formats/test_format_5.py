@@ -27,5 +27,6 @@ def test_the_time_since_the_export_is_a_gap_of_each_metered_cluster() -> None:
     records = convert(sample_with_clusters(east="True", west="False"))
 
     heartbeats = [record for record in records if record.key.startswith(HEARTBEATS)]
-    silent = overdue(heartbeats, NOW + timedelta(hours=1))
-    assert [heartbeat.gap for heartbeat in silent] == [Gap("", "east", NOW)]
+    later = NOW + timedelta(hours=1)
+    (silent,) = overdue(heartbeats, later)
+    assert silent.gaps(later) == [Gap("", "east", NOW, meters=("pods",))]

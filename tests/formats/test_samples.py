@@ -59,6 +59,8 @@ def facts(answers: dict[str, Object]) -> Object:
                 # Format 5's answers have no row for the namespaces without a quota.
                 rows = [row for row in rows if row["name"]]
             found[path] = {"rows": rows}
+            if "gaps" in bill:
+                found[path]["gaps"] = bill["gaps"]
             if "total" in bill:
                 found[path]["total"] = picked(bill["total"], "spent roundedCost")
         elif "refusals" in path:

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.integration
 
 START = "2090-12-02T23:00:00Z"
 END = "2090-12-03T01:00:00Z"
-CELL = f"{START}/{END} east"
+CELL = f"{START}/{END} east (pods)"
 
 
 def test_a_gap_is_shown_wherever_the_bill_is(tmp_path: Path, capsys) -> None:
@@ -35,11 +35,11 @@ def test_a_gap_is_shown_wherever_the_bill_is(tmp_path: Path, capsys) -> None:
             printed = capsys.readouterr()
             return printed.out, printed.err
 
-        assert mentions(report()[1], "east", START, END)
+        assert mentions(report()[1], "pods", "east", START, END)
         assert column(report("-o", "csv")[0], "gaps") == [CELL]
         assert column(report("-o", "focus")[0], "x_Gaps") == ["", CELL, CELL]
         page = Reader(site.url, ADMIN, "/bill")
-        page.shows(".notice", "east", START, END)
+        page.shows(".notice", "Pods", "east", START, END)
         exported = fetch("GET", urljoin(page.url, page.control("Export CSV").attrib["href"]), ADMIN)
         assert column(exported.text, "gaps") == [CELL]
 

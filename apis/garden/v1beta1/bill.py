@@ -175,14 +175,22 @@ _FORECAST = Struct(
 )
 
 _GAP = Struct(
-    doc="A period in which a cluster was not metered.",
+    doc="A period in which a cluster's claims did not follow their objects.",
     fields={
         "cluster": String(
             doc="The name of the cluster. Absent if the gap stands for several Shoots, or for a Shoot in a namespace "
             "that the bill's quota doesn't select."
         ),
         "namespace": String(doc="The namespace of the Shoot, if the cluster is one."),
-        "startTime": String(doc="The time of the last heartbeat before the gap."),
+        "meters": ListOf(
+            doc="The Meters that were affected. If absent, any Meter may have been.",
+            items=String(doc="The name of a Meter."),
+        ),
+        "affectedNamespaces": ListOf(
+            doc="Those of this bill's namespaces that were affected. If absent, any namespace may have been.",
+            items=String(doc="The name of a namespace on the hub."),
+        ),
+        "startTime": String(doc="The last time at which the claims were known to be right."),
         "endTime": String(doc="The time at which the gap ended. Absent if it is still going on."),
     },
 )

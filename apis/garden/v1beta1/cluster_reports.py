@@ -74,7 +74,7 @@ def _entry_for(meter: ReadOnlyObject, entries: Sequence[Object]) -> Object:
 
 
 def _is_heard(entry: Object) -> bool:
-    return not is_silent(entry) and not explains_silence(entry, in_shoot=False)
+    return not is_silent(entry) and not explains_silence(entry)
 
 
 def excluded_namespaces(reports: Iterable[ClusterReport]) -> frozenset[str]:

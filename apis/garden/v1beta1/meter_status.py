@@ -45,7 +45,7 @@ NOT_WATCHING: Final = "NotWatching"
 VERSION_NOT_SERVED: Final = "VersionNotServed"
 WRONG_NAME: Final = "WrongName"
 _CANNOT_WATCH: Final = (NOT_WATCHING, VERSION_NOT_SERVED, WRONG_NAME)
-"""The `Ready` reasons for a cluster whose meter is running, but cannot see the objects. It sends no heartbeats."""
+"""The `Ready` reasons for a cluster whose meter is running, but cannot see the objects. It counts as silent."""
 
 NO_HEARTBEAT: Final = "NoHeartbeat"
 """The reason why `Ready` and the quotas' `Enforced` are Unknown while a cluster's meter is silent."""
@@ -221,10 +221,9 @@ def owes_heartbeats(entry: Object, *, in_shoot: bool) -> bool:
     return has_worked and bool(entry.get("sendsHeartbeats"))
 
 
-def explains_silence(entry: object, *, in_shoot: bool) -> bool:
-    """Reports whether an entry's own condition says why its meter sends no heartbeats."""
-    reason = ready_condition(entry).get("reason")
-    return reason in _CANNOT_WATCH or (reason == NOT_CHARGED and in_shoot)
+def explains_silence(entry: object) -> bool:
+    """Reports whether an entry's own condition says why its meter counts as silent."""
+    return ready_condition(entry).get("reason") in _CANNOT_WATCH
 
 
 def is_ready(entry: object) -> bool:

@@ -63,7 +63,8 @@ def _with_heartbeats(records: Iterable[Record]) -> Iterator[Record]:
             senders += _working_senders(wire.decode(record.body))
     if last_write_millis:
         for sender in senders:
-            yield Record(sender.key, 0, 0, Heartbeat(sender, moment_of(last_write_millis)).encode())
+            time = moment_of(last_write_millis)
+            yield Record(sender.key, 0, 0, Heartbeat(sender, time, time).encode())
 
 
 def _working_senders(meter: Object) -> Iterator[Sender]:

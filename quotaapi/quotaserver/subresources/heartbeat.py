@@ -4,14 +4,16 @@ RBAC decides who may send a cluster's heartbeats. They only count for the entrie
 cannot create any number of records.
 """
 
+from collections.abc import Sequence
 from typing import Final
 
 from aiohttp import web
 
-from admission.enforcement.heartbeats import Sender
-from apis.garden.v1beta1.heartbeat import HEARTBEAT, KIND
+from admission.enforcement.heartbeats import Progress, Sender
+from apis.garden.v1beta1.heartbeat import ALL_NAMESPACES, HEARTBEAT, KIND
 from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER, entries_of
 from apis.meta import errors
+from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.handlers.verbs import Api
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.body import read_object
@@ -30,18 +32,19 @@ async def heartbeat(store: HeartbeatStore, api: Api, rest: Rest, exchange: Excha
     """Stores a heartbeat, and responds with one that names the Meters for which it counts."""
     representation = accepted(exchange.header("Accept"))
     options = query.update_options(exchange.info.query, exchange.header("User-Agent"))
-    senders = await _read_senders(rest, exchange)
+    reported = await _read_progress(rest, exchange)
     if not options.dry_run:
         try:
-            for start in range(0, len(senders), _METERS_PER_TRANSACTION):
-                await api.mutations.run(store.renew(*senders[start : start + _METERS_PER_TRANSACTION]))
+            for start in range(0, len(reported), _METERS_PER_TRANSACTION):
+                await api.mutations.run(store.renew(dict(reported[start : start + _METERS_PER_TRANSACTION])))
         except LOWER_ERRORS as error:
             raise write_error(error, METERED_CLUSTER, "heartbeat", exchange.info.name) from error
-    body = {"apiVersion": METERED_CLUSTER.api_version, "kind": KIND, "meters": [sender.meter for sender in senders]}
+    watched = [sender.meter for sender, progress in reported if progress.is_watching]
+    body = {"apiVersion": METERED_CLUSTER.api_version, "kind": KIND, "meters": watched}
     return respond.value(exchange, body, representation)
 
 
-async def _read_senders(rest: Rest, exchange: Exchange) -> list[Sender]:
+async def _read_progress(rest: Rest, exchange: Exchange) -> list[tuple[Sender, Progress]]:
     name = exchange.info.name
     body = (await read_object(exchange, KIND)).value
     HEARTBEAT.prune(body)
@@ -49,4 +52,18 @@ async def _read_senders(rest: Rest, exchange: Exchange) -> list[Sender]:
         raise errors.invalid(KIND, METERED_CLUSTER.group, name, faults)
     cluster = (await rest.get("", name)).object()
     working = set(body["meters"])
-    return [Sender.of_entry(cluster, entry) for entry in entries_of(cluster) if entry["name"] in working]
+    delays = {delay["meter"]: delay.get("namespaces", ()) for delay in body.get("delays", ())}
+    senders = (Sender.of_entry(cluster, entry) for entry in entries_of(cluster))
+    return [
+        (sender, Progress(sender.meter in working, _seconds_by_namespace(sender, delays.get(sender.meter, ()))))
+        for sender in senders
+        if sender.meter in working or sender.meter in delays
+    ]
+
+
+def _seconds_by_namespace(sender: Sender, delayed: Sequence[Object]) -> dict[str, int]:
+    seconds = {namespace.get("name", ALL_NAMESPACES): namespace["seconds"] for namespace in delayed}
+    # A Shoot's gaps are only on its own namespace's bills anyway.
+    if seconds and (sender.namespace or ALL_NAMESPACES in seconds):
+        return {ALL_NAMESPACES: max(seconds.values())}
+    return seconds

@@ -78,6 +78,8 @@ class RawForecast(TypedDict, total=False):
 class RawGap(TypedDict, total=False):
     cluster: str
     namespace: str
+    meters: list[str]
+    affectedNamespaces: list[str]
     startTime: str
     endTime: str
 

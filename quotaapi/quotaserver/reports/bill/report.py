@@ -24,10 +24,11 @@ from quotaapi.quotaserver.reports.bill.comparison import add_comparison
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections
 from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
 from quotaapi.quotaserver.reports.bill.forecast import forecast, has_forecast
-from quotaapi.quotaserver.reports.bill.gaps import gap_warnings, read_gaps
+from quotaapi.quotaserver.reports.bill.gaps import read_gaps
 from quotaapi.quotaserver.reports.bill.query import BillQuery, bill_query
 from quotaapi.quotaserver.reports.bill.sums import BillSums
 from quotaapi.quotaserver.reports.bill.workloads import WorkloadSums
+from quotaapi.quotaserver.reports.gaps import gap_warnings
 from quotaapi.quotaserver.reports.heading import heading, limits_of, warnings
 from quotaapi.quotaserver.reports.parameters import continue_token
 from quotaapi.quotaserver.reports.scope import ReportScope

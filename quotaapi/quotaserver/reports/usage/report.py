@@ -7,11 +7,12 @@ the rows. Pages aren't tied to a revision. Each shows the current state, startin
 from admission.enforcement.condition import unbilled_warnings
 from admission.enforcement.gaps import merged
 from apis.garden.v1beta1.groupings import BY_QUOTA, Groupings
+from quotaapi.quotaserver.reports.gaps import find_gaps, gap_warnings
 from quotaapi.quotaserver.reports.heading import heading, limits_of, warnings
 from quotaapi.quotaserver.reports.scope import ReportScope
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
 from quotaapi.quotaserver.reports.sources import ReportSources
-from quotaapi.quotaserver.reports.usage.coverage import read_coverage
+from quotaapi.quotaserver.reports.usage.coverage import Coverage, read_coverage
 from quotaapi.quotaserver.reports.usage.namespace_rows import add_namespace_rows
 from quotaapi.quotaserver.reports.usage.object_rows import add_object_rows
 from quotaapi.quotaserver.reports.usage.page import UsagePage
@@ -34,17 +35,21 @@ async def read_usage(sources: ReportSources, request: ReportRequest) -> ReportPa
         "groupBy": query.group_by,
         "warnings": [
             *await warnings(sources, request, query.group_by, request.now.date()),
-            *await _unmetered(sources, query.scope),
+            *await _unmetered(sources, query.scope, coverage),
         ],
         **await page.fields(),
     }
     return ReportPage([report], page.token())
 
 
-async def _unmetered(sources: ReportSources, scope: ReportScope) -> list[str]:
-    """Returns warnings about silent clusters, and the namespaces that are missing from a cluster-wide report."""
+async def _unmetered(sources: ReportSources, scope: ReportScope, coverage: Coverage) -> list[str]:
+    """Returns warnings about ongoing gaps, and the namespaces that are missing from a cluster-wide report."""
     metering = await sources.metered.metering(cached=True)
-    found = [gap.warning() for gap in merged(last.gap for last in metering.overdue)]
+    namespaces = {account.namespace for account in coverage.accounts}
+    if scope.namespace and not scope.quota:
+        namespaces.add(scope.namespace)
+    gaps = await find_gaps(sources, None if scope == ReportScope() else namespaces, metering.now, only_ongoing=True)
+    found = list(gap_warnings(merged(gaps)))
     if scope == ReportScope():
         found += unbilled_warnings(sources.metered.known_namespaces(), sources.billing_labels, metering)
     return found

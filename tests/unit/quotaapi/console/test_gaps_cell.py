@@ -15,3 +15,12 @@ def test_the_gaps_of_shoots_cannot_hide_that_of_a_shared_cluster() -> None:
 
     assert "2026-01-02T00:00:00Z/.. east" in cell
     assert cell.endswith("and 21 more")
+
+
+def test_a_namespaces_row_only_has_its_own_gaps() -> None:
+    start = "2026-01-01T00:00:00Z"
+    gap: RawGap = {"cluster": "east", "startTime": start, "meters": ["pods"], "affectedNamespaces": ["lab", "shop"]}
+
+    assert gaps_cell([gap]) == f"{start}/.. east (pods) for lab, shop"
+    assert gaps_cell([gap], namespace="shop") == f"{start}/.. east (pods) for shop"
+    assert gaps_cell([gap], namespace="other") == ""

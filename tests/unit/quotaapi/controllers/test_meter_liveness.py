@@ -10,17 +10,17 @@ import pytest
 import pytest_asyncio
 
 from admission.enforcement.condition import judge
-from admission.enforcement.heartbeats import Sender
+from admission.enforcement.heartbeats import Progress, Sender
 from admission.quota.history import KEPT_DAYS
-from apis.garden.storage_keys import GAPS, HEARTBEATS
-from apis.garden.v1beta1.heartbeat import INTERVAL_SECONDS
+from apis.garden.storage_keys import GAPS, HEARTBEATS, RETIRED_HEARTBEATS
+from apis.garden.v1beta1.heartbeat import ALL_NAMESPACES, INTERVAL_SECONDS
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.meteredcluster import entries_of
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import NoSpace, Unavailable
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from quotaapi.apiserver.registry.request_options import WriteOptions
+from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.cli.transfer.stores import is_exported
 from quotaapi.controllers.history_pruning import history_pruning
 from quotaapi.controllers.meter_liveness import meter_liveness
@@ -35,6 +35,7 @@ from tests.waiting import until
 
 EAST = Sender("pods", "east")
 SHOOT = Sender("pods", "dev", "garden-dev")
+UP_TO_DATE = Progress()
 HEALTHY = ("True", "True")
 UNKNOWN = ("Unknown", "Unknown")
 
@@ -43,6 +44,7 @@ def a_gap(start_seconds: int, end_seconds: int | None = None, sender: Sender = E
     times = {"startTime": start_seconds, "endTime": end_seconds}
     return {
         "cluster": sender.cluster,
+        "meters": [sender.meter],
         **({"namespace": sender.namespace} if sender.namespace else {}),
         **{name: format_rfc3339(START + timedelta(seconds=at)) for name, at in times.items() if at is not None},
     }
@@ -57,17 +59,17 @@ async def report(world: World, cluster: str = "east", reason: str = "Charged", *
     )
 
 
-async def beat(world: World, sender: Sender = EAST) -> None:
-    await HeartbeatStore(world.leader().transactor, lambda: world.now).renew(sender)
+async def beat(world: World, sender: Sender = EAST, progress: Progress = UP_TO_DATE) -> None:
+    await HeartbeatStore(world.leader().transactor, lambda: world.now).renew({sender: progress})
 
 
-async def run(world: World, seconds: int, *senders: Sender) -> None:
+async def run(world: World, seconds: int, *senders: Sender, progress: Progress = UP_TO_DATE) -> None:
     """Lets time pass while the leader works, and while each of the senders tries to send its heartbeats."""
     for _ in range(seconds // INTERVAL_SECONDS):
         world.now += timedelta(seconds=INTERVAL_SECONDS)
         with suppress(Unavailable):
             for sender in senders:
-                await beat(world, sender)
+                await beat(world, sender, progress)
             await reconcile_all(meter_liveness, world.leader())
 
 
@@ -135,7 +137,7 @@ async def test_a_dead_meter_is_unknown_until_it_is_back_and_leaves_a_gap(world: 
     for scope in ({}, {"within": "shop"}, {"quota": "platform/sales"}):
         bill = await world.bill(**scope)
         assert bill["gaps"] == [a_gap(0, 405)]
-        assert mentions(" ".join(bill["warnings"]), *a_gap(0, 405).values())
+        assert mentions(" ".join(bill["warnings"]), "pods", "east", format_rfc3339(START), a_gap(0, 405)["endTime"])
 
 
 async def test_a_stopped_etcd_leaves_a_gap(world: World) -> None:
@@ -205,8 +207,10 @@ async def test_a_gap_is_only_on_the_bills_of_its_days_and_is_pruned_with_them(wo
     for age in (KEPT_DAYS, KEPT_DAYS + 1, KEPT_DAYS + 2):
         world.now = START + timedelta(age)
         await reconcile_again(pruning, world.leader())
-        left.append(sum(key.startswith((GAPS, HEARTBEATS)) for key in world.registry.backend.records))
-    assert left == [1, 1, 0]
+        left.append(
+            sum(key.startswith((GAPS, HEARTBEATS, RETIRED_HEARTBEATS)) for key in world.registry.backend.records)
+        )
+    assert left == [2, 1, 0]
 
 
 @pytest.mark.parametrize(
@@ -241,7 +245,9 @@ async def test_a_shoot_with_a_refused_claim_keeps_its_explanation_and_has_a_gap(
     if not has_sent_heartbeats:
         await HeartbeatStore(world.leader().transactor, lambda: world.now).forget(SHOOT)
     await report(world, "dev", "NotCharged")
-    await run(world, 120, EAST)
+    for _ in range(8):
+        await run(world, 15, EAST)
+        await beat(world, SHOOT, Progress(delays={ALL_NAMESPACES: 0}))
 
     assert await reasons(world) == ["Charged", "NotCharged"]
     assert await ready_and_enforced(world) == HEALTHY
@@ -323,3 +329,60 @@ async def test_a_shoots_gap_stays_on_the_bill_of_a_team_that_its_project_has_lef
     await world.relabel("garden-dev", team="red")
 
     assert a_gap(0, 120, SHOOT) in await gaps(world, "label=team=blue")
+
+
+def a_gap_in(namespaces: list[str], start_seconds: int, end_seconds: int | None = None) -> Object:
+    return a_gap(start_seconds, end_seconds) | {"affectedNamespaces": namespaces}
+
+
+@pytest.mark.parametrize("is_watching", [True, False], ids=["failing writes", "a broken Meter"])
+async def test_a_delay_is_only_on_the_reports_of_its_namespaces(world: World, is_watching: bool) -> None:
+    await world.create_namespace("bystander", "1")
+    await run(world, 120, EAST, progress=Progress(is_watching, {"shop": 0, "lab": 0}))
+
+    assert await ready_and_enforced(world) == (HEALTHY if is_watching else UNKNOWN)
+    (warning,) = (await world.usage(within="shop"))["warnings"]
+    assert mentions(warning, "pods", "shop")
+    assert "lab" not in warning
+    assert not (await world.usage(within="bystander"))["warnings"]
+    for end in (None, 120):
+        assert await gaps(world) == [a_gap_in(["lab", "shop"], 0, end)]
+        for scope in ({"within": "shop"}, {"quota": "platform/sales"}):
+            assert await gaps(world, **scope) == [a_gap_in(["shop"], 0, end)]
+        assert await gaps(world, within="bystander") == []
+        await beat(world)
+
+
+@pytest.mark.parametrize("seconds", [0, 60, 600])
+async def test_one_working_replica_is_enough(world: World, seconds: int) -> None:
+    for _ in range(10):
+        await run(world, 15, EAST, progress=Progress(False, {"shop": seconds}))
+        await beat(world)
+
+    assert await gaps(world) == []
+
+
+async def test_a_gap_begins_when_the_watch_died_and_not_when_that_was_noticed(world: World) -> None:
+    await run(world, 45, EAST)
+    await run(world, 45, EAST, progress=Progress(False, {"shop": 60}))
+    await run(world, 15, EAST)
+
+    assert await gaps(world) == [a_gap_in(["shop"], 0, 105)]
+
+
+async def test_short_troubles_of_different_kinds_add_up(world: World) -> None:
+    await run(world, 30, EAST, progress=Progress(delays={"shop": 0}))
+    await run(world, 30)
+    await run(world, 30, EAST, progress=Progress(False, {ALL_NAMESPACES: 0}))
+    await run(world, 60, EAST, progress=Progress(delays={"shop": 0, "lab": 0}))
+
+    assert await gaps(world) == [a_gap_in(["shop"], 0), a_gap_in(["lab"], 30)]
+
+
+async def test_a_cluster_that_is_created_again_has_a_gap_even_before_its_meter_is_back(world: World) -> None:
+    await world.registry.served["meteredclusters"].delete(USER, "", "east", DeleteOptions(release_finalizer=True))
+    await run(world, 300)
+    assert await gaps(world) == []
+
+    await world.have(a_metered_cluster())
+    assert await gaps(world) == [a_gap(0)]

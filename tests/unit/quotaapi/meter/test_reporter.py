@@ -27,7 +27,7 @@ def an_inventory(action: str, backlog: list[Key]) -> Mock:
     inventory.changes.unsettled.return_value = backlog
     inventory.claims.values = {}
     inventory.context.membership.entry.return_value = {"name": "pods"}
-    inventory.context.namespaces.charged_to = lambda namespace: namespace
+    inventory.context.namespaces.reported_name = lambda namespace: namespace
     inventory.context.labels.return_value = {}
     inventory.context.settings = Mock(shoot=None, reservation_seconds=45, excluded_namespaces=())
     inventory.context.settings.unix_time.return_value = 0
@@ -72,47 +72,26 @@ async def test_a_long_backlog_is_confined_to_its_namespaces(
         assert entry["uncountedNamespaces"] == [{"name": key.namespace, "labels": {}} for key in sorted(backlog)]
 
 
-def start_heartbeats(inventory: Mock, refused: dict[Key, str]) -> None:
-    inventory.context.cluster = AsyncMock()
-    inventory.context.server = AsyncMock()
-    inventory.context.server.request.return_value.body = {"meters": ["pods"]}
-    reporting = reporter.Reporter(inventory, refused, Mock(), ())
-    run_during_test(Heartbeats(inventory.context, lambda: {"pods"} if reporting.is_working() else set()).run())
-
-
-async def is_beating(inventory: Mock, clock: Clock) -> bool:
-    inventory.context.server.reset_mock()
-    await clock.advance(INTERVAL_SECONDS + 1)
-    return bool(inventory.context.server.request.called)
-
-
-async def test_only_a_lost_view_of_a_shared_cluster_stops_the_heartbeats(monkeypatch) -> None:
+async def test_heartbeats_name_what_works_and_stop_if_the_cluster_is_unreachable(monkeypatch) -> None:
     clock = Clock.of_event_loop(monkeypatch)
-    inventory = an_inventory("Deny", [Key("shop", "uncounted")])
-    refused = {Key("shop", "odd"): "a policy refuses it"}
-    start_heartbeats(inventory, refused)
-
-    assert await is_beating(inventory, clock)
-    inventory.fault = "cannot read the pods"
-    assert not await is_beating(inventory, clock)
-    inventory.fault = ""
-    assert await is_beating(inventory, clock)
-    inventory.context.cluster.request.side_effect = KubeUnavailable("no response")
-    assert not await is_beating(inventory, clock)
-
-
-async def test_a_shoots_meter_sends_no_heartbeats_while_a_claim_is_refused(monkeypatch) -> None:
-    clock = Clock.of_event_loop(monkeypatch)
+    context = Mock(cluster=AsyncMock(), server=AsyncMock())
+    context.server.request.side_effect = lambda _method, _path, body: Mock(body=body)
     inventory = an_inventory("Deny", [])
-    inventory.context.settings.shoot = ("garden-dev", "dev")
-    refused: dict[Key, str] = {}
-    start_heartbeats(inventory, refused)
+    monkeypatch.setattr(reporter, "find_delays", lambda *_: {})
+    reporting = reporter.Reporter(inventory, {}, Mock(), ())
+    run_during_test(Heartbeats(context, lambda: {"pods": reporting}).run())
 
-    assert await is_beating(inventory, clock)
-    refused[Key("kube-system", "large")] = "the project has no space left"
-    assert not await is_beating(inventory, clock)
-    refused.clear()
-    assert await is_beating(inventory, clock)
+    async def next_heartbeat() -> object:
+        context.server.reset_mock()
+        await clock.advance(INTERVAL_SECONDS + 1)
+        call = context.server.request.call_args
+        return call and (call.args[2]["meters"], call.args[2]["delays"])
+
+    assert await next_heartbeat() == (["pods"], [])
+    inventory.fault = "cannot read the pods"
+    assert await next_heartbeat() == ([], [{"meter": "pods", "namespaces": []}])
+    context.cluster.request.side_effect = KubeUnavailable("no response")
+    assert await next_heartbeat() is None
 
 
 def test_the_largest_entries_are_shortened_to_what_the_server_accepts() -> None:

@@ -17,7 +17,7 @@ TIMES = [datetime(2026, 1, 1, tzinfo=UTC) + timedelta(days=days) for days in ran
 
 @pytest.mark.parametrize(("heard", "charged", "created"), list(permutations(TIMES)))
 def test_heartbeats_ledgers_and_quotas_all_count(heard, charged, created, monkeypatch) -> None:
-    monkeypatch.setattr(Heartbeat, "of_record", lambda _record: Mock(time=heard))
+    monkeypatch.setattr(Heartbeat, "of_record", lambda _record: Mock(heard=heard))
     books = Books(millis_of(charged), {}, Owners()).encode()
     records = {
         HEARTBEATS: [Mock()],

@@ -1,0 +1,77 @@
+"""Finds the gaps that concern a report's namespaces, and words the warnings about them."""
+
+from collections.abc import Iterable, Iterator, Sequence, Set
+from datetime import datetime
+from functools import cache
+from typing import Final
+
+from admission.enforcement.gaps import Gap, decode_gaps
+from admission.enforcement.heartbeats import Heartbeat
+from apis.garden.storage_keys import GAPS, HEARTBEATS, RETIRED_HEARTBEATS, object_key, resource_prefix
+from apis.garden.v1beta1.meter import METER
+from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER
+from apis.meta.storage.record import Record
+from apis.meta.types.times import parse_rfc3339
+from quotaapi.apiserver.offload import in_parts
+from quotaapi.quotaserver.reports.sources import ReportSources
+
+_MAX_WARNINGS: Final = 10
+
+
+async def find_gaps(
+    sources: ReportSources, namespaces: Set[str] | None, now: datetime, *, only_ongoing: bool = False
+) -> list[Gap]:
+    """Returns the gaps that concern these namespaces, without the names of any others. Raises Unavailable.
+
+    If `namespaces` is None, it returns all gaps. They are not merged yet.
+    """
+    # Read these without yielding, because a gap moves from one record to another when it ends.
+    heartbeats = sources.cached(HEARTBEATS)
+    retired = sources.cached(RETIRED_HEARTBEATS)
+    ended = () if only_ongoing else sources.cached(GAPS)
+    gaps: list[Gap] = []
+    async for part in in_parts([*heartbeats, *await _expected_again(sources, retired)]):
+        gaps += _within(namespaces, (gap for record in part for gap in Heartbeat.of_record(record).gaps(now)))
+    async for part in in_parts(ended):
+        gaps += _within(namespaces, (gap for record in part for gap in decode_gaps(record)))
+    return gaps
+
+
+async def _expected_again(sources: ReportSources, retired: Sequence[Record]) -> list[Record]:
+    """Returns the retired heartbeats whose Meter or MeteredCluster has been created again, but doesn't work yet."""
+    prefixes = (resource_prefix(kind.plural) for kind in (METER, METERED_CLUSTER))
+    existing = {record.key: record for prefix in prefixes for record in sources.cached(prefix)}
+
+    @cache
+    def created(key: str) -> datetime:
+        return parse_rfc3339(existing[key].object()["metadata"]["creationTimestamp"])
+
+    def is_expected(record: Record) -> bool:
+        last = Heartbeat.of_record(record)
+        keys = {
+            object_key(METER.plural, "", last.sender.meter),
+            object_key(METERED_CLUSTER.plural, "", last.sender.cluster),
+        }
+        return keys <= existing.keys() and max(map(created, keys)) > last.heard
+
+    return [record async for part in in_parts(retired) for record in part if is_expected(record)]
+
+
+def _within(namespaces: Set[str] | None, gaps: Iterable[Gap]) -> Iterator[Gap]:
+    for gap in gaps:
+        if namespaces is None or gap.namespace in namespaces or _is_general(gap):
+            yield gap
+        elif visible := tuple(name for name in gap.affected_namespaces if name in namespaces):
+            yield gap._replace(affected_namespaces=visible)
+
+
+def _is_general(gap: Gap) -> bool:
+    return not gap.namespace and not gap.affected_namespaces
+
+
+def gap_warnings(gaps: Sequence[Gap]) -> Iterator[str]:
+    """Yields a warning for each of the latest gaps. Those of all namespaces come first, so no tenant can hide them."""
+    ordered = sorted(gaps, key=lambda gap: (_is_general(gap), gap.end), reverse=True)
+    yield from (gap.warning() for gap in ordered[:_MAX_WARNINGS])
+    if len(gaps) > _MAX_WARNINGS:
+        yield f"there are {len(gaps)} such gaps: to see the others, export the bill"
