@@ -93,6 +93,9 @@ class Event:
         return size if previous is None else max(size, len(previous.body))
 
 
+FieldValue = tuple[str, str]
+"""The name and the value of a selectable field."""
+
 EventFilter = Callable[[Event], bool]
 """A function that decides whether an event is delivered to a watch."""
 
@@ -198,11 +201,13 @@ class Reader(Protocol):
         predicate: Predicate | None,
         *,
         spec_changes_only: bool = False,
+        required_field: FieldValue | None = None,
     ) -> AbstractAsyncContextManager[Subscription]:
         """Opens a watch that delivers every event after version `since`, or all future events if `since` is
         0.
 
-        If `spec_changes_only` is set, updates that don't change an object's generation are skipped.
+        If `spec_changes_only` is set, updates that don't change an object's generation are skipped. If `predicate`
+        only matches one value of a field, pass that as `required_field`, so that other events cost this watch nothing.
 
         Entering the context manager can raise TooLargeResourceVersion or Unavailable, and leaving it ends the
         watch. If `since` has been compacted, the subscription's `next` method raises Expired.

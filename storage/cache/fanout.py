@@ -12,6 +12,9 @@ An event is offered to the watchers of its resource and to the watchers of its n
 lookups, no matter how many other watchers there are. Selectors are applied before the event is queued, so a
 queue contains only events that its watcher will receive.
 
+Watchers that require one value of a field are looked up by that value, as kube-apiserver does for the pods of a node.
+Otherwise, each write of a claim would be offered to the meters of all clusters.
+
 A queue that reaches its size limit accepts no more events. `next` returns the queued events and then raises
 QueueFull. The watch can get the remaining events from the window or from etcd's history.
 
@@ -26,7 +29,7 @@ from collections.abc import Iterable, Sequence
 from apis.meta.storage.keys import namespace_prefix_of, resource_prefix_of
 from apis.meta.storage.transaction import Unavailable
 from storage.cache.watch_cache import WatchCache
-from storage.interface import Event, EventFilter, Expired, StorageError
+from storage.interface import Event, EventFilter, Expired, FieldValue, StorageError
 
 QUEUE_EVENTS = 1_000
 HAND_OUT_EVENTS = 500
@@ -144,16 +147,48 @@ class CacheWatcher:
             self._waiting.set_result(None)
 
 
+_NO_FIELD = ("", "")
+"""The field that watchers without a required field are filed under. It matches, because absent fields are empty."""
+
+
+class _Watchers:
+    """The watchers of one prefix, indexed by the field that they require."""
+
+    def __init__(self) -> None:
+        self.all: dict[CacheWatcher, FieldValue] = {}
+        self._by_field: dict[str, dict[str, set[CacheWatcher]]] = {}
+
+    def add(self, watcher: CacheWatcher, required_field: FieldValue) -> None:
+        name, value = required_field
+        self.all[watcher] = required_field
+        self._by_field.setdefault(name, {}).setdefault(value, set()).add(watcher)
+
+    def remove(self, watcher: CacheWatcher) -> None:
+        name, value = self.all.pop(watcher)
+        by_value = self._by_field[name]
+        by_value[value].remove(watcher)
+        if not by_value[value]:
+            del by_value[value]
+
+    def offer(self, event: Event) -> None:
+        for name, by_value in self._by_field.items():
+            for value in {facts.fields.get(name, "") for facts in (event.previous_facts, event.facts) if facts}:
+                for watcher in by_value.get(value, ()):
+                    watcher.offer(event)
+
+
 class Fanout:
     """Keeps track of all watchers of a watch cache, and distributes new events to them."""
 
     def __init__(self, cache: WatchCache, *, queue_events: int = QUEUE_EVENTS) -> None:
         self._cache = cache
         self._queue_events = queue_events
-        self._watchers: dict[str, set[CacheWatcher]] = {}
+        self._watchers: dict[str, _Watchers] = {}
         self._floors = cache.floors()
 
-    def join(self, prefix: str, since: int, wanted: EventFilter | None) -> CacheWatcher:
+    def join(
+        self, prefix: str, since: int, wanted: EventFilter | None, required_field: FieldValue | None = None
+    ) -> CacheWatcher:
         """Adds a watcher for the events after version `since`. Call `leave` to remove it again.
 
         `prefix` is the key prefix of a resource, or of a resource in one namespace. `since` may be ahead of
@@ -169,13 +204,13 @@ class Fanout:
             backlog=backlog,
             bound=self._queue_events,
         )
-        self._watchers.setdefault(prefix, set()).add(watcher)
+        self._watchers.setdefault(prefix, _Watchers()).add(watcher, required_field or _NO_FIELD)
         return watcher
 
     def leave(self, prefix: str, watcher: CacheWatcher) -> None:
         watchers = self._watchers[prefix]
         watchers.remove(watcher)
-        if not watchers:
+        if not watchers.all:
             del self._watchers[prefix]
 
     def publish(self, events: Iterable[Event]) -> None:
@@ -188,13 +223,9 @@ class Fanout:
             return
         for event in events:
             key = event.record.key
-            resource = resource_prefix_of(key)
-            namespace = namespace_prefix_of(key)
-            for watcher in self._watchers.get(resource, ()):
-                watcher.offer(event)
-            if namespace != resource:
-                for watcher in self._watchers.get(namespace, ()):
-                    watcher.offer(event)
+            for prefix in {resource_prefix_of(key), namespace_prefix_of(key)}:
+                if watchers := self._watchers.get(prefix):
+                    watchers.offer(event)
         if (floors := self._cache.floors()) != self._floors:
             self._floors = floors
             self._release()
@@ -202,7 +233,7 @@ class Fanout:
     def _release(self) -> None:
         for prefix, watchers in self._watchers.items():
             floor = self._cache.floor(prefix)
-            for watcher in watchers:
+            for watcher in watchers.all:
                 watcher.release(floor)
 
     def expire_all(self) -> None:
@@ -217,11 +248,11 @@ class Fanout:
 
     def _fail_all(self, failure: StorageError | Unavailable) -> None:
         for watchers in self._watchers.values():
-            for watcher in watchers:
+            for watcher in watchers.all:
                 watcher.fail(failure)
 
     def __len__(self) -> int:
         """Returns the number of watches that are receiving live events. Watches that are still catching up
         don't count.
         """
-        return sum(map(len, self._watchers.values()))
+        return sum(len(watchers.all) for watchers in self._watchers.values())

@@ -24,6 +24,7 @@ from storage.interface import (
     EventFilter,
     Expired,
     Extract,
+    FieldValue,
     HiddenIndex,
     ListOptions,
     Page,
@@ -126,15 +127,18 @@ class CacheReader:
         predicate: Predicate | None,
         *,
         spec_changes_only: bool = False,
+        required_field: FieldValue | None = None,
     ) -> AsyncIterator[CacheSubscription]:
         wanted = event_filter(predicate, spec_changes_only=spec_changes_only)
-        subscription = await self._resume(prefix, since, wanted)
+        subscription = await self._resume(prefix, since, wanted, required_field)
         try:
             yield subscription
         finally:
             subscription.close()
 
-    async def _resume(self, prefix: str, since: int, wanted: EventFilter | None) -> CacheSubscription:
+    async def _resume(
+        self, prefix: str, since: int, wanted: EventFilter | None, required_field: FieldValue | None
+    ) -> CacheSubscription:
         """Starts a watch for the events after version `since`. If etcd hasn't reached that version yet, it
         waits first.
         """
@@ -157,6 +161,7 @@ class CacheReader:
             prefix=prefix,
             since=since or self._cache.version,
             wanted=wanted,
+            required_field=required_field,
             check_synced=self._check_synced,
         )
 

@@ -29,7 +29,7 @@ from storage.cache.fanout import HAND_OUT_BYTES, CacheWatcher, Fanout, QueueFull
 from storage.cache.lists import YIELD_OBJECTS
 from storage.cache.replay import RETRY_SECONDS, Replay
 from storage.cache.watch_cache import WatchCache, concerns
-from storage.interface import Event, EventFilter, Expired
+from storage.interface import Event, EventFilter, Expired, FieldValue
 from storage.versioner import list_version, revision_of
 
 HAND_OUT_EVENTS: Final = 128
@@ -58,6 +58,7 @@ class CacheSubscription:
         prefix: str,
         since: int,
         wanted: EventFilter | None,
+        required_field: FieldValue | None,
         check_synced: Callable[[], None],
     ) -> None:
         """Starts a watch for the events after version `since`.
@@ -71,6 +72,7 @@ class CacheSubscription:
         self._prefix = prefix
         self._reached = since
         self._wanted = wanted
+        self._required_field = required_field
         self._check_synced = check_synced
         self._watcher: CacheWatcher | None = None
         self._has_replayed = False
@@ -139,7 +141,7 @@ class CacheSubscription:
         ahead = self._cache.later(self._prefix, self._reached, JOIN_EVENTS + 1)
         if ahead is None or len(ahead) > JOIN_EVENTS:
             return False
-        self._watcher = self._fanout.join(self._prefix, self._reached, self._wanted)
+        self._watcher = self._fanout.join(self._prefix, self._reached, self._wanted, self._required_field)
         return True
 
     def _check_history(self) -> None:

@@ -251,6 +251,10 @@ class FieldSelector:
         """Returns the exact value that the selector requires the field `name` to have, or None if there isn't one."""
         return self._exact.get(name)
 
+    def first_exact(self) -> tuple[str, str] | None:
+        """Returns the name and the value in the first term of the form `name=value`, if there is one."""
+        return next(iter(self._exact.items()), None)
+
     def requires(self, name: str) -> bool:
         """Returns whether the selector has the term `name!=`, which only matches objects that have this field."""
         return f"{name}!=" in _TERMS.findall(self.text)

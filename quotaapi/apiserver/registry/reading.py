@@ -57,6 +57,7 @@ async def watch(store: StoreOptions, namespace: str, query: ListQuery, since: in
         since,
         selection.predicate(query),
         spec_changes_only=query.spec_changes_only,
+        required_field=query.fields.first_exact(),
     )
     try:
         async with events as subscription:

@@ -74,8 +74,12 @@ def predicate(query: ListQuery) -> Predicate | None:
         return None
     if fields.empty:
         return lambda facts: labels.matches(facts.labels)
-    if labels.empty:
-        return lambda facts: fields.matches(facts.fields)
+    if exact := fields.first_exact():
+        # Each meter lists its few claims among those of all clusters, so a mismatch has to be cheap.
+        name, value = exact
+        return lambda facts: (
+            facts.fields.get(name, "") == value and fields.matches(facts.fields) and labels.matches(facts.labels)
+        )
     return lambda facts: labels.matches(facts.labels) and fields.matches(facts.fields)
 
 

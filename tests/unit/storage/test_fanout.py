@@ -5,9 +5,10 @@ from collections.abc import Sequence
 
 import pytest
 
+from apis.meta.storage.record import Record
 from storage.cache.fanout import HAND_OUT_BYTES, HAND_OUT_EVENTS, Fanout, QueueFull
 from storage.cache.watch_cache import WatchCache, event_filter
-from storage.interface import Expired, Facts, RawEvent
+from storage.interface import Event, Expired, Facts, RawEvent
 from tests.storage_kit import EXTRACTS, QUOTAS, SHOOTS, put_event, removal, shoot_key, versions
 
 A = shoot_key("x", "garden-a")
@@ -215,3 +216,14 @@ async def test_a_watcher_that_has_left_is_forgotten() -> None:
     watcher = fed.fanout.join(SHOOTS, 1999, None)
     fed.fanout.leave(SHOOTS, watcher)
     assert len(fed.fanout) == 0
+
+
+async def test_a_watcher_is_only_offered_the_objects_that_have_or_had_its_required_field() -> None:
+    fed = Fed()
+    watcher = fed.fanout.join(SHOOTS, 1999, None, ("cluster", "east"))
+    east, west = (Facts(fields={"cluster": name}) for name in ("east", "west"))
+    changes = [(None, west), (west, east), (east, east), (east, west), (west, None)]
+    for revision, (before, after) in enumerate(changes, 2):
+        fed.fanout.publish([Event(Record(A, revision, 0, b"{}"), after, before)])
+
+    assert versions(await watcher.next(1)) == [3000, 4000, 5000]
