@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
-from hack.bench import existing_pods, servers, workloads
+from hack.bench import existing_pods, fleet, servers, workloads
 from hack.bench.claims import ClaimComparison, ClaimScale
 from hack.bench.cluster import Installation
 from hack.bench.company import Company
@@ -30,7 +30,7 @@ _ROOT = Path(__file__).resolve().parents[2]
 
 def main() -> None:
     options = _parser().parse_args()
-    if not options.history and shutil.which("wrk") is None:
+    if not (options.history or options.fleet) and shutil.which("wrk") is None:
         raise BenchError("wrk is not installed (Debian: apt-get install wrk)")
     # Every watcher needs a file descriptor, here and in the servers, which inherit the limit.
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -47,6 +47,8 @@ def _tables(options: argparse.Namespace, running: ExitStack) -> Iterator[Table]:
         return _summary(options)
     if options.existing:
         return existing_pods.tables(_ROOT, options.existing, options.replicas)
+    if options.fleet:
+        return fleet.tables(_ROOT, options.fleet, options.rounds)
     if options.history:
         company = Company(options.namespaces, options.quotas, options.claims_per_namespace)
         return SizeAndAge(_ROOT, options.against, company, options.history, options.rounds).tables()
@@ -154,6 +156,7 @@ def _add_benchmarks(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="measure a meter that starts beside N running pods instead: time and memory",
     )
+    add("--fleet", type=int, metavar="N", help="measure the hub of N clusters with 40 claims each instead")
     add(
         "--history",
         type=int,
@@ -207,7 +210,7 @@ def _environment(options: argparse.Namespace) -> str:
     versions = [_describe(_ROOT)]
     if options.against:
         versions.append(f"other checkout: {_describe(options.against)}")
-    if not (options.claims or options.history):
+    if not (options.claims or options.history or options.fleet):
         versions.append(_first_line(str(servers.kube_apiserver_binary()), "--version"))
     versions.append(_first_line(servers.etcd_binary(), "--version").replace(" Version:", ""))
     cores = len(os.sched_getaffinity(0))

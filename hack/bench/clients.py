@@ -34,7 +34,7 @@ class Observation:
 
 async def prepare(server: Server, *more: Workload) -> None:
     """Creates the quotas of the server's workloads and `more`, and waits until their collections are served."""
-    async with _session(server) as session, asyncio.timeout(_TIMEOUT_SECONDS):
+    async with session_for(server) as session, asyncio.timeout(_TIMEOUT_SECONDS):
         for workload in (*server.workloads, *more):
             for write in workload.setup:
                 await _request(session, write.method, write.path, write.body)
@@ -44,7 +44,7 @@ async def prepare(server: Server, *more: Workload) -> None:
 
 async def seconds_until_ready(server: Server, write: Write) -> float:
     """Creates a Meter or a quota with a namespace selector, and returns the seconds until it becomes Ready."""
-    async with _session(server) as session, asyncio.timeout(_READY_SECONDS):
+    async with session_for(server) as session, asyncio.timeout(_READY_SECONDS):
         start = time.perf_counter()
         await _request(session, write.method, write.path, write.body)
         while True:
@@ -71,7 +71,7 @@ async def send(server: Server, writes: Iterable[Write], connections: int = _FILL
             await _request(session, write.method, write.path, write.body)
 
     remaining = iter(writes)
-    async with _session(server) as session, asyncio.TaskGroup() as tasks:
+    async with session_for(server) as session, asyncio.TaskGroup() as tasks:
         for _ in range(connections):
             tasks.create_task(work(session, remaining))
 
@@ -87,7 +87,7 @@ async def send_paced(server: Server, lives: Iterable[Sequence[Write]], per_secon
             await asyncio.sleep(pause_seconds if number else 0)
             await _request(session, write.method, write.path, write.body)
 
-    async with _session(server) as session, asyncio.TaskGroup() as tasks:
+    async with session_for(server) as session, asyncio.TaskGroup() as tasks:
         for writes in lives:
             tasks.create_task(live(session, writes))
             await asyncio.sleep(1 / per_second)
@@ -96,7 +96,7 @@ async def send_paced(server: Server, lives: Iterable[Sequence[Write]], per_secon
 async def latencies_ms(server: Server, writes: Iterable[Write]) -> list[float]:
     """Sends API requests one by one, with a pause after each, and returns how long each of them took."""
     latencies = []
-    async with _session(server) as session:
+    async with session_for(server) as session:
         await _request(session, "GET", "/version")  # opens the connection
         for write in writes:
             start = time.perf_counter()
@@ -108,19 +108,19 @@ async def latencies_ms(server: Server, writes: Iterable[Write]) -> list[float]:
 
 async def request(server: Server | Etcd, method: str, path: str, body: Object | None = None) -> Object:
     """Sends a request and returns the JSON body of the response. Raises BenchError if the request fails."""
-    async with _session(server) as session:
+    async with session_for(server) as session:
         return await _request(session, method, path, body)
 
 
 async def read_text(server: Server, path: str) -> str:
     """Returns the body of a response that isn't JSON."""
-    async with _session(server) as session, session.get(path, raise_for_status=True) as response:
+    async with session_for(server) as session, session.get(path, raise_for_status=True) as response:
         return await response.text()
 
 
 async def list_ms(server: Server) -> float:
     """Returns how long an uncompressed list of all shoots takes, up to its last byte."""
-    async with _session(server) as session:
+    async with session_for(server) as session:
         await _touch(session, server)  # opens the connection, and invalidates any cached list
         start = time.perf_counter()
         async with session.get(server.shoots.collection, raise_for_status=True) as response:
@@ -136,7 +136,7 @@ async def watch(server: Server, watchers: int, events: int) -> tuple[list[float]
     Observation of the server during that time.
     """
     delays = []
-    async with _session(server) as session, _observed(server) as observation:
+    async with session_for(server) as session, _observed(server) as observation:
         path = f"{server.shoots.collection}?watch=true"
         version = await _touch(session, server)
         async with _responses(session, f"{path}&resourceVersion={version}", watchers) as streams:
@@ -153,7 +153,7 @@ async def watch(server: Server, watchers: int, events: int) -> tuple[list[float]
 async def leave_lists_unread(server: Server, lists: int, seconds: float) -> Observation:
     """Sends `lists` requests to list all Shoots, and keeps the connections open without reading the responses."""
     async with (
-        _session(server) as session,
+        session_for(server) as session,
         _observed(server) as observation,
         _responses(session, server.shoots.collection, lists),
     ):
@@ -166,7 +166,7 @@ async def usage(server: Server, workload: Workload) -> tuple[int, int]:
     changing.
     """
     previous = None
-    async with _session(server) as session, asyncio.timeout(_TIMEOUT_SECONDS):
+    async with session_for(server) as session, asyncio.timeout(_TIMEOUT_SECONDS):
         while (current := await _read_usage(session, workload)) != previous:
             previous = current
             await asyncio.sleep(_POLL_SECONDS)
@@ -180,7 +180,7 @@ async def used(server: Server, workload: Workload) -> int:
 
 async def count_objects(server: Server, workload: Workload) -> int:
     """Returns how many objects exist."""
-    async with _session(server) as session:
+    async with session_for(server) as session:
         return await _count_objects(session, workload)
 
 
@@ -216,7 +216,7 @@ async def _observed(server: Server) -> AsyncIterator[Observation]:
             await asyncio.sleep(_SAMPLE_SECONDS)
 
     path = f"{server.shoots.collection}/{STORED}0"
-    async with _session(server) as session, asyncio.TaskGroup() as tasks:
+    async with session_for(server) as session, asyncio.TaskGroup() as tasks:
         await _request(session, "GET", path)  # keeps the handshake out of the first measurement
         background = [tasks.create_task(sample()), tasks.create_task(read())]
         yield observation
@@ -242,7 +242,8 @@ async def _responses(
         yield [task.result() for task in started]
 
 
-def _session(server: Server | Etcd) -> aiohttp.ClientSession:
+def session_for(server: Server | Etcd) -> aiohttp.ClientSession:
+    """Returns a session with the administrator's credentials, and without a limit on its connections."""
     credentials = {"Authorization": f"Bearer {TOKEN}"} if isinstance(server, Server) else {}
     return aiohttp.ClientSession(
         server.url,

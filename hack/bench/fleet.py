@@ -1,0 +1,141 @@
+"""The `--fleet` benchmark, which compares the hub of many clusters with the hub of one.
+
+Both hubs are stand-alone servers with the same namespaces and claims. The chart runs two servers and two replicas of
+each meter, so one simulated replica per cluster is the share of one server.
+
+The hubs are measured at the same time, so that other load on the machine affects them equally. The CPU time of a
+create doesn't include what the hub would have used in that time anyway.
+"""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from hack.bench import clients, servers, workloads
+from hack.bench.members import API, METERS, WATCH_SECONDS, Members
+from hack.bench.report import Table, say
+from hack.bench.servers import BenchError, Server
+from hack.bench.workloads import Write, manifest
+
+_CLAIMS_PER_CLUSTER = 40
+_CONNECTIONS = 20
+_CREATES = 2000
+_LABELS = {"team": "fleet"}
+_WORKLOAD = workloads.claims("fleet", _LABELS)
+
+
+def tables(checkout: Path, clusters: int, rounds: int) -> Iterator[Table]:
+    """Runs the benchmark. Raises BenchError if a request fails, or if a watch misses an event."""
+    namespaces = [workloads.namespace(f"team-{number}", _LABELS) for number in range(clusters)]
+    with (
+        servers.quotaapi(f"{clusters} clusters", checkout, namespaces) as large,
+        servers.quotaapi("one cluster", checkout, namespaces) as small,
+    ):
+        yield asyncio.run(_compare(large, small, clusters, rounds))
+
+
+@dataclass(slots=True)
+class _Hub:
+    server: Server
+    members: Members
+    table: Table
+    clusters: int
+    namespaces: int
+    claims: int = 0
+    idle_cores: float = 0.0
+
+    async def prepare(self) -> None:
+        meter = {"version": "v1", "namespaceSelector": {}}
+        writes = [Write(f"{API}/meters", manifest("Meter", name, spec=meter)) for name in METERS]
+        writes += (Write(f"{API}/meteredclusters", manifest("MeteredCluster", name, spec={})) for name in self._names())
+        await clients.send(self.server, writes, _CONNECTIONS)
+        await clients.seconds_until_ready(self.server, *_WORKLOAD.setup)
+        await self._create(self.namespaces * _CLAIMS_PER_CLUSTER)
+
+    async def connect(self, tasks: asyncio.TaskGroup) -> list[asyncio.Task[None]]:
+        """Starts the meters one after another, so that their periodic requests are spread evenly."""
+        started = []
+        due = time.monotonic()
+        for name in self._names():
+            await asyncio.sleep(due - time.monotonic())
+            started += await self.members.join(name, tasks)
+            due += WATCH_SECONDS / self.clusters
+        return started
+
+    async def measure_idle(self) -> None:
+        etcd_before = self.server.etcd.cpu_seconds()
+        cpu_seconds, seconds = await self._timed(asyncio.sleep(WATCH_SECONDS))
+        self.idle_cores = cpu_seconds / seconds
+        self._add("idle CPU of the server, millicores", self.idle_cores * 1e3)
+        self._add("idle CPU of etcd, millicores", (self.server.etcd.cpu_seconds() - etcd_before) / seconds * 1e3)
+        self._add("memory of the server, MB", self.server.resident_mb())
+        self._add("memory of etcd, MB", self.server.etcd.resident_mb())
+
+    async def measure_creates(self) -> None:
+        cpu_seconds, seconds = await self._timed(self._create(_CREATES))
+        self._add("CPU time of a create, µs", (cpu_seconds - self.idle_cores * seconds) / _CREATES * 1e6)
+        self._add("the same, including the idle CPU, µs", cpu_seconds / _CREATES * 1e6)
+
+    async def check(self, creates: int) -> None:
+        (bill,) = (await self.members.request("GET", "bills"))["items"]
+        self._add("gaps", len(bill.get("gaps", ())))
+        self._add("responses with status 429", self.members.counts["throttled"])
+        if (events := self.members.counts["quotaclaims"]) != creates:
+            raise BenchError(f"{self.server.name}: the meters saw {events} of {creates} new claims")
+
+    def _names(self) -> Sequence[str]:
+        return [f"cluster-{number}" for number in range(self.clusters)]
+
+    async def _create(self, count: int) -> None:
+        numbers = range(self.claims, self.claims + count)
+        self.claims += count
+        await clients.send(self.server, map(self._claim, numbers), _CONNECTIONS)
+
+    def _claim(self, number: int) -> Write:
+        namespace = f"team-{number % self.namespaces}"
+        name = f"pod-{number}"
+        claim = _WORKLOAD.build(name)
+        claim["metadata"]["finalizers"] = ["quota.garden.sapcloud.io/metered"]
+        cluster = f"cluster-{number % self.clusters}"
+        claim["spec"]["objectRef"] = {"cluster": cluster, "resource": "pods", "namespace": namespace, "name": name}
+        return Write(workloads.claims_in(namespace), claim)
+
+    async def _timed(self, work: Awaitable[None]) -> tuple[float, float]:
+        """Returns the server's CPU time and the elapsed time, in seconds."""
+        before = self.server.cpu_seconds()
+        start = time.monotonic()
+        await work
+        return self.server.cpu_seconds() - before, time.monotonic() - start
+
+    def _add(self, row: str, value: float) -> None:
+        say(f"{self.server.name}: {row}: {value:.0f}")
+        self.table.add(row, self.server.name, value)
+
+
+async def _compare(large: Server, small: Server, clusters: int, rounds: int) -> Table:
+    table = Table(f"{clusters * _CLAIMS_PER_CLUSTER:,} claims", [large.name, small.name])
+    async with (
+        clients.session_for(large) as to_large,
+        clients.session_for(small) as to_small,
+        asyncio.TaskGroup() as tasks,
+    ):
+        hubs = [
+            _Hub(large, Members(to_large), table, clusters=clusters, namespaces=clusters),
+            _Hub(small, Members(to_small), table, clusters=1, namespaces=clusters),
+        ]
+        say("creating the claims")
+        await asyncio.gather(*(hub.prepare() for hub in hubs))
+        say("starting the meters")
+        meters = [task for hub in hubs for task in await hub.connect(tasks)]
+        await asyncio.gather(*(hub.measure_idle() for hub in hubs))
+        for _ in range(rounds):
+            await asyncio.gather(*(hub.measure_creates() for hub in hubs))
+        # By then, every meter has run for long enough to have a gap.
+        await asyncio.sleep(WATCH_SECONDS)
+        for hub in hubs:
+            await hub.check(rounds * _CREATES)
+        for task in meters:
+            task.cancel()
+    return table
