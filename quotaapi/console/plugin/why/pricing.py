@@ -206,6 +206,8 @@ def _by_object(claims: Sequence[Object]) -> _Claims:
     found: _Claims = {}
     for claim in claims:
         reference = dict_at(claim, "spec", "objectRef")
+        if reference.get("member"):  # Only the hub serves claims, so this one is from another cluster.
+            continue
         resource = meter_name(text_at(reference, "group"), text_at(reference, "resource"))
         found.setdefault((resource, text_at(reference, "name")), {})[text_at(reference, "uid")] = claim
     return found
