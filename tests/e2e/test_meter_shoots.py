@@ -116,5 +116,5 @@ def test_two_shoots_share_the_limits_of_their_account_until_one_is_deleted(
     cluster.wait(lambda: not cluster.get("quotaclaims", "-n", projects[0])["items"])
     cluster.wait(lambda: len(metering.conditions("services")) == 1)
     assert complaint(west, a_balancer("fifth")) == ""
-    assert "denied the request" in complaint(east, a_balancer("orphan"))
+    assert "denied the request" in complaint(east, a_volume_claim("orphan", "1Gi"))
     wait_used("3", "4Gi", "2")
