@@ -130,7 +130,11 @@ def amounts(resource_list: Mapping[str, Any] | None) -> _Resources:
     """Converts a core/v1 ResourceList to nanos (10^-9). Raises ValueError for an invalid or negative quantity."""
     if not resource_list:
         return {}
-    found = {name: saturating_nanos(coerce(amount) or "") for name, amount in resource_list.items()}
+    # Kubernetes reads null as 0. Charts often render it for a value that isn't set.
+    found = {
+        name: saturating_nanos("0" if amount is None else coerce(amount) or "")
+        for name, amount in resource_list.items()
+    }
     if min(found.values()) < 0:
         raise ValueError("requests and limits must not be negative")
     return found

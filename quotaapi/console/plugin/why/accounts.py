@@ -79,6 +79,10 @@ async def _applied_quotas(lookup: Lookup, namespace: str, verdict: Verdict) -> l
         quotas = await lookup.items(path_of("quotas"))
         if quotas is None or _selecting(quotas, labels) != _selecting(quotas, {**labels, **given}):
             verdict.unchecked.append(f"The file changes the labels of {namespace}, so other quotas may apply.")
+        elif applied and await _may_change_charges(lookup, labels, {**labels, **given}):
+            verdict.unchecked.append(
+                f"The file changes the labels of {namespace}, so other Meters or webhooks may apply."
+            )
     return applied
 
 
@@ -114,15 +118,36 @@ def _selecting(quotas: Sequence[Object], labels: Mapping[str, str]) -> list[Obje
 
 
 async def _may_mutate_pods(lookup: Lookup, namespace: str) -> bool:
-    configurations = await lookup.items(_MUTATING_WEBHOOKS)
+    webhooks = await _pod_webhooks(lookup)
     labels = await lookup.future_labels(namespace)
-    return configurations is None or any(
-        {PODS, "*", "*/*"}.intersection(list_at(rule, "resources"))
+    return webhooks is None or any(_selects(webhook, labels) for webhook in webhooks)
+
+
+async def _may_change_charges(lookup: Lookup, before: Mapping[str, str], after: Mapping[str, str]) -> bool:
+    """Reports whether a change to a namespace's labels may change which Meters and mutating webhooks select it."""
+    meters = await lookup.items(path_of("meters"))
+    webhooks = await _pod_webhooks(lookup)
+    if meters is None or webhooks is None:
+        return True
+    specs = (*webhooks, *(meter["spec"] for meter in meters))
+    return any(_selects(spec, before) != _selects(spec, after) for spec in specs)
+
+
+async def _pod_webhooks(lookup: Lookup) -> list[Object] | None:
+    """Returns the webhooks that can change pods, or None if the user may not list them."""
+    configurations = await lookup.items(_MUTATING_WEBHOOKS)
+    if configurations is None:
+        return None
+    return [
+        webhook
         for configuration in configurations
         for webhook in list_at(configuration, "webhooks")
-        if LabelSelector.of_object(dict_at(webhook, "namespaceSelector")).matches(labels)
-        for rule in list_at(webhook, "rules")
-    )
+        if any({PODS, "*", "*/*"}.intersection(list_at(rule, "resources")) for rule in list_at(webhook, "rules"))
+    ]
+
+
+def _selects(spec: Object, labels: Mapping[str, str]) -> bool:
+    return LabelSelector.of_object(dict_at(spec, "namespaceSelector")).matches(labels)
 
 
 async def _resource_quotas(lookup: Lookup, namespace: str, verdict: Verdict) -> list[Account]:

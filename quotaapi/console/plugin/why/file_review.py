@@ -34,7 +34,7 @@ from quotaapi.console.plugin.why.claim_review import is_charged_directly, need_o
 from quotaapi.console.plugin.why.lookup import Lookup
 from quotaapi.console.plugin.why.manifest import Manifest, group_of, is_contained, name_of, title_of
 from quotaapi.console.plugin.why.needs import Need, total_of
-from quotaapi.console.plugin.why.object_review import ObjectReview
+from quotaapi.console.plugin.why.object_review import ObjectReview, has_unknown_controller
 from quotaapi.console.plugin.why.pricing import Pricing
 from quotaapi.console.plugin.why.verdict import Account, Verdict
 from quotaapi.console.plugin.why.workloads import hooks_of, pod_of
@@ -97,7 +97,9 @@ def _malformed(title: str) -> Iterator[None]:
 async def _check_rules(lookup: Lookup, accounts: Sequence[Account], verdict: Verdict) -> None:
     """Records the objects that change the rules themselves, since the check used the current rules."""
     for obj in lookup.manifest.objects:
-        if (group_of(obj), obj["kind"]) not in _RULES:
+        # The controller of a cluster-scoped resource can create or change pods in any namespace.
+        may_affect_pods = has_unknown_controller(obj) and not (await lookup.type_of(obj)).is_namespaced
+        if (group_of(obj), obj["kind"]) not in _RULES and not (accounts and may_affect_pods):
             continue
         stored = await lookup.stored_version(obj)
         if stored and is_contained(obj.get("spec"), stored.get("spec")):

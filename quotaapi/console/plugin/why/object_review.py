@@ -7,7 +7,7 @@ from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.refusal_causes import OBJECTION
 from apis.group import GROUP
 from apis.meta.types.quantity import NANOS
-from apis.meta.unstructured import at, dict_at, own_namespace
+from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.plugin.why import workloads
 from quotaapi.console.plugin.why.kueue import why_deactivated
@@ -35,8 +35,11 @@ _PASSIVE: Final = frozenset({
 })  # fmt: skip
 """API groups and kinds of custom resources that many charts contain, and that run no workloads."""
 
-_ACTIVE: Final = ("Gateway.gateway.networking.k8s.io", "VerticalPodAutoscaler.autoscaling.k8s.io")
-"""The kinds under `k8s.io` whose controllers aren't part of Kubernetes, and create or resize pods."""
+_KUBERNETES: Final = (
+    "admissionregistration", "apiextensions", "apiregistration", "apiserver", "authorization", "certificates",
+    "coordination", "discovery", "events", "networking", "node", "resource", "scheduling", "storage",
+)  # fmt: skip
+"""Kubernetes' own subdomains of `k8s.io`. Some operators use that domain too, such as `sparkoperator.k8s.io`."""
 
 
 class ObjectReview:
@@ -52,7 +55,7 @@ class ObjectReview:
         need = Need(title_of(stored), own_namespace(stored))
         if why := await why_deactivated(self._lookup.session, stored):
             need.causes.append({"reason": OBJECTION, "message": why})
-        if _has_unknown_controller(stored):
+        if has_unknown_controller(stored):
             need.doubts.append(_unknown_controller(need))
             need.notes.append("To see whether any of its pods were refused, run `kubectl quota refusals`.")
         return await self._with_pods(need, stored, stored)
@@ -69,7 +72,7 @@ class ObjectReview:
             obj = await self._update(need, resource, obj, stored)
         else:
             obj = await self._create(need, resource, obj)
-        if _has_unknown_controller(obj) and not (stored and obj.get("spec") == stored.get("spec")):
+        if has_unknown_controller(obj) and not (stored and obj.get("spec") == stored.get("spec")):
             need.doubts.append(_unknown_controller(need))
         if obj["kind"] == "HorizontalPodAutoscaler":
             return [need, *await self._of_target(obj)]
@@ -125,7 +128,7 @@ class ObjectReview:
 
     async def _with_pods(self, need: Need, workload: Object, stored: Object | None) -> list[Need]:
         pod = workloads.pod_of(workload)
-        if pod is None or (stored and _has_unknown_controller(workload) and not at(stored, "spec", "selector")):
+        if pod is None or (stored and has_unknown_controller(workload) and not at(stored, "spec", "selector")):
             return [need]  # Without a selector, its existing pods probably belong to another controller.
         if workloads.is_finished(workload):
             need.notes.append(f"The {workload['kind']} has finished, so it needs no more quota.")
@@ -149,20 +152,31 @@ def _replacement(obj: Object, stored: Object) -> Object:
     if spec.get("replicas") is None and "replicas" in stored["spec"]:
         spec["replicas"] = stored["spec"]["replicas"]
     path = ("spec", "template", "metadata")
-    annotations = {**dict_at(stored, *path, "annotations"), **dict_at(obj, *path, "annotations")}
+    annotations = {**_annotations_of_others(stored), **dict_at(obj, *path, "annotations")}
     spec["template"] = {**spec["template"], "metadata": {**dict_at(obj, *path), "annotations": annotations}}
     return obj | {"metadata": obj["metadata"] | {"resourceVersion": None}, "spec": spec}
 
 
+def _annotations_of_others(stored: Object) -> Object:
+    """Returns the annotations of a workload's pod template that don't come from an earlier version of the file."""
+    annotations = dict(dict_at(stored, "spec", "template", "metadata", "annotations"))
+    for manager in list_at(stored, "metadata", "managedFields"):
+        fields = dict_at(manager, "fieldsV1", "f:spec")
+        if "f:selector" in fields:  # Only a program that writes the whole workload sets its selector.
+            for key in dict_at(fields, "f:template", "f:metadata", "f:annotations"):
+                annotations.pop(key.removeprefix("f:"), None)
+    return annotations
+
+
 def _is_only_counted(resource: ResourceType, obj: Object) -> bool:
-    return resource.name not in WITH_AMOUNTS and not workloads.pod_of(obj) and not _has_unknown_controller(obj)
+    return resource.name not in WITH_AMOUNTS and not workloads.pod_of(obj) and not has_unknown_controller(obj)
 
 
-def _has_unknown_controller(obj: Object) -> bool:
+def has_unknown_controller(obj: Object) -> bool:
     """Reports whether an object is a custom resource for which an operator might create pods or volumes."""
     group = group_of(obj)
-    if "." not in group or group.endswith(".k8s.io"):
-        return f"{obj['kind']}.{group}" in _ACTIVE
+    if "." not in group or any(f".{group}".endswith(f".{name}.k8s.io") for name in _KUBERNETES):
+        return text_at(obj, "kind") == "Gateway"  # Its controller isn't part of Kubernetes, and may run a proxy.
     return _PASSIVE.isdisjoint((group, obj["kind"]))
 
 

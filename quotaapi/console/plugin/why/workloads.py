@@ -71,7 +71,9 @@ def max_surge(workload: Object, replicas: int) -> int:
     strategy = _strategy_of(workload)
     if strategy.get("type") == "Recreate":
         return 0
-    surge = dict_at(strategy, "rollingUpdate").get("maxSurge", "25%" if workload["kind"] == "Deployment" else 0)
+    surge = at(strategy, "rollingUpdate", "maxSurge")
+    if surge is None:
+        surge = "25%" if workload["kind"] == "Deployment" else 0
     return -(-replicas * int(surge.removesuffix("%")) // 100) if isinstance(surge, str) else int(surge)
 
 

@@ -18,6 +18,7 @@ from quotaapi.console.calls import new_object
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.why.file_review import review_file
 from quotaapi.console.plugin.why.lookup import POD_TYPE
+from quotaapi.console.plugin.why.manifest import parse_objects
 from quotaapi.console.plugin.why.pricing import built_in_usage
 from quotaapi.console.plugin.why.workloads import pod_count, pod_of
 from quotaapi.kube.errors import error_of
@@ -30,6 +31,7 @@ from tests.unit.quotaapi.console.applied import applied
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 GATED = {"schedulingGates": [{"name": "example.com/queue"}]}
+CLUSTER_SCOPED = {"Namespace": "namespaces", "ClusterPolicy": "clusterpolicies", "ClusterIssuer": "clusterissuers"}
 TEMPLATE = {"template": {"spec": {"containers": [{"name": "main"}]}}}
 
 
@@ -80,6 +82,8 @@ class Cluster:
         self.cpu_price = 1
         self.adds_gate = False
         self.has_limit_range = False
+        self.readable: dict[str, Object] = {}
+        """Further responses to GET requests, by the last part of their path."""
 
     async def create(self, plural: str, obj: Object) -> Object:
         written = await self._served[plural].create(USER, "shop", Decoded(obj), WriteOptions())
@@ -107,6 +111,8 @@ class Cluster:
             return self._list_pods() if method == "GET" else await self._create_pod(body)
         if method != "GET":
             return KubeResponse(200, body)
+        if found := self.readable.get(path.rpartition("/")[2]):
+            return KubeResponse(200, found)
         if path.endswith(("/resourcequotas", "/horizontalpodautoscalers", "/quotaclaims")):
             return KubeResponse(200, {"items": []})
         if path.endswith(("/meters", "/shop")):
@@ -119,6 +125,7 @@ class Cluster:
         if path.endswith("/v1"):
             kinds = [(kind, f"{kind.lower()}s") for kind in ("Deployment", "Pod", "Job", "JobSet")]
             resources = [{"kind": kind, "name": name, "namespaced": True} for kind, name in kinds]
+            resources += ({"kind": kind, "name": name, "namespaced": False} for kind, name in CLUSTER_SCOPED.items())
             return KubeResponse(200, {"resources": resources})
         if self.stored is None:
             raise error_of(KubeResponse(404, {}))
@@ -146,8 +153,8 @@ class Cluster:
             raise error_of(KubeResponse(403, {"details": {"causes": status["causes"]}}, warnings=(quote(charge),)))
         return KubeResponse(201, pod, warnings=(quote(charge),))
 
-    async def verdict(self, obj: Object) -> str:
-        status = await review_file(Session(Mock(request=self.request), "shop"), [obj])
+    async def verdict(self, *objects: Object) -> str:
+        status = await review_file(Session(Mock(request=self.request), "shop"), objects)
         return "fits" if status["allowed"] else "refused" if "causes" in status else "unknown"
 
 
@@ -292,3 +299,81 @@ async def test_pods_that_cannot_be_counted_are_not_said_to_fit(cluster: Cluster)
     cluster.deploy(deployment(8))
     cluster.pods = None
     assert await cluster.verdict(deployment(8)) == "unknown"
+
+
+@pytest.mark.parametrize(
+    ("group", "kind", "verdict"),
+    [
+        ("sparkoperator.k8s.io", "SparkApplication", "unknown"),
+        ("gateway.networking.k8s.io", "Gateway", "unknown"),
+        ("nvidia.com", "ClusterPolicy", "unknown"),
+        ("gateway.networking.k8s.io", "HTTPRoute", "fits"),
+        ("rbac.authorization.k8s.io", "Role", "fits"),
+        ("cert-manager.io", "ClusterIssuer", "fits"),
+    ],
+)
+async def test_what_an_operator_may_run_is_not_said_to_fit(
+    cluster: Cluster, group: str, kind: str, verdict: str
+) -> None:
+    await cluster.limit(metrics={"requests.cpu": "4"})
+
+    assert await cluster.verdict(deployment(1), a_core(kind, "other") | {"apiVersion": f"{group}/v1"}) == verdict
+
+
+@pytest.mark.parametrize(("label", "verdict"), [("metered", "unknown"), ("sidecar", "unknown"), ("other", "fits")])
+async def test_a_new_label_on_a_namespace_can_invalidate_dry_runs(cluster: Cluster, label: str, verdict: str) -> None:
+    await cluster.limit(metrics={"requests.cpu": "4"})
+    injector = {"namespaceSelector": {"matchLabels": {"sidecar": "true"}}, "rules": [{"resources": ["pods"]}]}
+    cluster.readable = {
+        "quotas": {"items": []},
+        "meters": {"items": [{"spec": {"namespaceSelector": {"matchLabels": {"metered": "true"}}}}]},
+        "mutatingwebhookconfigurations": {"items": [{"webhooks": [injector]}]},
+    }
+    namespace = a_core("Namespace", "shop")
+    namespace["metadata"]["labels"] = {label: "true"}
+
+    assert await cluster.verdict(namespace, deployment(1)) == verdict
+
+
+@pytest.mark.parametrize(("other_fields", "verdict"), [({"f:selector": {}}, "refused"), ({}, "fits")])
+async def test_dropping_an_annotation_starts_a_rollout_if_it_came_from_the_file(
+    cluster: Cluster, other_fields: Object, verdict: str
+) -> None:
+    await cluster.limit(metrics={"requests.cpu": "0"})
+    stored, update = deployment(3), deployment(3)
+    del update["spec"]["strategy"]
+    stored["spec"]["template"]["metadata"]["annotations"] = {"scrape": "true"}
+    fields = {"f:template": {"f:metadata": {"f:annotations": {"f:scrape": {}}}}, **other_fields}
+    stored["metadata"]["managedFields"] = [{"fieldsV1": {"f:spec": fields}}]
+    cluster.deploy(stored)
+
+    assert await cluster.verdict(update) == verdict
+
+
+RENDERED = b"""
+---
+# Source: web/templates/disabled.yaml
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web, namespace: null, annotations: null, labels: {app: web, app: web}}
+spec:
+  replicas: 3
+  strategy: {rollingUpdate: {maxSurge: null}}
+  template:
+    metadata: {annotations: null}
+    spec:
+      initContainers:
+      nodeSelector:
+      volumes:
+      containers:
+      - {name: main, args: [=, 2026-01-01], resources: {limits: null, requests: {cpu: 0.5, memory: null}}}
+      - {name: proxy, resources: null}
+"""
+
+
+@pytest.mark.parametrize(("limit", "verdict"), [("1500m", "fits"), ("1", "refused")])
+async def test_the_empty_values_of_a_rendered_chart_are_accepted(cluster: Cluster, limit: str, verdict: str) -> None:
+    await cluster.limit(metrics={"requests.cpu": limit})
+
+    assert await cluster.verdict(*parse_objects(RENDERED, "-")) == verdict
