@@ -44,6 +44,22 @@ class AccountEntry:
         return cls(decode_amounts(stored["spent"], NanoHours), Owners.decode(stored))
 
 
+Entries = Mapping[str, AccountEntry]
+"""What a Correction, or one share of it, adds to each account."""
+
+
+def _reversed(entries: Entries) -> Entries:
+    return {name: AccountEntry(negated(entry.spent), entry.owners) for name, entry in entries.items()}
+
+
+def _encoded(entries: Entries) -> Object:
+    return {name: entry.encode() for name, entry in entries.items()}
+
+
+def _decoded(stored: Mapping[str, Any]) -> Entries:
+    return {name: AccountEntry.decode(entry) for name, entry in stored.items()}
+
+
 @valueclass
 class BudgetEntry:
     """What a Correction adds to the sums of the quota with this `uid`, for each type of period."""
@@ -69,29 +85,33 @@ class Booking:
     """The effects of one Correction. `budgets` is keyed by the quota's `namespace/name`.
 
     Two fields keep the Correction from a later namespace with the same name. `since` is the first of the corrected days
-    that has spending. `namespace_uid` is the uid in the namespace's ledger, or empty if there was none.
+    that has spending, or else the last one. `namespace_uid` is the namespace's uid, or empty if it is unknown.
+
+    If the corrected days had different owners, `shares` divides `accounts` among them. Otherwise it is empty.
     """
 
     since: date
     namespace_uid: str
-    accounts: Mapping[str, AccountEntry]
+    accounts: Entries
     budgets: Mapping[str, BudgetEntry]
+    shares: tuple[Entries, ...] = ()
 
     def reversed(self) -> "Booking":
         """Returns a booking with the opposite amounts."""
-        accounts = {name: AccountEntry(negated(entry.spent), entry.owners) for name, entry in self.accounts.items()}
+        shares = tuple(map(_reversed, self.shares))
         budgets = {
             name: BudgetEntry(entry.uid, {period: negated(spent) for period, spent in entry.periods.items()})
             for name, entry in self.budgets.items()
         }
-        return Booking(self.since, self.namespace_uid, accounts, budgets)
+        return Booking(self.since, self.namespace_uid, _reversed(self.accounts), budgets, shares)
 
     def encode(self) -> Object:
         """Encodes the booking for `Header.booking`."""
         return {
             "since": self.since.isoformat(),
             "namespaceUID": self.namespace_uid,
-            "accounts": {name: entry.encode() for name, entry in self.accounts.items()},
+            "accounts": _encoded(self.accounts),
+            **({"shares": list(map(_encoded, self.shares))} if self.shares else {}),
             "budgets": {name: entry.encode() for name, entry in self.budgets.items()},
         }
 
@@ -102,8 +122,9 @@ class Booking:
         return cls(
             date.fromisoformat(stored["since"]),
             stored["namespaceUID"],
-            {name: AccountEntry.decode(entry) for name, entry in stored["accounts"].items()},
+            _decoded(stored["accounts"]),
             {name: BudgetEntry.decode(entry) for name, entry in stored["budgets"].items()},
+            tuple(map(_decoded, stored.get("shares", ()))),
         )
 
 

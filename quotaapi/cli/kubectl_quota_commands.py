@@ -16,6 +16,7 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi import __version__
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
+from quotaapi.console.bill_export import exported
 from quotaapi.console.bills import BillQuery
 from quotaapi.console.calls import GROUP_PATH
 from quotaapi.console.corrections import new_correction, quota_references
@@ -155,7 +156,7 @@ async def _report(session: Session, options: Options) -> int:
         return 0
     bills = await report.read_report(session, query, period, options.quota)
     if options.output == "csv":
-        report.print_csv(report.only_bill(bills).exported())
+        report.print_csv(exported(report.only_bill(bills)))
     elif options.output:
         _print(options.output, report.only_bill(bills).body)
     else:

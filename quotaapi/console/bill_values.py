@@ -6,17 +6,18 @@ disagree with it or with each other.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date
-from typing import Final, cast
+from typing import cast
 
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.correction import days_of
-from apis.garden.v1beta1.groupings import BY_ITEM, BY_NAMESPACE, Groupings
+from apis.garden.v1beta1.groupings import BY_NAMESPACE, Groupings
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.wire.bill import (
     RawBill,
     RawBillRow,
+    RawBudgetDay,
     RawDailyCost,
     RawForecast,
     RawPreviousMonth,
@@ -29,9 +30,6 @@ from quotaapi.console.gaps import gaps_cell
 from quotaapi.console.line_items import LineItem, parse_item
 from quotaapi.console.periods import DayRange
 from quotaapi.console.report_values import Report, parse_heading
-
-_ITEM_TITLES: Final = ("cluster", "metric", "quantity", "unit", "unit price")
-_CORRECTION_TITLES: Final = ("correction", "corrected period", "reason", "created by")
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +45,7 @@ class Correction:
     reason: str
     created_by: str
     undoes: str
+    booking_date: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +60,8 @@ class BillRow:
     * `labels` is only set if the row is about one namespace. A day's line items name it in `namespace`.
     * `item` is only set for a line item that has a price.
     * `cost_change` is the difference from the month before, or None if the server made no comparison.
+    * `period_cost` is the cost in `net`, without the corrections for earlier periods.
+    * `exclusive` and `parent` are only set for a quota. No other row has the same spending in `exclusive`.
     """
 
     name: str
@@ -73,6 +74,9 @@ class BillRow:
     namespace: str = ""
     item: LineItem | None = None
     cost_change: NanoHours | None = None
+    period_cost: NanoHours = ZERO
+    exclusive: Mapping[str, NanoHours] = field(default_factory=dict)
+    parent: str = ""
 
     def shown(self, metric: str) -> NanoHours:
         """Returns the amount to show for a metric: the rounded cost, or the exact amount of any other metric."""
@@ -107,6 +111,9 @@ class Bill(Report):
     * `restricted` contains the metrics that have a limit or a budget.
     * `total` and `days` count everything once. The rows add up to `total`, unless they are quotas, which can
       overlap.
+    * `period_days` has the daily cost without corrections for earlier periods. `budget_days` has exactly the
+      corrections that changed the budget of the bill's quota.
+    * `later_corrections` refer to this period, but are on later bills.
     * `forecast` is None unless the bill is for the current month.
     * `previous_month` is None unless the bill is for a month, and the month before had a cost.
     * `object_labels` are the keys of the pod labels that the bill can be grouped by.
@@ -118,6 +125,9 @@ class Bill(Report):
     rows: Sequence[BillRow]
     total: BillRow
     days: Mapping[date, Mapping[str, NanoHours]]
+    period_days: Mapping[date, NanoHours]
+    budget_days: Mapping[date, Mapping[str, NanoHours]]
+    later_corrections: Sequence[BillRow]
     forecast: Forecast | None
     previous_month: PreviousMonth | None
     object_labels: Sequence[str]
@@ -158,53 +168,20 @@ class Bill(Report):
         hidden = {CLAIM_COUNT, "count/pods"} - self.restricted
         return {metric: unit for metric, unit in self.units.items() if metric not in hidden}
 
-    def exported(self) -> list[list[str]]:
-        """Returns the bill as spreadsheet rows, starting with a header. Each metric has a column of plain
-        numbers.
+    @property
+    def earlier_corrections(self) -> int:
+        """The part of the rounded total that corrects earlier periods."""
+        return int(self.total.rounded_cost) - self.spent
 
-        There is no row for the total, so that a column can be summed. The plugin and the web UI export the
-        same file.
-        """
-        units = self.main_units.items()
-        titles = [f"{metric} {unit.name_over_time}".strip() for metric, unit in units]
-        has_items = self.group_by == BY_ITEM
-        names = [self.group_by, *(_ITEM_TITLES if has_items else ())]
-        lines = [["from", "to", *names, *titles, *_CORRECTION_TITLES]]
-        # One team can use thousands of metric names, so the cells that are zero are formatted only once.
-        zeros = {metric: _amount_cell(0, unit) for metric, unit in units}
-        for row in self.listed_rows:
-            period = DayRange(row.day, row.day) if row.day else self.period
-            amounts = zeros | {
-                metric: _amount_cell(row.shown(metric), self.units[metric]) for metric in row.spent if metric in zeros
-            }
-            days = period.parameters.values()
-            group = [row.name, *(_item_cells(row.item) if has_items else ())]
-            lines.append([*days, *group, *amounts.values(), *_correction_cells(row.correction)])
-        if "gaps" in self.body:
-            for line, cell in zip(lines, ("gaps", *map(self.gaps_of, self.listed_rows)), strict=True):
-                line.append(cell)
-        return lines
+    @property
+    def spent(self) -> int:
+        """The cost of the period itself, rounded to cents. This is what people see under the word "Spent"."""
+        return self.unit(COST).rounded(self.total.period_cost)
 
     def gaps_of(self, row: BillRow) -> str:
         """Returns the gaps that concern a row, as one cell of an export."""
         namespace = row.name if self.group_by == BY_NAMESPACE else row.namespace
         return gaps_cell(self.body.get("gaps", ()), row.day, namespace)
-
-
-def _amount_cell(nanos: int, unit: PlainUnit) -> str:
-    return format(unit.number(nanos), ".2f" if unit.is_money else "f")
-
-
-def _item_cells(item: LineItem | None) -> list[str]:
-    if item is None:
-        return [""] * len(_ITEM_TITLES)
-    return [item.cluster, item.metric, f"{item.quantity:f}", item.unit, item.price_text]
-
-
-def _correction_cells(correction: Correction | None) -> list[str]:
-    if correction is None:
-        return [""] * len(_CORRECTION_TITLES)
-    return [correction.name, correction.period.name, correction.reason, correction.created_by]
 
 
 def parse_bill(obj: Object, *, quota: str = "", namespace: str = "") -> Bill:
@@ -217,9 +194,14 @@ def parse_bill(obj: Object, *, quota: str = "", namespace: str = "") -> Bill:
         period=DayRange(date.fromisoformat(body["from"]), date.fromisoformat(body["to"])),
         restricted=frozenset(body.get("restricted", ())),
         rows=[_row(row) for row in body.get("rows", ())],
-        # A total has some of the fields of a row, all of which are optional, so it can be read as a row.
+        # These have some of the fields of a row, all of which are optional, so they can be read as rows.
         total=_row(cast("RawBillRow", body.get("total", {}))),
-        days={date.fromisoformat(day["date"]): _parse_spent(day.get("spent", {})) for day in body.get("days", ())},
+        later_corrections=[_row(cast("RawBillRow", row)) for row in body.get("laterCorrections", ())],
+        period_days={
+            date.fromisoformat(day["date"]): _period_cost(cast("RawBillRow", day)) for day in body.get("days", ())
+        },
+        days=_days(body.get("days", ())),
+        budget_days=_days(body.get("budgetDays", body.get("days", ()))),
         forecast=_forecast(body["forecast"]) if "forecast" in body else None,
         previous_month=_previous_month(body["previousMonth"]) if "previousMonth" in body else None,
         object_labels=body.get("objectLabels", ()),
@@ -239,8 +221,19 @@ def _row(row: RawBillRow) -> BillRow:
         correction=_correction(row["correction"]) if "correction" in row else None,
         namespace=row.get("namespace", ""),
         item=parse_item(row),
+        period_cost=_period_cost(row),
+        exclusive=_parse_spent(row.get("exclusive", {})),
+        parent=row.get("parent", ""),
         cost_change=nano_hours_of(row["costChange"]) if "costChange" in row else None,
     )
+
+
+def _period_cost(row: RawBillRow) -> NanoHours:
+    return nano_hours_of(row.get("periodCost") or row.get("net", row.get("spent", {})).get(COST, "0"))
+
+
+def _days(days: Sequence[RawBudgetDay]) -> dict[date, Mapping[str, NanoHours]]:
+    return {date.fromisoformat(day["date"]): _parse_spent(day.get("spent", {})) for day in days}
 
 
 def _correction(fields: RawRowCorrection) -> Correction:
@@ -251,6 +244,7 @@ def _correction(fields: RawRowCorrection) -> Correction:
         period=DayRange(first, last) if first == last else DayRange.month(first),
         reason=fields.get("reason", ""),
         created_by=fields.get("createdBy", ""),
+        booking_date=fields.get("bookingDate", ""),
         undoes=fields.get("undoes", ""),
     )
 

@@ -78,7 +78,11 @@ def bill_of(history: Dates, query: BillQuery) -> Object:
             sums.add(when, days)
             for namespace, entries in corrections.items():
                 sums.add_corrections(
-                    when, [BookedCorrection({namespace: entry}, {"name": "credit"}) for entry in entries]
+                    when,
+                    [
+                        BookedCorrection([{namespace: entry}], {"name": "credit", "date": str(when)})
+                        for entry in entries
+                    ],
                 )
     return {"rows": list(map(sums.row, sums.lines())), **sums.totals()}
 

@@ -80,6 +80,16 @@ def test_three_clicks_credit_a_team_after_showing_the_spending_of_the_day(site, 
     assert page.clicks == 3
 
 
+def test_a_full_refund_needs_no_amount_and_mentions_earlier_credits(site, reason) -> None:
+    reviewed(site, 9, reason, Amount="2").press(CONFIRM)
+
+    page = reviewed(site, 9, "The rest", Type="refund")
+    page.shows("#existing", "-2.00", reason)
+    page.press(CONFIRM)
+
+    assert [spec["metrics"] for spec in stored(site, "The rest")] == [{"cost": "-70.00"}]
+
+
 def test_a_size_is_entered_in_the_unit_of_the_bill(site, reason) -> None:
     page = reviewed(site, 2, reason, Amount="1.5", Unit="requests.memory", Type="charge")
 
@@ -181,4 +191,6 @@ def test_a_month_that_has_only_a_credit_is_shown_with_a_negative_total(tmp_path:
         ):
             page = Reader(site.url, ADMIN, path)
             assert (page.status, "-500" in page.text()) == (200, True), path
-        assert "-500" not in Reader(site.url, ADMIN, "/bill?month=2090-11").text()
+        november = Reader(site.url, ADMIN, "/bill?month=2090-11")
+        assert november.rows()[-1]["Cost"] == "720.00"
+        november.shows("#later", "-500.00")

@@ -138,12 +138,33 @@ def test_the_cost_is_divided_by_cluster_or_by_person(site, choice, costs) -> Non
     assert {next(iter(row.values())): row["Cost"] for row in page.rows()[:-1]} == costs
 
 
-def test_a_month_shows_its_change_from_the_month_before(site, capsys) -> None:
-    # October had five days of `transcribe`, which cost 141.60.
-    assert Reader(site.url, ADMIN, "/bill?month=2026-11").rows()[0]["Change"] == "+3,139.68"
-    Reader(site.url, MEMBER, NOVEMBER).shows("#change", "+3,139.68", "October")
-    assert site.plugin(ADMIN, "report", "-A", "--month=2026-11", "--no-headers") == 0
-    assert capsys.readouterr().out.split()[:3] == ["speech", "3281.28", "+3139.68"]
+def test_a_month_is_only_compared_with_a_complete_one(site) -> None:
+    # The records begin in the last days of October.
+    assert "Change" not in Reader(site.url, ADMIN, "/bill?month=2026-11").rows()[0]
+    assert not Reader(site.url, MEMBER, NOVEMBER).select("#change")
+    Reader(site.url, MEMBER, "/bill?namespace=speech&month=2026-12").shows("#change", "November")
+
+
+def test_a_phone_shows_the_total_before_the_controls(site, browser) -> None:
+    browser.open(site.url + NOVEMBER, ADMIN)
+    browser.emulate(width=375)
+
+    total = browser.driver.find_element(By.CSS_SELECTOR, ".totals strong").location["y"]
+    controls = browser.driver.find_elements(By.CSS_SELECTOR, "main :is(a, button, input):not(.trail *)")
+    assert [control.text for control in controls if control.is_displayed() and control.location["y"] < total] == []
+    assert not browser.overflows()
+
+
+def test_the_invoice_of_a_team_with_one_namespace_has_one_table_and_proposes_its_month(site) -> None:
+    page = Reader(site.url, ADMIN, "/bill?label=team=speech&month=2026-11")
+    assert len(page.select("table.sortable")) == 1
+
+    page.press("Credit a team")
+
+    assert [page.control(name).get("value") for name in ("Namespace to correct", "Day or month")] == [
+        "speech",
+        "2026-11",
+    ]
 
 
 def test_the_plugin_prints_the_bill_in_the_readme(site, capsys) -> None:

@@ -15,7 +15,7 @@ from xml.etree.ElementTree import Element
 
 from tests.ui.reader import Reader, text_of
 
-_NUMBER = re.compile(r"-?[0-9][0-9,]*(\.[0-9]+)?")
+_NUMBER = re.compile(r"[-+]?[0-9][0-9,]*(\.[0-9]+)?")
 _COST_IN_ALL = re.compile(r"Cost .* · ([0-9,.]+)")
 _TOTAL_COLUMN = re.compile("Total|All [a-z]+")
 

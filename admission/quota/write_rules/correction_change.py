@@ -3,6 +3,10 @@
 **A past day never changes.** A Correction is *booked* on the day on which it is created, and appears on that day's
 bill. Its `spec.date` only says which day or month was wrong. That time limits the size of a credit, and provides the
 *owners*: the quotas and labels that the Correction is attributed to. They are copied into the Correction's `Booking`.
+If the owners changed within a month, each gets a share in proportion to what it was billed. So a full refund leaves
+every quota and label at zero. A charge needs no spending, because a gap leaves none.
+
+**People know rounded amounts.** A credit of 463.31 for a spending of 463.3096 is a full refund, and books 463.3096.
 
 **Budgets are chosen separately.** The books know who owned a day when it ended, but not which budget paid for each
 hour. So the owners are only the default for `spec.quotas`, and the status lists each change, even in a dry run.
@@ -21,14 +25,17 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
+from itertools import chain
 
 from admission.interface import ObjectWrite
 from admission.quota.balances import Balances
-from admission.quota.bookings import Booking, BudgetEntry, CorrectedMonth, negated
-from admission.quota.corrected_days import CorrectedDays
+from admission.quota.bookings import Amounts, Booking, BudgetEntry, CorrectedMonth, negated
+from admission.quota.books import Owners
+from admission.quota.corrected_days import CorrectedDays, amount_text
 from admission.quota.dependencies import Dependencies, RequiredKeys
 from admission.quota.history import KEPT_DAYS, day_keys
-from admission.quota.spending import day_of, millis_of
+from admission.quota.selection import Selection
+from admission.quota.spending import added, day_of, millis_of
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.corrected_budgets import (
     CorrectedBudget,
@@ -67,7 +74,7 @@ class _BookingChange(ObjectChange, ABC):
     def apply(self, balances: Balances, *, enter: bool) -> None:
         balances.read(self.key)
         spec, days, wanted = self._plan(balances)
-        self._refuse(days.credit_errors(spec["metrics"]))
+        self._refuse(days.credit_errors(spec["metrics"], may_round="undoes" not in spec))
         first, last = days_of(spec["date"])
         budgets = {
             name: CorrectedBudget(balances, days.namespace, quota, entry, (first, last))
@@ -101,9 +108,12 @@ class CorrectionChange(_BookingChange):
 
     _bound: Sequence[Record] = ()
     _now_millis = 0
+    _current = Selection("")
 
     async def look_up(self, dependencies: Dependencies) -> None:
-        """Reads the namespace's spending under quotas with bindings. Raises storage errors."""
+        """Reads the namespace's spending under quotas with bindings, and its owners. Raises storage errors."""
+        if found := await dependencies.namespaces.for_write(self._spec["namespace"], creates=False, again=True):
+            self._current = found.selection
         first, _ = days_of(self._spec["date"])
         now_millis = millis_of(dependencies.clock())
         self.use(await dependencies.bound_spending(self._spec["namespace"], first), now_millis)
@@ -120,7 +130,9 @@ class CorrectionChange(_BookingChange):
         keys = _spending_keys(self._spec)
         if missing := keys - known.keys():
             return RequiredKeys(missing=missing)
-        days = _read_days(self._spec, lambda key: known[key].record, self._now_millis, self._bound)
+        days = _read_days(
+            self._spec, lambda key: known[key].record, self._now_millis, self._bound, self._current.owners
+        )
         quotas = self._quotas(days)[:MAX_QUOTAS]
         return RequiredKeys(keys.union(*(budget_keys(days.namespace, quota) for quota in quotas)))
 
@@ -128,35 +140,42 @@ class CorrectionChange(_BookingChange):
         """Returns the quotas whose budgets are to change, as `namespace/name`."""
         if (named := named_quotas(self._correction)) is not None:
             return named
-        return sorted({quota.name for owners in days.owners().values() for quota in owners.quotas})
+        return sorted({quota.name for owners in chain(*days.owners().values()) for quota in owners.quotas})
 
     def _plan(self, balances: Balances) -> tuple[Object, CorrectedDays, Booking]:
         self._refuse(_age_errors(self._spec["date"], balances.now_millis))
-        days = _read_days(self._spec, balances.read, self._now_millis, self._bound)
+        days = _read_days(self._spec, balances.read, self._now_millis, self._bound, self._current.owners)
         quotas = self._quotas(days)
         accounts = {
             account: days.entry(account, amounts_of(self._correction))
-            for account, owners in days.owners().items()
-            if account == days.namespace or any(quota.name in quotas for quota in owners.quotas)
+            for account, of_days in days.owners().items()
+            if account == days.namespace or any(quota.name in quotas for owners in of_days for quota in owners.quotas)
         }
-        self._refuse((*days.date_errors(accounts), *self._quota_errors(balances, quotas)))
-        shares = {(quota.name, quota.uid): entry for entry in accounts.values() for quota in entry.owners.quotas}
+        self._refuse((*days.date_errors(amounts_of(self._correction)), *self._quota_errors(balances, quotas)))
+        shares = days.shares(accounts)
+        self.warnings = tuple(self._warnings(days, is_divided=bool(shares)))
+        selection = balances.namespace_ledger(days.namespace).selection
+        spent_on = [day.date for day in days.days(days.namespace)]
+        since = min(spent_on, default=min(days_of(self._spec["date"])[1], day_of(self._now_millis)))
+        booking = Booking(since, selection.uid if selection else "", accounts, {}, shares)
+        return self._spec, days, replace(booking, budgets=self._budgets(balances, quotas, booking))
+
+    def _budgets(self, balances: Balances, quotas: Sequence[str], booking: Booking) -> dict[str, BudgetEntry]:
+        """Returns the intended change to each of the quotas: its share of the Correction, if it was an owner."""
+        owned: dict[tuple[str, str], Amounts] = {}
+        for entries in booking.shares or [booking.accounts]:
+            for entry in entries.values():
+                for owner in entry.owners.quotas:
+                    owned[owner.name, owner.uid] = added(owned.get((owner.name, owner.uid), {}), entry.spent)
         # A quota that wasn't an owner only changes if it is named. That excludes a new quota with an owner's name.
-        default = accounts[days.namespace] if "quotas" in self._spec else None
+        default = booking.accounts[self._spec["namespace"]].spent if "quotas" in self._spec else None
         budgets = {}
         for name in quotas:
             quota = balances.quota(quota_key(name))
-            if quota is not None and (share := shares.get((name, quota.uid), default)) is not None:
-                spent = {metric: to_nano_millis(amount) for metric, amount in share.spent.items()}
+            if quota is not None and (share := owned.get((name, quota.uid), default)) is not None:
+                spent = {metric: to_nano_millis(amount) for metric, amount in share.items()}
                 budgets[name] = BudgetEntry(quota.uid, dict.fromkeys(Period, spent))
-        self.warnings = tuple(self._warnings(days))
-        selection = balances.namespace_ledger(days.namespace).selection
-        since = days.days(days.namespace)[0].date
-        return (
-            self._spec,
-            days,
-            Booking(since, selection.uid if selection else "", accounts, budgets),
-        )
+        return budgets
 
     def _quota_errors(self, balances: Balances, quotas: Sequence[str]) -> Iterator[FieldError]:
         if len(quotas) > MAX_QUOTAS:
@@ -167,7 +186,21 @@ class CorrectionChange(_BookingChange):
                 namespace, name = quota.split("/")
                 yield field_errors.object_not_found(f"spec.quotas[{index}].name", "Quota", name, namespace)
 
-    def _warnings(self, days: CorrectedDays) -> Iterator[str]:
+    def _warnings(self, days: CorrectedDays, *, is_divided: bool) -> Iterator[str]:
+        when = self._spec["date"]
+        for corrected, amounts in sorted(days.earlier.sums.get(days.namespace, {}).items()):
+            if amounts and (corrected.startswith(when) or when.startswith(corrected)):
+                changes = ", ".join(
+                    f"{metric}={amount_text(nanos, metric)}" for metric, nanos in sorted(amounts.items())
+                )
+                yield f"namespace {days.namespace} has already been corrected by {changes} for {corrected}"
+        if not days.days(days.namespace):
+            yield f"namespace {days.namespace} has no recorded spending for {when}, so check its name and the date"
+        if is_divided:
+            yield (
+                f"the quotas or billing labels of namespace {days.namespace} changed during {when}, "
+                "so the correction is divided among them in proportion to what they were billed"
+            )
         if "quotas" not in self._spec and (former := days.former_quotas()):
             yield (
                 f"namespace {days.namespace} left {some_names(former)} on {self._spec['date']}; "
@@ -240,11 +273,12 @@ def _read_days(
     read: Callable[[str], Record | None],
     now_millis: int,
     bound: Sequence[Record] = (),
+    current: Owners | None = None,
 ) -> CorrectedDays:
     sum_key = corrected_key(days_of(spec["date"])[0], spec["namespace"])
     own = filter(None, map(read, _spending_keys(spec) - {sum_key}))
     earlier = CorrectedMonth.of_record(read(sum_key))
-    return CorrectedDays(spec["namespace"], spec["date"], (*own, *bound), earlier, now_millis)
+    return CorrectedDays(spec["namespace"], spec["date"], (*own, *bound), earlier, now_millis, current or Owners())
 
 
 def _age_errors(when: str, now_millis: int) -> Iterator[FieldError]:

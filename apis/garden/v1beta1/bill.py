@@ -100,13 +100,18 @@ _CORRECTION = Struct(
     },
 )
 
+_PERIOD_COST = String(
+    doc="The exact cost with only those Corrections that are for the bill's own period, as a budget counts it. "
+    "Present only if there are Corrections for earlier periods."
+)
+
 _COMPARISON: Final = {
     "previousCost": String(
         doc="The cost in the month before, with two decimals. While the bill's month is running, this covers "
-        "the month before only up to the same day and time. Present only if the bill has `previousMonth`, "
+        "the month before only up to the same day and time. Present only if that month's records are complete, "
         "and in rows only if they stand for namespaces, their labels or quotas."
     ),
-    "costChange": String(doc="`roundedCost` minus `previousCost`. It is negative for a decrease."),
+    "costChange": String(doc="The cost minus `previousCost`. Corrections for earlier periods don't count."),
 }
 
 _ROW = Struct(
@@ -121,6 +126,12 @@ _ROW = Struct(
             doc="The cost with two decimals, rounded so that the rows add up to `total.roundedCost` "
             "exactly. Absent if the row has no cost."
         ),
+        "exclusive": decimal_amounts(
+            "By quota: the part of `spent` that no other row has in this field. Spending under several quotas is "
+            "assigned to the deepest one, and among equals to the first by name."
+        ),
+        "parent": String(doc="By quota: the quota's parent during the bill's period, if the bill includes it."),
+        "periodCost": _PERIOD_COST,
         **_COMPARISON,
         "net": decimal_amounts(
             "The sum of `spent` and the group's corrections. Absent if the group has no corrections."
@@ -147,7 +158,7 @@ _PREVIOUS_MONTH = Struct(
     doc="The cost of the whole month before. Present only if that month had a cost, and if the bill covers one "
     "calendar month (or the current one up to today), includes `cost`, and has no `interval`.",
     fields={
-        "cost": String(doc="The cost including corrections, with two decimals."),
+        "cost": String(doc="The cost without the Corrections for still earlier months, with two decimals."),
         "days": ListOf(doc="The days that had a cost.", items=_DAILY_COST),
     },
 )
@@ -160,7 +171,7 @@ _FORECAST = Struct(
         "rows": ListOf(
             doc=f"The groups, ordered by name. They add up to `cost`, except with `groupBy={BY_QUOTA}`.",
             items=Struct(
-                doc="The forecast for one group, including its corrections.",
+                doc="The forecast for one group, including its corrections for this month.",
                 fields={
                     "name": _ROW_NAME,
                     "cost": String(doc="The cost of the whole month, with two decimals."),
@@ -215,6 +226,7 @@ _FIELDS: Final = {
         fields={
             "spent": decimal_amounts("The spending including corrections, by metric. It can be negative."),
             "roundedCost": String(doc="The cost with two decimals. Absent if no row has a cost."),
+            "periodCost": _PERIOD_COST,
             "correctionCount": Integer(doc="The number of Corrections.", minimum=0),
             **_COMPARISON,
         },
@@ -226,7 +238,22 @@ _FIELDS: Final = {
             fields={
                 "date": String(doc="The day in UTC."),
                 "spent": decimal_amounts("The spending including corrections, by metric."),
+                "periodCost": _PERIOD_COST,
             },
+        ),
+    ),
+    "budgetDays": ListOf(
+        doc="For one quota with a budget: each day's spending, with exactly the Corrections that changed that budget.",
+        items=Struct(
+            doc="What one day added to the budget.",
+            fields={"date": String(doc="The day in UTC."), "spent": decimal_amounts("The spending, by metric.")},
+        ),
+    ),
+    "laterCorrections": ListOf(
+        doc="The Corrections that refer to this bill's days, but are on later bills. They are not part of `total`.",
+        items=Struct(
+            doc="A Correction's row, as in a bill by namespace.",
+            fields={name: _ROW.fields[name] for name in ("name", "spent", "roundedCost", "correction")},
         ),
     ),
     "previousMonth": _PREVIOUS_MONTH,

@@ -2,6 +2,7 @@
 
 * A Correction isn't booked on a day that has ended. It never changes, and is kept as long as that day's spending.
 * It belongs to the owners of the days that it corrects, and doesn't make a day's or a month's spending negative.
+* It books the amounts in its spec, which may be rounded up to two decimals. Its shares add up to those amounts.
 * The revision that creates it also adds it to the month's sums of Corrections.
 * An undo has the opposite amounts of its Correction, which has no other undo.
 """
@@ -62,25 +63,50 @@ def check_corrections(step: Step, findings: Findings) -> None:
             if correction.undoes:
                 _check_undo(step, correction, expected, findings)
             expected.add(correction)
+            if not _within(days, correction.when) and _is_credited_below_zero(correction, expected):
+                findings.add(CORRECTIONS + correction.name, "corrected day", "spending", "none")
         compare_sums(key, expected, read_sums(step.after(key)), findings)
         check_floor(key, days, expected, step.oldest_day, findings)
+
+
+def _is_credited_below_zero(correction: StoredCorrection, month: CorrectedSums) -> bool:
+    """Reports whether the credits for a Correction's time exceed the charges for that time."""
+    net = Sums[NanoHours]()
+    for (account, when), spent in month.sums.items():
+        if account == correction.namespace and when.startswith(correction.when):
+            net.update(spent)
+    return any(amount < 0 for amount in net.values())
 
 
 def _check_booking(step: Step, correction: StoredCorrection, days: Days, findings: Findings) -> None:
     key = CORRECTIONS + correction.name
     own = correction.accounts.get(correction.namespace)
-    findings.compare_spent(key, "booked", correction.spent, own.spent if own else Sums[NanoHours]())
+    booked = own.spent if own else Sums[NanoHours]()
+    asked = {
+        metric: booked[metric] if _is_rounded_up(booked[metric], amount) else amount
+        for metric, amount in correction.spent.items()
+    }
+    findings.compare_spent(key, "booked", Sums(asked), booked)
+    for account, entry in correction.accounts.items():
+        shared = Sums[NanoHours]()
+        for share in correction.shares:
+            shared.update(share[account].spent if account in share else {})
+        findings.compare_spent(key, "shared", entry.spent, shared)
     for books in books_in(correction.namespace, step.after):
         if correction.booked < date_of(books.at):
             findings.add(key, "booking date", f"at least {date_of(books.at)}", correction.booked)
     if correction.undoes or own is None:
         return
-    corrected = _within(days, correction.when)
-    if not corrected:
-        findings.add(key, "corrected day", "spending", "none")
-    for day in corrected:
-        if day.owners != own.owners:
+    owners = [share[correction.namespace].owners for share in correction.shares if correction.namespace in share]
+    for day in _within(days, correction.when):
+        if day.owners not in owners:
             findings.add(key, "owners", day.owners, own.owners)
+
+
+def _is_rounded_up(booked: int, asked: int) -> bool:
+    """Reports whether `asked` is `booked`, rounded away from zero to hundredths of a unit or of a GiB."""
+    steps = (10**7, 10**7 * 2**30)
+    return booked * asked > 0 and any(asked % step == 0 and 0 < abs(asked) - abs(booked) < step for step in steps)
 
 
 def _check_undo(step: Step, undo: StoredCorrection, earlier: CorrectedSums, findings: Findings) -> None:
@@ -89,9 +115,12 @@ def _check_undo(step: Step, undo: StoredCorrection, earlier: CorrectedSums, find
     if original is None or undo.undoes in earlier.undone:
         findings.add(key, "undo", "of a Correction that hasn't been undone", f"of {undo.undoes}")
         return
-    opposite = {account: Day(_negated(entry.spent), entry.owners) for account, entry in original.accounts.items()}
-    if (undo.when, undo.accounts) != (original.when, opposite):
-        findings.add(key, "undo", (original.when, opposite), (undo.when, undo.accounts))
+    opposite = [
+        {account: Day(_negated(entry.spent), entry.owners) for account, entry in share.items()}
+        for share in original.shares
+    ]
+    if (undo.when, undo.shares) != (original.when, opposite):
+        findings.add(key, "undo", (original.when, opposite), (undo.when, undo.shares))
 
 
 def compare_sums(key: str, expected: CorrectedSums, stored: CorrectedSums, findings: Findings) -> None:
@@ -141,12 +170,14 @@ def _wanted_budgets(
             quota: {period: _negated(spent) for period, spent in recorded.items()}
             for quota, recorded in original.budgets.items()
         }
-    shares = {
-        (owner.name, owner.uid): entry.spent for entry in correction.accounts.values() for owner in entry.owners.quotas
-    }
+    shares: dict[tuple[str, str], Sums[NanoHours]] = defaultdict(Sums[NanoHours])
+    for entry in (entry for share in correction.shares for entry in share.values()):
+        for owner in entry.owners.quotas:
+            shares[owner.name, owner.uid].update(entry.spent)
     if correction.quotas is not None:
+        own = correction.accounts.get(correction.namespace)
         named = [(name, quota.uid) for name in correction.quotas if (quota := quotas.get(_quota_key(name)))]
-        shares = {identity: shares.get(identity, correction.spent) for identity in named}
+        shares = {identity: shares.get(identity, own.spent if own else correction.spent) for identity in named}
     return {
         identity: dict.fromkeys(PERIODS, Sums({metric: NanoMillis(hours * HOUR) for metric, hours in spent.items()}))
         for identity, spent in shares.items()

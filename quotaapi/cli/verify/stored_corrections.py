@@ -2,16 +2,19 @@
 
 from calendar import monthrange
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 
 from apis.garden.storage_keys import corrected_key
 from apis.meta.storage.record import Record
 from apis.meta.types.units import NanoHours, NanoMillis, Sums
+from apis.meta.values import Object
 from quotaapi.cli.verify.stored_books import Day, read_amounts, read_owners
 from quotaapi.cli.verify.stored_objects import hour_sums_of
 from quotaapi.cli.verify.stored_spending import STORED_PERIODS, PeriodSums, no_sums
+
+Entries = Mapping[str, Day[NanoHours]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +22,7 @@ class StoredCorrection:
     """A stored Correction. `when` is its `spec.date`, and `quotas` is None if it names none.
 
     `accounts` and `budgets` are its recorded effects. A budget is identified by its quota's `namespace/name` and uid.
+    `shares` divides `accounts` among their owners, and has one item if those never changed.
     """
 
     name: str
@@ -28,8 +32,9 @@ class StoredCorrection:
     spent: Sums[NanoHours]
     quotas: frozenset[str] | None
     undoes: str
-    accounts: Mapping[str, Day[NanoHours]]
+    accounts: Entries
     budgets: Mapping[tuple[str, str], PeriodSums]
+    shares: Sequence[Entries]
 
     @property
     def sums_key(self) -> str:
@@ -69,6 +74,7 @@ def read_correction(record: Record) -> StoredCorrection:
     obj = record.object()
     spec = obj["spec"]
     booking = record.header.booking or {}
+    accounts = _entries(booking.get("accounts", {}))
     named = (f"{quota['namespace']}/{quota['name']}" for quota in spec.get("quotas", ()))
     return StoredCorrection(
         name=obj["metadata"]["name"],
@@ -78,10 +84,8 @@ def read_correction(record: Record) -> StoredCorrection:
         spent=hour_sums_of(spec["metrics"]),
         quotas=frozenset(named) if "quotas" in spec else None,
         undoes=spec.get("undoes", ""),
-        accounts={
-            account: Day(read_amounts(entry["spent"], NanoHours), read_owners(entry))
-            for account, entry in booking.get("accounts", {}).items()
-        },
+        accounts=accounts,
+        shares=[_entries(share) for share in booking.get("shares", ())] or [accounts],
         budgets={
             (quota, entry["uid"]): _period_sums(entry["periods"]) for quota, entry in booking.get("budgets", {}).items()
         },
@@ -103,4 +107,10 @@ def _period_sums(stored: Mapping[str, Mapping[str, str]]) -> PeriodSums:
     return {
         **no_sums(),
         **{STORED_PERIODS[name]: read_amounts(spent, NanoMillis) for name, spent in stored.items()},
+    }
+
+
+def _entries(stored: Object) -> Entries:
+    return {
+        account: Day(read_amounts(entry["spent"], NanoHours), read_owners(entry)) for account, entry in stored.items()
     }

@@ -1,7 +1,7 @@
 """Reads and prints the bill, for `kubectl quota report`. All sums come from the server."""
 
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -71,6 +71,8 @@ def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
         raise ConsoleError(f"{period.name} has not begun yet. The server's time is {now}.")
     for warning in dict.fromkeys(warning for bill in bills for warning in bill.warnings):
         note(f"Warning: {warning}")
+    for text in dict.fromkeys(text for bill in bills for text in _later_corrections(bill)):
+        note(text)
     when = f"{period.preposition} {period.name}"
     if not first.rows and not first.groups_namespaces:
         note(
@@ -156,13 +158,36 @@ def print_tables(bills: Sequence[Bill], period: DayRange, view: View) -> None:
     """Prints a table for each bill that has rows."""
     for number, bill in enumerate(bill for bill in bills if bill.listed_rows):
         if view.headers:
-            view.line(("\n" if number else "") + f"Spent {period.preposition} {period.name} by {_subject(bill)}")
+            view.line(("\n" if number else "") + _title(bill, period))
         rows = _table(bill, wide=view.wide)
         # A line item can't be checked without all the columns up to its cost.
         keep = len(rows[0].keys() - {_CHANGE, "Correction"}) if bill.group_by == BY_ITEM else 2
         view.narrowed(rows, keep=keep, remark="Correction")
         if bill.group_by == BY_QUOTA:
             note("Several quotas can cover the same spending, so these rows have no total.")
+
+
+def _title(bill: Bill, period: DayRange) -> str:
+    title = f"Spent {period.preposition} {period.name} by {_subject(bill)}"
+    if not bill.earlier_corrections:
+        return title
+    unit = bill.unit(COST)
+    earlier = _change_text(bill.earlier_corrections, unit)
+    return f"{title}: {amount_text(bill.spent, unit)}\nThe bill also has {earlier} of corrections for earlier periods."
+
+
+def _later_corrections(bill: Bill) -> Iterator[str]:
+    for row in bill.later_corrections:
+        if correction := row.correction:
+            units = {metric: bill.unit(metric) for metric in row.spent}
+            amounts = ", ".join(
+                f"{metric_heading(metric, unit)} {_change_text(row.shown(metric), unit)}"
+                for metric, unit in units.items()
+            )
+            yield (
+                f"Not included: the correction {correction.name} for {correction.namespace} ({amounts}), "
+                f"which is on the bill for {correction.booking_date}."
+            )
 
 
 def _table(bill: Bill, *, wide: bool) -> list[Row]:

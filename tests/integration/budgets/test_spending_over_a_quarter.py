@@ -144,7 +144,8 @@ class Quarter:
             spec = {"namespace": row.name, "date": str(row.date), "reason": "A test."}
             return an_object("Correction", name=name, spec=spec | {"metrics": {metric: f"{amount}n"}})
 
-        refused = await self._api.request("POST", "corrections", correction(-nanos - 1))
+        too_much = (nanos + 1) | 1  # An odd amount can't be the rounded spending, which is accepted.
+        refused = await self._api.request("POST", "corrections", correction(-too_much))
         assert refused.status == 422, refused
         accepted = correction(self.chance.choice((-nanos, -self.chance.randint(1, nanos), nanos)))
         answer = await self._api.request("POST", "corrections", accepted)

@@ -37,21 +37,36 @@ class RawBillRow(TypedDict, total=False):
     previousCost: str
     costChange: str
     net: RawAmounts
+    exclusive: RawAmounts
+    parent: str
+    periodCost: str
     labels: dict[str, str]
     correction: RawRowCorrection
 
 
 class RawBillTotal(TypedDict, total=False):
     correctionCount: int
+    periodCost: str
     spent: RawAmounts
     roundedCost: str
     previousCost: str
     costChange: str
 
 
-class RawBillDay(TypedDict, total=False):
+class RawLaterCorrection(TypedDict, total=False):
+    name: str
+    spent: RawAmounts
+    roundedCost: str
+    correction: RawRowCorrection
+
+
+class RawBudgetDay(TypedDict, total=False):
     date: str
     spent: RawAmounts
+
+
+class RawBillDay(RawBudgetDay, total=False):
+    periodCost: str
 
 
 class RawForecastRow(TypedDict, total=False):
@@ -95,6 +110,8 @@ class RawBill(RawReport, _Keywords, total=False):
     rows: list[RawBillRow]
     total: RawBillTotal
     days: list[RawBillDay]
+    budgetDays: list[RawBudgetDay]
+    laterCorrections: list[RawLaterCorrection]
     previousMonth: RawPreviousMonth
     forecast: RawForecast
     gaps: list[RawGap]

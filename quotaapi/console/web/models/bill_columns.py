@@ -12,7 +12,7 @@ from quotaapi.console.display import day_text
 from quotaapi.console.line_items import LineItem, quantity_decimals
 from quotaapi.console.periods import DayRange
 from quotaapi.console.web.models.breakdowns import label_title, workload_cell, workloads_link
-from quotaapi.console.web.models.tables import Cell, TableColumn, share_column, summed_column
+from quotaapi.console.web.models.tables import Cell, ColumnSum, TableColumn, share_column, summed_column
 
 Columns = list[TableColumn[BillRow]]
 
@@ -99,7 +99,7 @@ def _amount_columns(bill: Bill, metrics: Sequence[str]) -> Columns:
     columns = []
     for metric in metrics:
         columns.append(_amount_column(bill, metric, metrics))
-        if metric == COST and bill.previous_month:
+        if metric == COST and any(row.cost_change is not None for row in bill.rows):
             columns.append(_change_column(bill))
     return columns
 
@@ -115,7 +115,7 @@ def _amount_column(bill: Bill, metric: str, among: Sequence[str]) -> TableColumn
 
 
 def _change_column(bill: Bill) -> TableColumn[BillRow]:
-    """Returns the change from the month before. It has no total, since that month may have had other rows."""
+    """Returns the change from the month before."""
 
     def cell(row: BillRow) -> Cell:
         if row.cost_change is None:
@@ -123,7 +123,11 @@ def _change_column(bill: Bill) -> TableColumn[BillRow]:
         return Cell(change_text(row.cost_change), bill.unit(COST).number(row.cost_change))
 
     previous, _ = bill.period.neighbours()
-    return TableColumn("change", "Change", cell, "number", f"from {previous.first:%B}", style="change")
+    column = TableColumn("change", "Change", cell, "number", f"from {previous.first:%B}", style="change")
+    if bill.group_by == BY_QUOTA:
+        return column
+    total = ColumnSum[BillRow](bill.total.cost_change or 0, lambda row: row.cost_change or 0, change_text)
+    return replace(column, sum=total)
 
 
 def change_text(nanos: int) -> str:

@@ -85,7 +85,8 @@ class BudgetChart:
         tooltips = []
         for (start, _), (end, nanos) in pairwise(self.spending):
             when = "So far" if end == now else f"By the end of {day_text(start, now)}"
-            text = f"{when}: {self.budget.use.unit.text(nanos)}{self.budget.unit}"
+            amount = self.budget.spent if nanos == self.budget.use.spent else self.budget.use.unit.text(nanos)
+            text = f"{when}: {amount}{self.budget.unit}"
             tooltips.append(Tooltip(self._x(start), self._x(end), [text]))
         return tooltips
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Final
 
+from admission.quota.spending import added
 from apis.garden.v1beta1.amounts import GIBI, PlainUnit, metric_title, rounded_parts
 from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.metric_names import COST
@@ -41,7 +42,7 @@ _X_LABELS: Final = 5
 
 
 class History:
-    """The daily spending of each group in a bill, after corrections. A group is a namespace or a quota.
+    """The daily spending of each group in a bill, such as a namespace, with the corrections for the same period.
 
     `pages` are the pages of a daily bill that covers `period`. The period must not end after today. If it
     ends today, `ongoing` is true, which means that the last day is incomplete.
@@ -60,8 +61,10 @@ class History:
         self.hours.append(seconds_today / 3600 if self.ongoing else 24.0)
         self.groups = defaultdict[str, dict[int, Mapping[str, NanoHours]]](dict)
         for row in (row for page in pages for row in page.rows):
-            if row.day and not row.correction:
-                self.groups[row.name][(row.day - self.first).days] = row.net
+            if row.day and not (row.correction and row.correction.period.first < self.first):
+                days = self.groups[row.name]
+                index = (row.day - self.first).days
+                days[index] = added(days[index], row.spent) if index in days else row.spent
 
     def totals(self, metric: str) -> dict[str, float]:
         """Returns each group's total spending, highest first. Groups that spent nothing are left out."""

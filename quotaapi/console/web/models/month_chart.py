@@ -47,6 +47,7 @@ class MonthChart:
     previous_total: int
     days: Sequence[ChartDay]
     currency: str
+    is_comparable: bool = True
 
     @property
     def previous_month(self) -> date:
@@ -69,10 +70,10 @@ class MonthChart:
     def change(self) -> int | None:
         """The change from the previous month's cost to this month's forecast, in percent.
 
-        It is negative for a decrease, and None if the previous month cost nothing.
+        It is negative for a decrease, and None if the previous month cost nothing or has incomplete records.
         """
         previous = self.previous_total
-        return round(100 * (self.forecast - previous) / previous) if previous > 0 else None
+        return round(100 * (self.forecast - previous) / previous) if previous > 0 and self.is_comparable else None
 
     @property
     def plot(self) -> Plot:
@@ -117,11 +118,12 @@ def month_chart(bill: Bill, hourly: int) -> MonthChart | None:
     for index in range(month.last.day):
         day = month.first + timedelta(index)
         previous = last_month.days.get(before.first + timedelta(index), 0)
-        spent = bill.days.get(day, {}).get(COST, 0)
+        spent = bill.period_days.get(day, 0)
         to_come = forecast.remaining_days.get(day, 0)
         days.append(ChartDay(day, spent, to_come, previous if index < before.last.day else None))
     return MonthChart(
-        spent=bill.total.rounded_cost,
+        spent=bill.spent,
+        is_comparable=bill.total.cost_change is not None,
         hourly=hourly,
         forecast=forecast.cost,
         previous_total=last_month.cost,

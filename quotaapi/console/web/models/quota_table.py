@@ -47,6 +47,7 @@ class QuotaRow:
     * `name` is empty, and `quota` is None, in the row for the namespaces without a quota.
     * `link` is empty if the user can't open the quota.
     * `budget` is the one that runs out first.
+    * `is_budgeted` means that `spent` is a budget's, and is rounded down as on the quota's page.
     * `depth` is the number of ancestors that are shown above the row.
     """
 
@@ -61,6 +62,7 @@ class QuotaRow:
     forecast: int
     refusals: RefusalCount
     depth: int = 0
+    is_budgeted: bool = False
 
     @property
     def parent(self) -> str:
@@ -76,7 +78,7 @@ def quota_table(
     """
     rows = sorted(rows, key=lambda row: (-row.forecast, not row.name, row.name))
     tree = as_tree(rows)
-    spent = rounded_in_tree(tree, [row.spent for row in tree], bill.total.rounded_cost if bill else 0, _CENT)
+    spent = rounded_in_tree(tree, [row.spent for row in tree], bill.spent if bill else 0, _CENT)
     expected = bill.forecast.cost if bill and bill.forecast else 0
     forecasts = rounded_in_tree(tree, [row.forecast for row in tree], expected, NANOS)
     monthly = f"{currency} a month".strip()
@@ -94,8 +96,8 @@ def quota_table(
             style="gauged",
             is_percentage=True,
         ),
-        TableColumn("spent", "Spent", partial(_spent_cell, spent), "number", currency),
-        TableColumn("forecast", "Forecast", partial(_forecast_cell, forecasts), "number", currency),
+        TableColumn("spent", "Spent", partial(_spent_cell, spent), "number", currency, exported=False),
+        TableColumn("forecast", "Forecast", partial(_forecast_cell, forecasts), "number", currency, exported=False),
         TableColumn("budget", "Budget", _budget_cell, "number", monthly, style="gauged", is_percentage=True),
         TableColumn("runs-out", "Runs out", _end_cell, "expiry"),
         TableColumn("refusals", "Refusals", _refusals_cell, "number", "7 days"),
@@ -244,7 +246,7 @@ def _other_cell(row: QuotaRow) -> Cell:
 
 
 def _spent_cell(rounded: Mapping[str, int], row: QuotaRow) -> Cell:
-    nanos = rounded[row.name] or row.spent
+    nanos = row.spent // _CENT * _CENT if row.is_budgeted else rounded[row.name] or row.spent
     return Cell(_MONEY.text(nanos), _MONEY.number(nanos)) if nanos else Cell()
 
 

@@ -95,6 +95,7 @@ class TableColumn(Generic[T]):
     false, the column only appears in the CSV export. `style` is a CSS class for the column's cells.
 
     Set `is_percentage` if the cells' numbers are percentages, so that the CSV export labels them correctly.
+    Unset `exported` for money in rows that overlap, which a spreadsheet would add up wrongly.
     """
 
     key: str
@@ -106,6 +107,7 @@ class TableColumn(Generic[T]):
     sum: ColumnSum[T] | None = None
     style: str = ""
     is_percentage: bool = False
+    exported: bool = True
 
     @property
     def exported_heading(self) -> str:
@@ -150,9 +152,10 @@ class Table(Generic[T]):
 
     def exported(self) -> Iterator[list[str]]:
         """Yields the headings and all rows for a spreadsheet."""
-        yield [column.exported_heading for column in self.columns]
+        columns = [column for column in self.columns if column.exported]
+        yield [column.exported_heading for column in columns]
         for row in self.rows:
-            cells = (column.cell(row) for column in self.columns)
+            cells = (column.cell(row) for column in columns)
             yield [visible(cell.text) if cell.number is None else f"{cell.number:f}" for cell in cells]
 
 

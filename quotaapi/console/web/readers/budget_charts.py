@@ -39,5 +39,5 @@ async def _chart(visit: Visit, budget: AppliedBudget, namespace: str) -> BudgetC
         bill = await if_readable(read_bill(visit, replace(query, namespace=namespace), past=True))
     if bill is None:
         return budget_chart(budget, None)
-    days = {day: amounts.get(budget.metric, 0) for day, amounts in bill.days.items()}
+    days = {day: amounts.get(budget.metric, 0) for day, amounts in bill.budget_days.items()}
     return budget_chart(budget, days, bill.namespace if budget.shared else "")

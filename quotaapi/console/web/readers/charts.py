@@ -261,6 +261,6 @@ def _costs(this_month: Bill) -> dict[date, NanoHours]:
     previous, _ = this_month.period.neighbours()
     costs = {
         previous.first: this_month.previous_month.cost if this_month.previous_month else ZERO,
-        this_month.period.first: this_month.total.rounded_cost,
+        this_month.period.first: NanoHours(this_month.spent),
     }
     return costs if any(costs.values()) else {}

@@ -12,7 +12,9 @@ from urllib.parse import urlencode
 from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.groupings import BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.wire.quota import RawQuota
+from apis.meta.types.times import next_month
 from quotaapi.console import reader
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bills
@@ -108,13 +110,14 @@ async def _quota_rows(
     """Returns a row for each of the quotas, and one for the namespaces without a quota."""
     bills = [bill for bill in bills if not bill.namespace]
     in_use = {row.name: row for row in _rows(usages)}
-    spent = {row.name: row.net.get(COST, 0) for bill in bills for row in bill.rows if not row.correction}
+    spent = {row.name: row.period_cost for bill in bills for row in bill.rows if not row.correction}
     forecasts = {name: cost for bill in bills if bill.forecast for name, cost in bill.forecast.rows.items()}
     refusals = await if_allowed(count_by_quota(visit, RefusalQuery())) or {}
 
     def row(name: str) -> QuotaRow:
         quota = with_currency(quotas[name], visit.currency) if name else None
         budgets = (applied_budgets([quota], now) or declared_budgets(quota, now)) if quota else ()
+        monthly = _monthly_cost(quota, now) if quota else None
         return QuotaRow(
             name=name,
             quota=quota,
@@ -123,9 +126,20 @@ async def _quota_rows(
             budget=min(budgets, key=AppliedBudget.urgency, default=None),
             used=in_use[name].used if name in in_use else {},
             pending=in_use[name].pending if name in in_use else {},
-            spent=spent.get(name, 0),
-            forecast=forecasts.get(name, 0),
+            spent=monthly.use.spent if monthly else spent.get(name, 0),
+            is_budgeted=monthly is not None,
+            forecast=monthly.spent_by(next_month(now)) if monthly else forecasts.get(name, 0),
             refusals=refusals.get(name, RefusalCount()),
         )
 
     return [row(name) for name in (*quotas, "")]
+
+
+def _monthly_cost(quota: RawQuota, now: datetime) -> AppliedBudget | None:
+    """Returns a quota's shared monthly budget for the cost, if it has one.
+
+    Its figures take precedence over the bill's, because the quota's page shows them under the same words. The two
+    differ after a Correction that left the budget alone, for example.
+    """
+    budgets = applied_budgets([quota], now)
+    return next((budget for budget in budgets if budget.metric == COST and budget.period is Period.MONTH), None)

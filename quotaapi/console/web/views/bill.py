@@ -10,7 +10,7 @@ The chart and a second table say who spent it: the namespaces, or the workloads 
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import date, timedelta
 from typing import Final
 
 from admission.quota.history import KEPT_DAYS
@@ -27,6 +27,7 @@ from apis.garden.v1beta1.groupings import (
 )
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.units import ZERO
+from quotaapi.console.bill_export import exported
 from quotaapi.console.bill_values import Bill, BillRow
 from quotaapi.console.bills import BillQuery, read_bill, read_bills
 from quotaapi.console.calls import ConsoleError
@@ -63,7 +64,7 @@ async def breakdown(visit: Visit) -> Screen:
     if visit.exports(_KEY):
         name = "-".join(filter(None, ("bill", bill.subject, period.name)))
         name = name.replace(" ", "-").replace("/", "-")
-        raise await download(f"{name}.csv", replace(invoice or bill, period=period).exported())
+        raise await download(f"{name}.csv", exported(replace(invoice or bill, period=period)))
     rows_by = DAY if query.by_day else bill.group_by
     by = BY_ITEM if invoice else rows_by
     metrics = main_metrics(bill.main_units, bill.restricted)
@@ -89,9 +90,22 @@ async def breakdown(visit: Visit) -> Screen:
         previous=previous if period.kind and has_earlier else None,
         following=following if period.kind and following.first <= bill.today else None,
         presets=presets(bill.today),
-        last_full_day=max(period.first, min(period.last, bill.today - timedelta(1))),
+        only_namespace=_only_namespace(bill),
+        corrected_date=_corrected_date(period, bill.today),
         may_correct=await visit.may("create", CORRECTION.plural),
     )
+
+
+def _only_namespace(bill: Bill) -> str:
+    """Returns the namespace that all of a bill's rows are about, or "" if there may be several."""
+    names = {row.name for row in bill.rows} if bill.group_by == BY_NAMESPACE else set()
+    return names.pop() if len(names) == 1 else bill.namespace
+
+
+def _corrected_date(period: DayRange, today: date) -> str:
+    """Returns the date to propose for a Correction: the bill's only day, or else its last month."""
+    last = min(period.last, today)
+    return last.isoformat() if period.first == period.last else f"{last:%Y-%m}"
 
 
 def _query(visit: Visit, filters: Filters, by: str) -> BillQuery:
@@ -183,7 +197,8 @@ async def _chart(visit: Visit, bill: Bill, query: BillQuery, metric: str) -> Cha
         named = [replace(row, name=bill_columns.group_name(bill, row)) for row in daily.rows]
         daily = replace(daily, rows=named)
     else:
-        totals = [BillRow("Total", spent, ZERO, spent, {}, day) for day, spent in bill.days.items()]
+        by_date = {day: {**spent, COST: bill.period_days[day]} for day, spent in bill.days.items()}
+        totals = [BillRow("Total", spent, ZERO, spent, {}, day) for day, spent in by_date.items()]
         daily = replace(bill, rows=totals)
     found = chart(History(days, [daily]), metric, (), shared=True)
     return found if found.series else None

@@ -20,7 +20,7 @@ from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console import corrections
-from quotaapi.console.bill_values import Bill
+from quotaapi.console.bill_values import Bill, BillRow
 from quotaapi.console.bills import BillQuery, read_bill
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.periods import DayRange
@@ -54,10 +54,13 @@ async def create(visit: Visit) -> Screen:
     trial = None
     if visit.posted:
         with visit.attempt():
+            if visit.form.get("more.direction") == "refund":
+                await _fill_in_refund(visit, bill)
             trial = await _send(visit, bill)
     return Screen(
         "correction",
         bill=bill,
+        existing=_existing(bill) if bill and bill.namespace else [],
         metrics=main_metrics(bill.main_units, bill.restricted) if bill else [],
         effects=corrections.effects_of(trial.body) if trial else None,
         warnings=confirming.warnings(trial) if trial else [],
@@ -76,6 +79,23 @@ async def _corrected_bill(visit: Visit) -> Bill | None:
     if days is None or (namespace and dns1123_label(namespace)):
         return None
     return await if_allowed(read_bill(visit, BillQuery(days, namespace=namespace)))
+
+
+def _existing(bill: Bill) -> list[BillRow]:
+    """Returns the rows of the Corrections that refer to a bill's period."""
+    own = [row for row in bill.rows if row.correction and row.correction.period.last >= bill.period.first]
+    return [*own, *bill.later_corrections]
+
+
+async def _fill_in_refund(visit: Visit, bill: Bill | None) -> None:
+    """Turns the form for a full refund into a credit of a fixed amount, so that the user confirms that amount."""
+    # The dry run of any charge states the spending after earlier corrections.
+    charge = _spec({**visit.form, "more.direction": "charge", "spec.metrics": "1"}, bill)
+    trial = await corrections.preview(visit.call, corrections.new_correction(charge, token=secrets.token_hex(8)))
+    (spending,) = corrections.effects_of(trial.body).spending
+    if not (nanos := spending.unit.rounded(spending.before)):
+        raise ConsoleError.at("spec.date", "There is no spending to refund for that time.")
+    visit.form |= {"more.direction": "credit", "spec.metrics": f"{spending.unit.number(nanos):.2f}"}
 
 
 async def _send(visit: Visit, bill: Bill | None) -> KubeResponse:

@@ -1,17 +1,22 @@
 """Compares the bill of a calendar month with the month before.
 
-A row's `previousCost` is the `roundedCost` of the same row in that month's bill. A month that is still running would
+Both months count with their own Corrections, but not with those for earlier months. A month that is still running would
 always look cheaper, so it is compared with the month before only up to the same day and time. The history has whole
 days, so the last of them counts in proportion.
 
 Rows by line item, cluster or workload aren't compared. An item ends with its price, and the lack of a workload's row
 doesn't mean that it cost nothing. Such bills only compare their totals.
+
+A month isn't compared with one whose records are incomplete: if the spending in the bill's scope only began during that
+month, or if gaps took up more than a day of it. Shorter gaps matter less than the different lengths of months.
 """
 
+from collections import Counter
 from collections.abc import Mapping
 from contextlib import aclosing
 from dataclasses import replace
-from datetime import date, timedelta
+from datetime import UTC, date, datetime, time, timedelta
+from typing import Final
 
 from admission.quota.books import Books
 from admission.quota.history import KEPT_DAYS
@@ -19,35 +24,91 @@ from admission.quota.month_records import Run
 from admission.quota.spending import DAY, millis_of
 from apis.garden.v1beta1.groupings import BY_NAMESPACE, Groupings
 from apis.garden.v1beta1.metric_names import COST
-from apis.meta.types.quantity import nano_hours_of
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections
 from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
 from quotaapi.quotaserver.reports.bill.forecast import daily_costs
+from quotaapi.quotaserver.reports.bill.gaps import read_gaps
 from quotaapi.quotaserver.reports.bill.month_spending import between
 from quotaapi.quotaserver.reports.bill.query import BillQuery
-from quotaapi.quotaserver.reports.bill.rows import money, nearest_cent
+from quotaapi.quotaserver.reports.bill.rows import Line, money, nearest_cent
 from quotaapi.quotaserver.reports.bill.sums import BillSums
 from quotaapi.quotaserver.reports.sources import ReportSources
 
+_TOLERATED_GAPS: Final = timedelta(days=1)
 
-async def add_comparison(bill: Object, sources: ReportSources, query: BillQuery, books: Mapping[str, Books]) -> None:
-    """Adds `previousMonth`, `previousCost` and `costChange` to a bill, if they apply. Raises storage errors."""
+
+class Comparison:
+    """The month before a bill. `comparable` is the part of it to compare with, or None if it is incomplete."""
+
+    def __init__(self, query: BillQuery, whole: BillSums, comparable: BillSums | None) -> None:
+        self._whole = whole
+        self._comparable = comparable
+        self._rows = comparable if Groupings.NAMESPACES.has(query.group_by) else None
+        self._costs = Counter[str]()
+        for line in self._rows.lines() if self._rows else ():
+            self._costs[line.name] += line.rounded_cost
+
+    def add_missing_groups(self, sums: BillSums) -> None:
+        """Gives the groups that have stopped spending a row, so that the changes add up to the total's."""
+        if self._rows:
+            sums.add_missing_groups(self._rows)
+
+    def row_fields(self, line: Line) -> Object:
+        """Returns a row's `previousCost` and `costChange`, if it has them."""
+        if self._rows is None or line.is_earlier:
+            return {}
+        previous = 0 if line.number else self._costs[line.name]
+        return _compared(line.rounded_cost, previous) if previous or COST in line.source.spent else {}
+
+    def add_totals(self, bill: Object, sums: BillSums) -> None:
+        """Adds `previousMonth` to a bill, and the comparison to its total."""
+        bill["previousMonth"] = {
+            "cost": money(nearest_cent(self._whole.total_cost())),
+            "days": daily_costs(self._whole.daily_costs()),
+        }
+        if self._comparable:
+            bill["total"] |= _compared(nearest_cent(sums.period_cost()), nearest_cent(self._comparable.total_cost()))
+
+
+async def read_comparison(sources: ReportSources, query: BillQuery, books: Mapping[str, Books]) -> Comparison | None:
+    """Reads the month before a bill. Returns None if there is none, or if it had no cost. Raises storage errors."""
     if (previous := _month_before(query)) is None:
-        return
+        return None
     whole, comparable = await _sums(sources, previous, books, is_running=query.last >= query.now.date())
     if not (days := whole.daily_costs()):
-        return
-    bill["previousMonth"] = {
-        "cost": money(nearest_cent(whole.total_cost())),
-        "days": daily_costs(days),
-    }
-    _compare(bill["total"], nearest_cent(comparable.total_cost()))
-    if previous.group_by == query.group_by:
-        costs = {line.name: line.rounded_cost for line in comparable.lines() if not line.number}
-        for row in bill["rows"]:
-            if "correction" not in row and ("roundedCost" in row or row["name"] in costs):
-                _compare(row, costs.get(row["name"], 0))
+        return None
+    has_begun = previous.first in days or await _has_earlier_cost(sources, previous, books)
+    is_complete = has_begun and await _unmetered_time(sources, previous, books, whole) <= _TOLERATED_GAPS
+    return Comparison(query, whole, comparable if is_complete else None)
+
+
+async def _has_earlier_cost(sources: ReportSources, month: BillQuery, books: Mapping[str, Books]) -> bool:
+    """Reports whether anything in a bill's scope had a cost in the month before it."""
+    last = month.first - timedelta(1)
+    first = max(last.replace(day=1), month.scope.since)
+    sums = BillSums(month)
+    async with aclosing(DaysReader(sources, month).runs(books, first, last)) as all_runs:
+        async for runs in all_runs:
+            sums.add_runs(runs)
+            if sums.group_count:
+                return True
+    return False
+
+
+async def _unmetered_time(
+    sources: ReportSources, month: BillQuery, books: Mapping[str, Books], sums: BillSums
+) -> timedelta:
+    """Returns how much of a month lies in at least one of the gaps on its bill."""
+    gaps = await read_gaps(sources, month, month.last, books, sums.namespaces)
+    reached = datetime.combine(month.first, time(), UTC)
+    end_of_month = datetime.combine(month.last + timedelta(1), time(), UTC)
+    total = timedelta()
+    for gap in sorted(gaps, key=lambda gap: gap.start):
+        start = max(gap.start, reached)
+        reached = max(start, min(gap.end, end_of_month))
+        total += reached - start
+    return total
 
 
 def _month_before(query: BillQuery) -> BillQuery | None:
@@ -83,9 +144,10 @@ async def _sums(
                 part.add_runs({account: _prorated(run, same_day, millis) for account, run in begun.items()})
     booked = await booked_corrections(sources, query.scope, first, query.last)
     for when in sorted(booked):
-        whole.add_corrections(when, booked[when])
+        own = [correction for correction in booked[when] if correction.days[0] >= query.first]
+        whole.add_corrections(when, own)
         if when <= same_day:
-            part.add_corrections(when, booked[when])
+            part.add_corrections(when, own)
     return whole, part if is_running else whole
 
 
@@ -97,7 +159,5 @@ def _prorated(run: Run, day: date, millis: int) -> Run:
     return Run(run.dates, spent, run.owners)
 
 
-def _compare(row: Object, previous: int) -> None:
-    cost = nano_hours_of(row.get("roundedCost", "0"))
-    row["previousCost"] = money(previous)
-    row["costChange"] = money(int(cost) - previous)
+def _compared(cost: int, previous: int) -> Object:
+    return {"previousCost": money(previous), "costChange": money(cost - previous)}

@@ -1,11 +1,12 @@
 """Finds the Corrections on a bill. Each one records its own amounts and owners, so they need no history."""
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import field
 from datetime import date
 
-from admission.quota.bookings import AccountEntry, Booking
-from apis.garden.v1beta1.correction import BOOKING_INDEX, CORRECTION, NAMESPACE_INDEX
+from admission.quota.bookings import Booking, BudgetEntry, Entries
+from apis.garden.v1beta1.correction import BOOKING_INDEX, CORRECTION, NAMESPACE_INDEX, days_of
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
@@ -16,10 +17,19 @@ from quotaapi.quotaserver.reports.sources import ReportSources
 
 @valueclass
 class BookedCorrection:
-    """What a Correction adds to each account. `details` is the field `correction` of its rows."""
+    """What a Correction adds to the bill, for each of its owners, and to budgets.
 
-    accounts: Mapping[str, AccountEntry]
+    `details` is the field `correction` of its rows.
+    """
+
+    shares: Sequence[Entries]
     details: Object
+    budgets: Mapping[str, BudgetEntry] = field(default_factory=dict)
+
+    @property
+    def days(self) -> tuple[date, date]:
+        """The first and the last day that it corrects."""
+        return days_of(self.details["date"])
 
 
 async def booked_corrections(
@@ -36,13 +46,8 @@ async def booked_corrections(
             booking = Booking.of_record(record)
             when = date.fromisoformat(correction["status"]["bookingDate"])
             if first <= when <= last and not _is_of_predecessor(booking, scope):
-                found.append(
-                    (
-                        _order(correction),
-                        when,
-                        BookedCorrection(booking.accounts, _details(correction)),
-                    )
-                )
+                booked = BookedCorrection(booking.shares or [booking.accounts], _details(correction), booking.budgets)
+                found.append((_order(correction), when, booked))
     by_date = defaultdict(list)
     for _, when, booked in sorted(found, key=lambda entry: entry[0]):
         by_date[when].append(booked)

@@ -32,7 +32,7 @@ def forecast(query: BillQuery, sums: BillSums, books: Mapping[str, Books]) -> Ob
     """Returns a bill's `forecast` field. `sums` has the cost so far, and `books` each account's current usage."""
     end = next_month(query.now)
     costs = sums.costs()
-    total = sums.total_cost()
+    total = sums.period_cost()
     total_hourly = Nanos(0)
     owners = {account: of_account.owners for account, of_account in books.items() if of_account.used}
     for included in included_accounts(query.scope, query.group_by, owners):

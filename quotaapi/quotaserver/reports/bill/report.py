@@ -20,12 +20,13 @@ from apis.garden.v1beta1.quota import QUOTA
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.accounts import visible_quotas
-from quotaapi.quotaserver.reports.bill.comparison import add_comparison
+from quotaapi.quotaserver.reports.bill.comparison import Comparison, read_comparison
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections
 from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
 from quotaapi.quotaserver.reports.bill.forecast import forecast, has_forecast
 from quotaapi.quotaserver.reports.bill.gaps import read_gaps
 from quotaapi.quotaserver.reports.bill.query import BillQuery, bill_query
+from quotaapi.quotaserver.reports.bill.related_corrections import budget_days, later_corrections
 from quotaapi.quotaserver.reports.bill.sums import BillSums
 from quotaapi.quotaserver.reports.bill.workloads import WorkloadSums
 from quotaapi.quotaserver.reports.gaps import gap_warnings
@@ -50,7 +51,9 @@ async def read_bill(sources: ReportSources, request: ReportRequest) -> ReportPag
     quotas = await _quotas(sources, query.scope, books)
     sums, is_whole = await _sums(sources, query, books, workloads)
     whole = sums if is_whole else await _totals(sources, query, books)
-    rows, token = await _page(query, sums, whole)
+    if comparison := await read_comparison(sources, query, books):
+        comparison.add_missing_groups(sums)
+    rows, token = await _page(query, sums, whole, comparison)
     restricted = {limit.metric for quota in quotas for limit in limits_of(quota)}
     gaps = await read_gaps(sources, query, query.last, books, whole.namespaces)
     bill = {
@@ -74,7 +77,12 @@ async def read_bill(sources: ReportSources, request: ReportRequest) -> ReportPag
         bill["gaps"] = [gap.fields() for gap in gaps]
     if has_forecast(query):
         bill["forecast"] = forecast(query, sums, books)
-    await add_comparison(bill, sources, query, books)
+    if comparison:
+        comparison.add_totals(bill, sums)
+    if later := await later_corrections(sources, query):
+        bill["laterCorrections"] = later
+    if of_budget := await budget_days(sources, query, whole, quotas):
+        bill["budgetDays"] = of_budget
     return ReportPage([bill], token)
 
 
@@ -125,13 +133,16 @@ def _stored_days(query: BillQuery) -> tuple[date, date]:
     return max(query.page_start, query.scope.since, today - timedelta(KEPT_DAYS)), min(query.last, today)
 
 
-async def _page(query: BillQuery, sums: BillSums, whole: BillSums) -> tuple[list[Object], str]:
+async def _page(
+    query: BillQuery, sums: BillSums, whole: BillSums, comparison: Comparison | None
+) -> tuple[list[Object], str]:
     """Returns the rows of the page, and the token for the next page if there is one."""
     start = query.page_start
     cost_before = sum((cost for when, cost in whole.daily_costs().items() if when < start), ZERO)
     lines = [line for line in sums.lines(cost_before) if line.position > query.after]
     token = continue_token(query.order, lines[query.limit - 1].position) if len(lines) > query.limit else ""
-    return await _collected(map(sums.row, lines[: query.limit])), token
+    rows = (sums.row(line) | (comparison.row_fields(line) if comparison else {}) for line in lines[: query.limit])
+    return await _collected(rows), token
 
 
 async def _quotas(sources: ReportSources, scope: ReportScope, books: Mapping[str, Books]) -> list[QuotaView]:

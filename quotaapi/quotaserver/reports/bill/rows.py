@@ -15,7 +15,7 @@ from apis.garden.v1beta1.amounts import decimal_text, rounded_parts
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, NanoHours
-from apis.meta.values import Object, valueclass
+from apis.meta.values import Object
 from quotaapi.quotaserver.reports.parameters import Position
 
 _CENT: Final = NANOS // 100
@@ -23,13 +23,18 @@ _CENT: Final = NANOS // 100
 Amounts = dict[str, NanoHours]
 
 
-@valueclass
+@dataclass(slots=True)
 class CorrectionLine:
-    """A Correction as it appears in a bill. `spent` can be negative, and `details` is the row's `correction` field."""
+    """A Correction as it appears in a bill. `spent` can be negative, and `details` is the row's `correction` field.
 
-    spent: Mapping[str, NanoHours]
+    `is_earlier` means that it corrects a time that began before the bill's period.
+    """
+
     labels: Mapping[str, str]
     details: Object
+    is_earlier: bool
+    spent: Amounts = field(default_factory=dict)
+    exclusive: Amounts = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -41,6 +46,15 @@ class Group:
     corrections: list[CorrectionLine] = field(default_factory=list)
     quantity: NanoHours = ZERO
     """For a line item, the amount of its metric."""
+    exclusive: Amounts = field(default_factory=dict)
+    """For a quota, the part of `spent` that `exclusive.py` assigns to it."""
+    parent: str = ""
+
+    @property
+    def period_cost(self) -> NanoHours:
+        """The cost with only those corrections that are for the bill's own period."""
+        own = (line.spent.get(COST, ZERO) for line in self.corrections if not line.is_earlier)
+        return sum(own, self.spent.get(COST, ZERO))
 
 
 @dataclass(slots=True)
@@ -58,6 +72,10 @@ class Line:
         return self.group.corrections[self.number - 1] if self.number else self.group
 
     @property
+    def is_earlier(self) -> bool:
+        return isinstance(self.source, CorrectionLine) and self.source.is_earlier
+
+    @property
     def position(self) -> Position:
         return self.date, self.name, f"{self.number:09}"
 
@@ -70,6 +88,8 @@ class Line:
             row["correction"] = source.details
         elif source.corrections:
             row["net"] = texts(sum_of((source.spent, *(line.spent for line in source.corrections))))
+            if any(line.is_earlier for line in source.corrections):
+                row["periodCost"] = decimal_text(source.period_cost)
         return row
 
 
@@ -80,8 +100,10 @@ def ordered_lines(groups: Mapping[tuple[str, str], Group], cost_before: NanoHour
         for (when, name), group in sorted(groups.items())
         for number in range(1 + len(group.corrections))
     ]
-    for _, of_date in groupby(lines, key=attrgetter("date")):
-        priced = [line for line in of_date if COST in line.source.spent]
+    # Corrections for earlier periods are rounded last, so that the other rows add up to the rounded period cost.
+    batch_of = attrgetter("date", "is_earlier")
+    for _, batch in groupby(sorted(lines, key=batch_of), key=batch_of):
+        priced = [line for line in batch if COST in line.source.spent]
         costs = [line.source.spent[COST] for line in priced]
         cost_after = sum(costs, cost_before)
         total = nearest_cent(cost_after) - nearest_cent(cost_before)

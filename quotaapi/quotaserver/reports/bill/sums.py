@@ -3,6 +3,9 @@
 Amounts are integers that count billionths of a unit-hour, such as a CPU hour. Each day's amount was rounded
 once, when it was recorded, so every sum here is exact. The rows add up to the total unless they overlap, and the
 bills for two halves of a month add up to the bill for the month.
+
+A bill's total includes all Corrections that were booked in its period. Its *period cost* leaves out those for earlier
+periods, as a budget does. Forecasts and comparisons use that, since a refund for May doesn't make June cheaper.
 """
 
 from collections import defaultdict
@@ -11,14 +14,18 @@ from datetime import date
 from functools import cache
 from operator import add
 
+from admission.quota.bookings import negated
 from admission.quota.books import Day
 from admission.quota.month_records import Run
+from admission.quota.spending import added
+from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.units import ZERO, NanoHours
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.accounts import IncludedAccount, included_accounts
 from quotaapi.quotaserver.reports.bill.corrections import BookedCorrection
+from quotaapi.quotaserver.reports.bill.exclusive import Billed, exclusive_parts
 from quotaapi.quotaserver.reports.bill.items import ItemRows
 from quotaapi.quotaserver.reports.bill.month_spending import Runs
 from quotaapi.quotaserver.reports.bill.query import BillQuery
@@ -46,6 +53,10 @@ class BillSums:
         self._days: dict[date, Amounts] = {}
         self._columns: dict[tuple[date, ...], dict[str, Sequence[NanoHours]]] = {}
         """The sums of runs that aren't in `_days` yet. Most runs have the same dates, and are added in one step."""
+        self._corrected: defaultdict[date, Amounts] = defaultdict(dict)
+        """The part of `_days` that comes from Corrections."""
+        self._earlier: dict[date, NanoHours] = {}
+        """The part of each day's cost that comes from Corrections for earlier periods."""
         self._items = ItemRows(query)
         self.namespaces: set[str] = set()
         """The namespaces whose spending has been added."""
@@ -66,6 +77,7 @@ class BillSums:
         """
         row_date = when.isoformat() if self._query.by_day else ""
         total: Amounts = {}
+        found = []
         owners = {account: day.owners for account, day in days.items()}
         for billed in included_accounts(self._query.scope, self._query.group_by, owners):
             self.namespaces.add(billed.namespace)
@@ -79,26 +91,39 @@ class BillSums:
             if self._query.needs_items:
                 self._add_items(row_date, billed, days[billed.account])
                 continue
-            self._add_to_groups(row_date, billed, spent)
+            found.append((billed, spent))
+        self._add_to_groups(row_date, found)
         if total:
             add_to(self._days.setdefault(when, {}), total)
 
     def add_runs(self, runs: Runs) -> None:
         """Adds many days of one namespace at once. Only valid if the rows need neither dates nor line items."""
         owners = {account: run.owners for account, run in runs.items()}
+        found = []
         for billed in included_accounts(self._query.scope, self._query.group_by, owners):
             self.namespaces.add(billed.namespace)
             run = runs[billed.account]
             if spent := self._wanted(run.total()):
-                self._add_to_groups("", billed, spent)
+                found.append((billed, spent))
                 if not billed.is_repeated:
                     self._add_to_days(run, spent)
+        self._add_to_groups("", found)
 
-    def _add_to_groups(self, row_date: str, billed: IncludedAccount, spent: Mapping[str, NanoHours]) -> None:
-        for name in billed.groups:
-            group = self._groups[row_date, name]
-            add_to(group.spent, spent)
-            group.labels = billed.labels
+    def _add_to_groups(self, row_date: str, found: Billed) -> None:
+        for billed, spent in found:
+            for name in billed.groups:
+                group = self._groups[row_date, name]
+                add_to(group.spent, spent)
+                group.labels = billed.labels
+        if self._query.group_by == BY_QUOTA:
+            for name, billed, part in exclusive_parts(found):
+                add_to(self._groups[row_date, name].exclusive, part)
+                self._note_parents(row_date, billed)
+
+    def _note_parents(self, row_date: str, billed: IncludedAccount) -> None:
+        for quota in billed.quotas:
+            if quota.parent in billed.groups:  # The bill of one quota must not name that quota's parent.
+                self._groups[row_date, quota.name].parent = quota.parent
 
     def _add_to_days(self, run: Run, metrics: Iterable[str]) -> None:
         columns = self._columns.setdefault(tuple(run.dates), {})
@@ -119,19 +144,43 @@ class BillSums:
         """Adds the Corrections that were booked on one date. Each is grouped by its own quotas and labels."""
         row_date = when.isoformat() if self._query.by_day else ""
         for correction in corrections:
-            owners = {account: entry.owners for account, entry in correction.accounts.items() if entry.spent}
-            for billed in included_accounts(self._query.scope, self._query.group_by, owners):
-                spent = self._wanted(correction.accounts[billed.account].spent)
-                if not spent:
-                    continue
-                if not billed.is_repeated:
-                    add_to(self._days.setdefault(when, {}), spent)
-                names = [self._items.remainder(billed)] if self._query.needs_items else billed.groups
-                for name in names:
-                    group = self._groups[row_date, name]
-                    group.corrections.append(CorrectionLine(spent, billed.labels, correction.details))
-                    if not group.spent:
-                        group.labels = billed.labels
+            for share in correction.shares:
+                owners = {account: entry.owners for account, entry in share.items() if entry.spent}
+                included = included_accounts(self._query.scope, self._query.group_by, owners)
+                found = [(billed, spent) for billed in included if (spent := self._wanted(share[billed.account].spent))]
+                self._add_share(when, row_date, correction, found)
+
+    def _add_share(self, when: date, row_date: str, correction: BookedCorrection, found: Billed) -> None:
+        for billed, spent in found:
+            if not billed.is_repeated:
+                add_to(self._days.setdefault(when, {}), spent)
+                add_to(self._corrected[when], spent)
+                if self._is_earlier(correction) and COST in spent:
+                    self._earlier[when] = self._earlier.get(when, ZERO) + spent[COST]
+            for name in [self._items.remainder(billed)] if self._query.needs_items else billed.groups:
+                add_to(self._line(self._groups[row_date, name], correction, billed).spent, spent)
+        if self._query.group_by == BY_QUOTA:
+            for name, billed, part in exclusive_parts(found):
+                add_to(self._line(self._groups[row_date, name], correction, billed).exclusive, part)
+                self._note_parents(row_date, billed)
+
+    def _line(self, group: Group, correction: BookedCorrection, billed: IncludedAccount) -> CorrectionLine:
+        """Returns a group's row for a Correction. Its shares only have separate rows if their labels differ."""
+        last = group.corrections[-1] if group.corrections else None
+        if last is None or last.details is not correction.details or last.labels != billed.labels:
+            group.corrections.append(CorrectionLine(billed.labels, correction.details, self._is_earlier(correction)))
+        if not group.spent:
+            group.labels = billed.labels
+        return group.corrections[-1]
+
+    def _is_earlier(self, correction: BookedCorrection) -> bool:
+        return correction.days[0] < self._query.first
+
+    def add_missing_groups(self, other: "BillSums") -> None:
+        """Adds a row with the cost 0 for each group that only has a cost in another bill."""
+        for key, group in other._groups.items():
+            if group.period_cost and key not in self._groups:
+                self._groups[key] = Group({COST: ZERO}, group.labels, parent=group.parent)
 
     def _add_items(self, row_date: str, billed: IncludedAccount, day: Day) -> None:
         for name, quantity, cost in self._items.divide(billed, day):
@@ -158,14 +207,16 @@ class BillSums:
         return {metric for spent in amounts for metric in spent}
 
     def costs(self) -> dict[str, NanoHours]:
-        """Returns the cost of each group of the bill, including the group's corrections.
+        """Returns the period cost of each group. Only valid if the bill isn't split by day."""
+        return {name: group.period_cost for (_, name), group in self._groups.items()}
 
-        Only valid if the bill isn't split by day.
-        """
-        return {
-            name: group.spent.get(COST, ZERO) + sum((line.spent.get(COST, ZERO) for line in group.corrections), ZERO)
-            for (_, name), group in self._groups.items()
-        }
+    def period_cost(self) -> NanoHours:
+        """Returns the cost of all days, without the corrections for earlier periods."""
+        return self.total_cost() - sum(self._earlier.values(), ZERO)
+
+    def uncorrected_days(self) -> dict[date, Amounts]:
+        """Returns the total of each day, without any corrections."""
+        return {when: added(spent, negated(self._corrected[when])) for when, spent in self._by_date().items()}
 
     def total_cost(self) -> NanoHours:
         """Returns the cost of all days, including corrections."""
@@ -186,15 +237,27 @@ class BillSums:
             row |= self._items.fields(line.name, line.group.quantity)
         if self._query.group_by == BY_NAMESPACE or "namespace" in row:
             row["labels"] = dict(line.source.labels)
+        if self._query.group_by == BY_QUOTA:
+            row["exclusive"] = texts(line.source.exclusive)
+            if line.group.parent:
+                row["parent"] = line.group.parent
         return row
 
     def totals(self) -> Object:
         """Returns the bill's `total` and `days` fields."""
         total = sum_of(self._by_date().values())
-        days = [{"date": when.isoformat(), "spent": texts(spent)} for when, spent in sorted(self._by_date().items())]
+        days = [self._day(when, spent) for when, spent in sorted(self._by_date().items())]
         names = {line.details["name"] for group in self._groups.values() for line in group.corrections}
         fields = spending_fields(total, nearest_cent(self.total_cost()))
+        if self._earlier:
+            fields["periodCost"] = decimal_text(self.period_cost())
         return {"total": fields | {"correctionCount": len(names)}, "days": days}
+
+    def _day(self, when: date, spent: Amounts) -> Object:
+        fields: Object = {"date": when.isoformat(), "spent": texts(spent)}
+        if when in self._earlier:
+            fields["periodCost"] = decimal_text(spent[COST] - self._earlier[when])
+        return fields
 
     def _wanted(self, spent: Mapping[str, NanoHours]) -> Mapping[str, NanoHours]:
         if not self._query.metrics:

@@ -145,11 +145,11 @@ def test_corrections_together_cannot_take_a_day_below_zero() -> None:
     ("date", "days_later"),
     [("2025-12-31", 1), ("2026-01-02", 3), ("2026-01-02", 0), ("2026-01-01", KEPT_DAYS + 1)],
 )
-def test_a_day_without_spending_cannot_be_corrected(date: str, days_later: int) -> None:
+def test_a_day_without_spending_cannot_be_credited(date: str, days_later: int) -> None:
     simulator = overspent()
     simulator.now += timedelta(days_later)
 
-    assert refused_fields(simulator, credit("5", date=date)) == ["spec.date"]
+    assert refused_fields(simulator, credit("-5", date=date)) == ["spec.date"]
 
 
 def test_a_dry_run_writes_nothing() -> None:

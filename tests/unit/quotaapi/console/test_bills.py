@@ -13,6 +13,7 @@ from rich.console import Console
 
 from apis.meta.values import Object
 from quotaapi.console import focus
+from quotaapi.console.bill_export import exported
 from quotaapi.console.bill_values import parse_bill
 from quotaapi.console.bills import BillQuery, read_bills
 from quotaapi.console.calls import GROUP_PATH, ConsoleError
@@ -111,7 +112,7 @@ def test_a_narrow_table_keeps_the_corrections_and_the_servers_rounding() -> None
 
 
 def test_the_csv_has_numbers_and_no_formulas(capsys: pytest.CaptureFixture[str]) -> None:
-    report.print_csv(parse_bill(CORRECTED).exported())
+    report.print_csv(exported(parse_bill(CORRECTED)))
 
     rows = csv.DictReader(io.StringIO(capsys.readouterr().out))
     assert [(row["cost EUR"], row[f"{DISK} GiB hours"], row["reason"]) for row in rows] == [

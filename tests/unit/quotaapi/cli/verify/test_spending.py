@@ -135,10 +135,14 @@ def steps() -> dict[str, tuple[Records, Records]]:
 
 
 def violations(step: str, damage: Damage, days_later: int = 0) -> set[str]:
-    """Verifies one step. Like the command, it gives the verifier only the history that it asks for."""
     before, after = steps()[step]
     after = dict(after)
     damage(before, after)
+    return violations_between(before, after, days_later)
+
+
+def violations_between(before: Records, after: Records, days_later: int = 0) -> set[str]:
+    """Verifies one step. Like the command, it gives the verifier only the history that it asks for."""
     now = datetime(2026, 1, 30, tzinfo=UTC) + timedelta(days_later)
     verifier = Verifier(now_seconds=int(now.timestamp()))
     assert verifier.load(1, (record for key, record in before.items() if key < "~")) == []
@@ -190,6 +194,29 @@ def unchanged(*keys: str) -> Damage:
 def test_what_the_engine_writes_is_accepted() -> None:
     for step in list(steps())[1:]:
         assert violations(step, removed()) == set(), step
+
+
+def test_a_divided_and_rounded_refund_and_a_charge_for_a_gap_are_accepted() -> None:
+    simulator = QuotaSimulator()
+    simulator.namespaces.put(NAMESPACE, {})
+    simulator.put(a_claim(metrics={"cpu": "0.333"}, binding=None))
+    simulator.now += timedelta(days=1)
+    simulator.put(a_stored_quota("shared", "shared", {}))
+    simulator.follow(NAMESPACE)
+    simulator.now += timedelta(hours=2)
+    terms = {"namespace": NAMESPACE, "date": "2026-01", "metrics": {"cpu": "-8.66"}}
+    specs: dict[str, Object] = {
+        "first": terms,
+        "undo": {"undoes": "first"},
+        "gap": terms | {"namespace": "idle", "metrics": {"cpu": "5"}},
+        "undo-gap": {"undoes": "gap"},
+    }
+
+    for name, spec in specs.items():
+        before = dict(simulator.records)
+        simulator.put(an_object("Correction", name=name, spec=spec | {"reason": "x"}))
+        assert violations_between(before, dict(simulator.records)) == set(), name
+    assert "shares" in (simulator.records[CORRECTION].header.booking or {})
 
 
 RUNNING_SUMS = [

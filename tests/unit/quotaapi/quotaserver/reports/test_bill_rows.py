@@ -248,7 +248,9 @@ async def test_a_recorded_day_replaces_what_an_outdated_ledger_predicts(world: W
     assert costs(bill) == [("shop", "20")]
 
 
-async def test_the_forecast_includes_corrections_and_is_the_same_in_every_grouping(world: World, later) -> None:
+async def test_the_forecast_includes_the_months_own_corrections_and_is_the_same_in_every_grouping(
+    world: World, later
+) -> None:
     await world.have(
         a_quota(name="trial", scope="project"),
         a_binding(namespace="speech", quotas=["trial"]),
@@ -256,6 +258,7 @@ async def test_the_forecast_includes_corrections_and_is_the_same_in_every_groupi
     )
     await later(4)
     await world.correct("january", "loose", "2026-01-30", "-10")
+    await world.correct("own", "loose", "2026-02-01", "-10")
     await world.correct("february", "vision", "2026-02-01", "-5")
 
     by_namespace = (await world.bill("from="))["forecast"]

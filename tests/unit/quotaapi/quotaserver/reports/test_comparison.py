@@ -1,9 +1,11 @@
 """The bill of a calendar month shows the change from the month before. Spending begins on January 29 at noon."""
 
+from decimal import Decimal
+
 import pytest
 
 from apis.meta.values import Object
-from tests.builders import a_correction
+from tests.builders import a_claim
 from tests.unit.quotaapi.quotaserver.computed.world import World
 from tests.unit.quotaapi.quotaserver.reports.departments import RESEARCH
 
@@ -22,22 +24,42 @@ def changes(bill: Object) -> dict[str, tuple[object, object]]:
 
 async def test_a_closed_month_is_compared_with_the_whole_month_before(world: World, later) -> None:
     await world.delete("quotaclaims", "loose", "claim")
-    await later(1)
+    await later(4)
     await world.delete("quotaclaims", "speech", "claim")
-    await later(2)
+    await later(27)
     await world.delete("quotaclaims", "shop", "claim")
     await world.create_namespace("new", "1")
-    await later(30)
+    await later(31)
+
+    bill = await world.bill(f"{MARCH}&to=2026-03-31")
+
+    assert changes(bill) == {
+        "new": ("0.00", "732.00"),
+        "shop": ("6720.00", "-6600.00"),
+        "speech": ("72.00", "-72.00"),
+        "vision": ("672.00", "72.00"),
+    }
+    assert change(bill["total"]) == ("7464.00", "-5868.00")
+    assert [day["cost"] for day in bill["previousMonth"]["days"][:3]] == ["312.00", "288.00", "264.00"]
+
+
+async def test_the_month_in_which_the_records_begin_is_not_compared(world: World) -> None:
+    world.wait(days=40)
 
     bill = await world.bill(FEBRUARY)
 
-    assert changes(bill) == {
-        "new": ("0.00", "660.00"),
-        "shop": ("600.00", "-480.00"),
-        "vision": ("60.00", "612.00"),
-    }
-    assert change(bill["total"]) == ("708.00", "744.00")
-    assert [day["cost"] for day in bill["previousMonth"]["days"]] == ["156.00", "288.00", "264.00"]
+    assert bill["previousMonth"]["cost"] == "6780.00"
+    assert "costChange" not in str(bill)
+
+
+async def test_a_month_that_begins_with_idle_days_is_compared(world: World) -> None:
+    world.wait(days=1)
+    await world.delete("quotaclaims", "shop", "claim")
+    world.wait(days=5)
+    await world.have(a_claim(metrics={"cost": "1"}, namespace="shop", binding=None))
+    world.wait(days=35)
+
+    assert "costChange" in (await world.bill(MARCH, within="shop"))["total"]
 
 
 async def test_a_running_month_is_compared_up_to_the_same_day_and_time(world: World, later) -> None:
@@ -53,17 +75,18 @@ async def test_a_running_month_is_compared_up_to_the_same_day_and_time(world: Wo
 
 @pytest.mark.parametrize("grouping", ["namespace", "quota", "label:team", "item", "cluster", "workload"])
 async def test_a_quota_is_compared_with_its_own_bill(world: World, grouping: str) -> None:
-    world.wait(days=1)
-    await world.have(a_correction("credit", "vision", "2026-01-29", {"cost": "-5"}))
-    world.wait(days=35)
+    for month in ("02", "03"):
+        world.wait(days=25)
+        await world.correct(f"own-{month}", "vision", f"2026-{month}", f"-{int(month)}")
+        await world.correct(f"earlier-{month}", "vision", "2026-01", "-20")
+    world.wait(days=25)
 
-    before = await world.bill(f"{JANUARY}&groupBy={grouping}", quota=RESEARCH)
-    bill = await world.bill(f"{FEBRUARY}&groupBy={grouping}", quota=RESEARCH)
+    bill = await world.bill(f"{MARCH}&to=2026-03-31&groupBy={grouping}", quota=RESEARCH)
 
-    assert bill["total"]["previousCost"] == bill["previousMonth"]["cost"] == "175.00"
-    expected = [row["roundedCost"] for row in before["rows"] if "correction" not in row]
-    found = [row["previousCost"] for row in bill["rows"] if "previousCost" in row]
-    assert found == ([] if grouping in ("item", "cluster", "workload") else expected)
+    assert change(bill["total"]) == (bill["previousMonth"]["cost"], "215.00") == ("2014.00", "215.00")
+    rows = [row for row in bill["rows"] if "parent" not in row]
+    expected = 0 if grouping in ("item", "cluster", "workload") else 215
+    assert sum(Decimal(row.get("costChange", 0)) for row in rows) == expected
 
 
 async def test_a_recreated_namespace_is_not_compared_with_its_predecessor(world: World, later) -> None:

@@ -90,11 +90,16 @@ async def test_a_credit_for_last_month_leaves_it_closed_and_goes_to_its_owners(
     status = await create(world, "credit", terms("-400", "2026-01"))
 
     for query, before in zip(queries, closed, strict=True):
-        assert await world.bill(query) | {"metadata": {}} == before | {"metadata": {}}
+        after = await world.bill(query)
+        (later,) = after.pop("laterCorrections")
+        assert (later["correction"]["name"], later["roundedCost"]) == ("credit", "-400.00")
+        assert after | {"metadata": {}} == before | {"metadata": {}}
+    assert "laterCorrections" not in await world.bill(JANUARY, quota="garden-trial/b")
     assert (status["bookingDate"], status["budgetChanges"]) == ("2026-02-03", [])
     assert status["spendingChanges"] == [{"metric": "cost", "before": "480", "change": "-400", "after": "80"}]
     bill = await world.bill(FEBRUARY)
-    assert bill["total"]["roundedCost"] == bill["forecast"]["cost"] == "-400.00"
+    assert bill["total"]["roundedCost"] == "-400.00"
+    assert (bill["total"]["periodCost"], bill["forecast"]["cost"]) == ("0", "0.00")
     assert bill["rows"][-1]["labels"] == {"team": "a"}
     assert (await world.bill(FEBRUARY, quota="garden-trial/a"))["total"]["spent"] == {"cost": "-400"}
     assert (await world.bill(FEBRUARY, quota="garden-trial/b"))["rows"] == []
@@ -112,7 +117,7 @@ async def test_credits_for_a_month_and_for_its_days_share_the_remaining_spending
     await create(world, "rest", terms("-10", "2026-01-30"))
 
 
-async def test_a_month_whose_owners_changed_is_refused_and_the_day_of_the_move_warns(
+async def test_a_credit_for_the_day_of_a_move_warns(
     world: World,
 ) -> None:
     await world.have(budgeted("a"))
@@ -120,7 +125,6 @@ async def test_a_month_whose_owners_changed_is_refused_and_the_day_of_the_move_w
     world.wait(days=1)
     await world.relabel("shop", team="b")
 
-    assert await refused_at(world, terms("-1", "2026-01")) == ["spec.date"]
     (warning,) = (await create(world, "day", terms("-1", "2026-01-30")))["warnings"]
     assert "garden-trial/a" in warning
 
@@ -246,3 +250,59 @@ async def test_a_recreated_namespace_does_not_see_the_corrections_of_its_predece
 
     assert await seen(within="shop") == ["own"]
     assert len(await seen()) == 3 + days
+
+
+async def test_a_full_refund_can_be_the_rounded_amount(world: World) -> None:
+    await spend(world, "shop", "463.309644444", "a")
+
+    assert await refused_at(world, terms("-463.32")) == ["spec.metrics[cost]"]
+    await create(world, "refund", terms("-463.31"))
+    assert (await world.bill())["total"]["spent"] == {"cost": "0"}
+    assert await refused_at(world, terms("-0.01")) == ["spec.metrics[cost]"]
+    await create(world, "undo", {"undoes": "refund"})
+    assert (await world.bill())["total"]["spent"] == {"cost": "463.309644444"}
+
+
+async def test_the_preview_of_a_second_credit_mentions_the_first(world: World) -> None:
+    await spend(world, "shop", "1000", "a")
+    await create(world, "first", terms("-200", "2026-01"))
+
+    for when in ("2026-01", DAY):
+        (warning,) = (await create(world, "second", terms("-200", when), dry_run=True))["warnings"]
+        assert "cost=-200" in warning
+
+
+@pytest.mark.parametrize("when", [DAY, "2026-01"])
+async def test_a_namespace_that_only_ran_during_a_gap_can_be_charged(world: World, when: str) -> None:
+    await world.have(budgeted("a"))
+    await world.create_namespace("shop", "", team="a")
+    world.wait(days=1)
+
+    assert await refused_at(world, terms("-30", when)) == ["spec.date"]
+    assert budgets(await create(world, "gap", terms("30", when))) == {"a": ("0", "30")}
+
+    for bill in (await world.bill(within="shop"), await world.bill("label=team=a", quota="garden-trial/a")):
+        assert bill["total"]["spent"] == {"cost": "30"}
+    assert budgets(await create(world, "undo", {"undoes": "gap"})) == {"a": ("30", "0")}
+
+
+async def test_a_month_is_credited_to_each_owner_in_proportion(world: World) -> None:
+    async def net(group_by: str) -> dict[str, str]:
+        rows = (await world.bill(f"groupBy={group_by}"))["rows"]
+        return {row["name"].rpartition("/")[2]: row["net"]["cost"] for row in rows if "net" in row}
+
+    await world.have(budgeted("a"), budgeted("b"))
+    await world.create_namespace("shop", "1", team="a")
+    world.wait(hours=12)
+    await world.have(a_quota(name="child", namespace="teams", scope="shared", selects={}, parent="garden-trial/a"))
+    await world.follow("shop")
+    world.wait(days=1)
+    await world.relabel("shop", team="b")
+    world.wait(hours=4)
+
+    assert budgets(await create(world, "half", terms("-20", "2026-01"))) == {"a": ("36", "18"), "b": ("4", "2")}
+    assert await net("quota") == {"a": "18", "child": "12", "b": "2"}
+    await create(world, "rest", terms("-20", "2026-01"))
+    assert await net("quota") == {"a": "0", "child": "0", "b": "0"}
+    await create(world, "undo", {"undoes": "half"})
+    assert await net("label:team") == {"a": "18", "b": "2"}
