@@ -1,9 +1,13 @@
 """The bill of a calendar month shows the change from the month before. Spending begins on January 29 at noon."""
 
+from datetime import timedelta
 from decimal import Decimal
 
 import pytest
 
+from admission.enforcement.gaps import Gap, encode_gaps
+from apis.garden.storage_keys import gaps_key
+from apis.meta.storage.transaction import Put, Transaction
 from apis.meta.values import Object
 from tests.builders import a_claim
 from tests.unit.quotaapi.quotaserver.computed.world import World
@@ -50,6 +54,17 @@ async def test_the_month_in_which_the_records_begin_is_not_compared(world: World
 
     assert bill["previousMonth"]["cost"] == "6780.00"
     assert "costChange" not in str(bill)
+
+
+@pytest.mark.parametrize(("hours", "is_compared"), [(20, True), (30, False)])
+async def test_a_month_with_long_gaps_is_not_compared(world: World, hours: int, *, is_compared: bool) -> None:
+    world.wait(days=10)
+    for cluster in ("east", "west"):
+        gap = Gap("", cluster, world.now, world.now + timedelta(hours=hours))
+        await world.registry.backend.commit(Transaction({}, [Put(gaps_key(cluster, ""), encode_gaps([gap]))]))
+    world.wait(days=30)
+
+    assert ("costChange" in (await world.bill(MARCH))["total"]) == is_compared
 
 
 async def test_a_month_that_begins_with_idle_days_is_compared(world: World) -> None:
