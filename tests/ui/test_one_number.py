@@ -147,7 +147,7 @@ def check_budget(lab: Department, capsys: pytest.CaptureFixture[str]) -> None:
     )
 
     row = next(row for row in lab.page("/").rows() if lab.name in row["Quota"])
-    assert number_in(row["Spent"]) == spent
+    assert number_in(row["Spent"]) == pytest.approx(spent, abs=2 * CENT)  # Its rows are rounded to add up.
     page = lab.page(f"/quotas/{lab.quota}")
     assert number_in(page.texts(".budget strong")[0]) == spent
     points = re.findall(r"(?:By the end of \d+ Dec|So far): ([0-9,.]+)", " ".join(page.page.itertext()))

@@ -47,7 +47,6 @@ class QuotaRow:
     * `name` is empty, and `quota` is None, in the row for the namespaces without a quota.
     * `link` is empty if the user can't open the quota.
     * `budget` is the one that runs out first.
-    * `is_budgeted` means that `spent` is a budget's, and is rounded down as on the quota's page.
     * `depth` is the number of ancestors that are shown above the row.
     """
 
@@ -62,7 +61,6 @@ class QuotaRow:
     forecast: int
     refusals: RefusalCount
     depth: int = 0
-    is_budgeted: bool = False
 
     @property
     def parent(self) -> str:
@@ -246,7 +244,7 @@ def _other_cell(row: QuotaRow) -> Cell:
 
 
 def _spent_cell(rounded: Mapping[str, int], row: QuotaRow) -> Cell:
-    nanos = row.spent // _CENT * _CENT if row.is_budgeted else rounded[row.name] or row.spent
+    nanos = rounded[row.name] or row.spent
     return Cell(_MONEY.text(nanos), _MONEY.number(nanos)) if nanos else Cell()
 
 

@@ -6,7 +6,7 @@ therefore doesn't depend on the number of quotas.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from urllib.parse import urlencode
 
 from apis.garden.v1beta1.appliedquota import with_currency
@@ -14,6 +14,7 @@ from apis.garden.v1beta1.groupings import BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.wire.quota import RawQuota
+from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import next_month
 from quotaapi.console import reader
 from quotaapi.console.bill_values import Bill
@@ -111,13 +112,14 @@ async def _quota_rows(
     bills = [bill for bill in bills if not bill.namespace]
     in_use = {row.name: row for row in _rows(usages)}
     spent = {row.name: row.period_cost for bill in bills for row in bill.rows if not row.correction}
+    billed_at = min((bill.as_of for bill in bills), default=now)
     forecasts = {name: cost for bill in bills if bill.forecast for name, cost in bill.forecast.rows.items()}
     refusals = await if_allowed(count_by_quota(visit, RefusalQuery())) or {}
 
     def row(name: str) -> QuotaRow:
         quota = with_currency(quotas[name], visit.currency) if name else None
         budgets = (applied_budgets([quota], now) or declared_budgets(quota, now)) if quota else ()
-        monthly = _monthly_cost(quota, now) if quota else None
+        monthly = _differing_budget(quota, now, spent.get(name, 0), billed_at) if quota else None
         return QuotaRow(
             name=name,
             quota=quota,
@@ -127,7 +129,6 @@ async def _quota_rows(
             used=in_use[name].used if name in in_use else {},
             pending=in_use[name].pending if name in in_use else {},
             spent=monthly.use.spent if monthly else spent.get(name, 0),
-            is_budgeted=monthly is not None,
             forecast=monthly.spent_by(next_month(now)) if monthly else forecasts.get(name, 0),
             refusals=refusals.get(name, RefusalCount()),
         )
@@ -135,11 +136,16 @@ async def _quota_rows(
     return [row(name) for name in (*quotas, "")]
 
 
-def _monthly_cost(quota: RawQuota, now: datetime) -> AppliedBudget | None:
-    """Returns a quota's shared monthly budget for the cost, if it has one.
+def _differing_budget(quota: RawQuota, now: datetime, billed: int, billed_at: datetime) -> AppliedBudget | None:
+    """Returns a quota's shared monthly cost budget if its spending isn't what the bill had at the time `billed_at`.
 
-    Its figures take precedence over the bill's, because the quota's page shows them under the same words. The two
-    differ after a Correction that left the budget alone, for example.
+    That happens after a Correction that left the budget alone, for example. The budget's figures then win, because the
+    quota's page shows them under the same words. Otherwise the bill's are better, since they add up to the cent.
     """
-    budgets = applied_budgets([quota], now)
-    return next((budget for budget in budgets if budget.metric == COST and budget.period is Period.MONTH), None)
+    for budget in applied_budgets([quota], now):
+        if budget.metric == COST and budget.period is Period.MONTH:
+            # Times are rounded to seconds, and a budget's status to cents.
+            meanwhile = budget.spent_by(now + abs(now - billed_at) + timedelta(seconds=2)) - int(budget.use.spent)
+            if abs(int(budget.use.spent) - billed) > meanwhile + NANOS // 100:
+                return budget
+    return None
