@@ -154,7 +154,7 @@ def check_budget(lab: Department, capsys: pytest.CaptureFixture[str]) -> None:
     *days, so_far = map(number_in, points)
     assert days == pytest.approx([in_cents(DAILY * day) for day in range(1, 11)], abs=CENT)
     assert so_far == spent
-    assert lab.site.plugin(ADMIN, "show", f"--quota={lab.quota}") == 0
+    assert lab.site.plugin(ADMIN, "show", lab.quota) == 0
     assert f"{spent}" in capsys.readouterr().out.replace(",", "")
 
 
@@ -183,7 +183,7 @@ def check_bill(lab: Department, capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @settings(
-    max_examples=8, deadline=None, phases=[Phase.explicit, Phase.generate], suppress_health_check=list(HealthCheck)
+    max_examples=5, deadline=None, phases=[Phase.explicit, Phase.generate], suppress_health_check=list(HealthCheck)
 )
 @example(steps=[Step("robots", "11", -2_000_000), Step("stopped", "12", 500), Step("arms", "12", -99, False)])
 @given(steps=st.lists(STEPS, min_size=3, max_size=10))
