@@ -28,7 +28,7 @@ from urllib.parse import urlencode
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at, list_at
 from quotaapi.kube.api_client import KubeClient, warning_texts
-from quotaapi.kube.errors import KubeUnavailable, error_of
+from quotaapi.kube.errors import Forbidden, KubeUnavailable, NotFound, error_of
 from quotaapi.kube.kube_api import BATCH, MAX_BATCH_ITEMS, TIMEOUT_SECONDS, KubeResponse
 
 MAX_BATCH_DELAY_SECONDS: Final = 0.1
@@ -122,6 +122,9 @@ class Batcher:
         failure: Exception = KubeUnavailable("the response is incomplete", response_lost=True)
         try:
             await self._client.request("POST", self._path, requests, on_line=on_line)
+        except (Forbidden, NotFound) as error:
+            # The meter's roles or the API are gone. That is no verdict on any claim, so the failure policy applies.
+            failure = KubeUnavailable(str(error), response_lost=error.response_lost)
         except Exception as error:  # noqa: BLE001 -- The callers raise it. Here it would end the meter.
             failure = error
         for item in batch:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from quotaapi.kube.errors import Conflict, KubeUnavailable
+from quotaapi.kube.errors import Conflict, KubeUnavailable, error_of
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter import batches
 from quotaapi.meter.batches import Batcher
@@ -101,3 +101,13 @@ async def test_a_batch_is_bounded(scene, body: str, size: int) -> None:
         scene.ask("a", body)
 
     assert len((await scene.sent.get()).paths) == size
+
+
+@pytest.mark.parametrize("code", [403, 404])
+async def test_a_hub_that_was_uninstalled_counts_as_unavailable(scene, code: int) -> None:
+    asked = scene.ask("a")
+
+    (await scene.sent.get()).ended.set_exception(error_of(KubeResponse(code, {})))
+
+    with pytest.raises(KubeUnavailable):
+        await asked
