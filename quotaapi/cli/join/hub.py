@@ -4,10 +4,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from apis.garden.v1beta1.meteredcluster import is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.register import SHOOT
 from apis.group import GROUP, VERSION
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
-from quotaapi.cli.join.member import NAMESPACES, JoinFailed, Member
+from quotaapi.cli.join.member import LABEL, NAMESPACES, JoinFailed, Member
 from quotaapi.cli.register.objects import path_of
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.objects import find
@@ -38,7 +39,14 @@ async def desired_objects(client: KubeClient, member: Member, namespaces: Sequen
     shoot = shoot_of_cluster(stored)
     if shoot and namespaces is not None:
         raise JoinFailed(f"{member.name} is a Shoot, so it charges only {shoot[0]}: leave out --namespaces")
-    allowed = await _earlier_namespaces(client, member) if namespaces is None else namespaces
+    roles = await _list(client, member, "ClusterRole")
+    if not shoot and any(map(_is_for_a_shoot, roles)):
+        # In an ordinary member, the Shoot's administrator could label a namespace to charge any team.
+        raise JoinFailed(
+            f"{member.name} has joined as a Shoot: create its MeteredCluster with spec.shootRef first. To use the name "
+            f"for another cluster, run `kubectl delete serviceaccounts,clusterroles -A -l {LABEL}={member.name}`"
+        )
+    allowed = _earlier_namespaces(roles) if namespaces is None else namespaces
     missing = [name for name in allowed if not await _is_active(client, name)]
     if missing and namespaces:
         raise JoinFailed(f"--namespaces: create these namespaces on the hub first: {', '.join(missing)}")
@@ -53,8 +61,12 @@ async def surplus_bindings(client: KubeClient, member: Member, desired: Sequence
     return [binding for binding in stored if path_of(binding) not in paths]
 
 
-async def _earlier_namespaces(client: KubeClient, member: Member) -> list[str]:
-    for role in await _list(client, member, "ClusterRole"):
+def _is_for_a_shoot(role: Object) -> bool:
+    return any(SHOOT.plural in list_at(rule, "resources") for rule in list_at(role, "rules"))
+
+
+def _earlier_namespaces(roles: Sequence[Object]) -> list[str]:
+    for role in roles:
         if names := text_at(role, "metadata", "annotations", NAMESPACES):
             return names.split(",")
     return []
