@@ -27,11 +27,13 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.claim_owners import OWNER_INDEX, Owner
+from apis.garden.v1beta1.claim_owners import METER_FINALIZER, OWNER_INDEX, Owner
 from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER, RETIREMENT_FINALIZER, is_retiring
 from apis.garden.v1beta1.register import METER, QUOTA_CLAIM, SHOOT
 from apis.meta import metrics
 from apis.meta.storage.record import Record
+from apis.meta.unstructured import at, list_at
+from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 from quotaapi.controllers.context import ControllerContext, controller_user
 from quotaapi.controllers.controller import Controller, Watch, for_each, indexed, object_controller
@@ -113,7 +115,20 @@ async def _retire(context: ControllerContext, record: Record) -> Again:
     if not _is_owner(await context.reader.get(record.key), Owner(record.key, metadata["uid"])):
         return None
     if claims := claims_of_cluster(context.reader, metadata["name"]):
-        await for_each(claims, partial(_release, context))
+        await for_each(claims, partial(_retire_claim, context))
         return 0
     await context.delete(USER, record.key, DeleteOptions(uid=metadata["uid"], release_finalizer=True))
     return None
+
+
+async def _retire_claim(context: ControllerContext, record: Record) -> None:
+    """Releases a claim. If another finalizer will keep it, stops its spending, and leaves it for the next round."""
+    claim = record.object()
+    if at(claim, "status", "running") and set(list_at(claim, "metadata", "finalizers")) - {METER_FINALIZER}:
+        await context.patch(USER, record.key, _stopped, "status")
+    else:
+        await _release(context, record)
+
+
+def _stopped(claim: Object) -> Object:
+    return {**claim, "status": {**claim["status"], "running": {}}}

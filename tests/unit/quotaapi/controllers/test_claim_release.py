@@ -153,3 +153,23 @@ async def test_only_the_deletion_of_a_cluster_releases_its_claims(garden: Garden
 
     assert (await garden.claims()).keys() == {"west", "without-an-object"}
     assert len(garden.reader.cached(resource_prefix("meteredclusters")) or ()) == 1
+
+
+async def test_a_finalizer_does_not_keep_a_retired_cluster_spending(garden: Garden) -> None:
+    def started(claim: Object) -> Object:
+        return {**claim, "status": {**claim["status"], "running": {"pods": "1"}}}
+
+    claims = garden.served["quotaclaims"]
+    claim = a_metered_claim()
+    claim["metadata"]["finalizers"].append("example.com/billing")
+    await garden.create(claim)
+    await claims.patch(USER, "garden-dev", "claim", started, WriteOptions(), subresource="status")
+    assert (await claims.get("garden-dev", "claim")).object()["status"]["running"]
+    await garden.delete(await garden.create(a_metered_cluster("east")))
+
+    for _ in range(2):
+        await reconcile_all(cluster_retirement, context_of(garden.served))
+
+    left = (await claims.get("garden-dev", "claim")).object()
+    assert left["metadata"]["finalizers"] == ["example.com/billing"]
+    assert not left["status"].get("running")
