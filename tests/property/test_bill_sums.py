@@ -143,7 +143,9 @@ def test_adding_runs_gives_the_same_bill_as_adding_days(
             by_runs.add_runs(runs)
 
     # What a quota with bindings takes is capped by the namespace's amounts, which random days don't respect.
-    rows = [[sums.row(line) | {"exclusive": {}} for line in sums.lines()] for sums in (by_runs, by_days)]
+    rows: list[list[Object]] = [
+        [sums.row(line) | {"exclusive": {}} for line in sums.lines()] for sums in (by_runs, by_days)
+    ]
     assert (rows[0], by_runs.totals()) == (rows[1], by_days.totals())
 
 
