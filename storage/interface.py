@@ -106,7 +106,8 @@ class ListOptions:
 
     If `resource_version` is None, the list is linearizable. If it is 0, any cached state is acceptable. For
     other versions, `match` says how to interpret them: "", "NotOlderThan" or "Exact". A `limit` of 0 means
-    that there is no limit.
+    that there is no limit. If `predicate` only matches one value of a field, pass that as `required_field`. An index
+    with the field's name is then used, if there is one.
     """
 
     resource_version: int | None = None
@@ -114,6 +115,7 @@ class ListOptions:
     limit: int = 0
     continue_token: str = ""
     predicate: Predicate | None = None
+    required_field: FieldValue | None = None
 
 
 @dataclass(slots=True, weakref_slot=True)

@@ -83,7 +83,7 @@ class CachedLists:
                 page = Page(records, version)
                 self._whole[prefix] = page
             return _count_cached_list(prefix, page, len(page.records))
-        entries = self._cache.entries(prefix, start_after)
+        entries = self._cache.entries(prefix, start_after, options.required_field)
         limit = options.limit
         predicate = options.predicate
         total = len(entries)

@@ -76,6 +76,14 @@ class ResourceStore:
         keys = self.entries.irange(start, prefix[:-1] + "0", inclusive=(True, False))
         return [self.entries[key] for key in keys]
 
+    def candidates(self, prefix: str, start_after: str, index: str, value: str) -> list[CachedObject]:
+        """Like `under` for the whole resource, but may leave out entries that don't have this value in an index."""
+        keys = self._indexes.get(index, {}).get(value, ())
+        # Sorting many keys for each page would take longer than reading all of them in order.
+        if index not in self._indexes or len(keys) > len(self.entries) // 4:
+            return self.under(prefix, start_after)
+        return [self.entries[key] for key in sorted(keys) if key > start_after]
+
     def __len__(self) -> int:
         return len(self.entries)
 

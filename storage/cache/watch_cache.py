@@ -23,7 +23,7 @@ from apis.meta.storage.record import Record
 from storage.cache.hidden_store import HiddenStore
 from storage.cache.resource_store import CachedObject, ResourceStore
 from storage.cache.window import Window
-from storage.interface import Event, EventFilter, Extract, Facts, HiddenIndex, Predicate, RawEvent
+from storage.interface import Event, EventFilter, Extract, Facts, FieldValue, HiddenIndex, Predicate, RawEvent
 from storage.versioner import list_version
 
 WINDOW_EVENTS = 10_000
@@ -145,15 +145,20 @@ class WatchCache:
         entry = store.entries.get(key)
         return entry.record if entry is not None else None
 
-    def entries(self, prefix: str, start_after: str = "") -> list[CachedObject]:
+    def entries(
+        self, prefix: str, start_after: str = "", required_field: FieldValue | None = None
+    ) -> list[CachedObject]:
         """Returns the objects under `prefix`, in key order. The list is a copy, so later updates don't change
         it.
 
         `prefix` normally selects a resource, or a resource in one namespace. For any other prefix, the result
-        contains the hidden records under it, with empty `Facts`.
+        contains the hidden records under it, with empty `Facts`. Objects that don't have the `required_field` may be
+        left out.
         """
         store = self._stores.get(resource_prefix_of(prefix))
         if store is not None:
+            if required_field and prefix in self._stores:
+                return store.candidates(prefix, start_after, *required_field)
             return store.under(prefix, start_after) if store.entries else []
         records = self._hidden.under(prefix)
         return [CachedObject(record, _NO_FACTS) for record in records if record.key > start_after]

@@ -367,6 +367,8 @@ QUOTA_CLAIM = Resource(
         "binding": _binding_keys,
         OWNER_INDEX: owner_index,
         CLUSTER_INDEX: cluster_index,
+        # An index with the name of a selectable field speeds up lists, here those of the meters.
+        "spec.objectRef.cluster": lambda claim: (text_at(claim, "spec", "objectRef", "cluster"),),
         EVICTION_INDEX: _eviction_index,
         EXPIRING: lambda claim: (EXPIRING,) if text_at(claim, "spec", "expirationTime") else (),
     },

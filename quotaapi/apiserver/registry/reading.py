@@ -26,7 +26,9 @@ async def list_page(store: StoreOptions, namespace: str, query: ListQuery) -> Pa
     key = selection.single_key(store.resource, namespace, query)
     if key is not None:
         return await _list_one(store, key, predicate)
-    options = ListOptions(query.resource_version, query.match, query.limit, query.continue_token, predicate)
+    options = ListOptions(
+        query.resource_version, query.match, query.limit, query.continue_token, predicate, query.fields.first_exact()
+    )
     return await store.reader.list(_prefix(store, namespace), options)
 
 
