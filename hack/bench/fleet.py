@@ -14,14 +14,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from hack.bench import clients, servers, workloads
-from hack.bench.members import API, METERS, WATCH_SECONDS, Members
+from hack.bench.members import API, METERS, RETRIED, WATCH_SECONDS, Members
 from hack.bench.report import Table, say
 from hack.bench.servers import BenchError, Server
 from hack.bench.workloads import Write, manifest
 
 _CLAIMS_PER_CLUSTER = 40
 _CONNECTIONS = 20
-_CREATES = 2000
+_CREATES = 1000
 _LABELS = {"team": "fleet"}
 _WORKLOAD = workloads.claims("fleet", _LABELS)
 
@@ -52,17 +52,20 @@ class _Hub:
         writes += (Write(f"{API}/meteredclusters", manifest("MeteredCluster", name, spec={})) for name in self._names())
         await clients.send(self.server, writes, _CONNECTIONS)
         await clients.seconds_until_ready(self.server, *_WORKLOAD.setup)
-        await self._create(self.namespaces * _CLAIMS_PER_CLUSTER)
+        self.claims = self.namespaces * _CLAIMS_PER_CLUSTER
+        # This is faster, because simultaneous writes in one namespace share a transaction.
+        by_namespace = sorted(range(self.claims), key=lambda number: number % self.namespaces)
+        await clients.send(self.server, map(self._claim, by_namespace))
 
     async def connect(self, tasks: asyncio.TaskGroup) -> list[asyncio.Task[None]]:
         """Starts the meters one after another, so that their periodic requests are spread evenly."""
-        started = []
-        due = time.monotonic()
-        for name in self._names():
-            await asyncio.sleep(due - time.monotonic())
-            started += await self.members.join(name, tasks)
-            due += WATCH_SECONDS / self.clusters
-        return started
+
+        async def join(number: int, name: str) -> list[asyncio.Task[None]]:
+            await asyncio.sleep(number * WATCH_SECONDS / self.clusters)
+            return await self.members.join(name, tasks)
+
+        started = await asyncio.gather(*(join(number, name) for number, name in enumerate(self._names())))
+        return [task for of_cluster in started for task in of_cluster]
 
     async def measure_idle(self) -> None:
         etcd_before = self.server.etcd.cpu_seconds()
@@ -81,8 +84,9 @@ class _Hub:
     async def check(self, creates: int) -> None:
         (bill,) = (await self.members.request("GET", "bills"))["items"]
         self._add("gaps", len(bill.get("gaps", ())))
-        self._add("responses with status 429", self.members.counts["throttled"])
-        if (events := self.members.counts["quotaclaims"]) != creates:
+        for status in RETRIED:
+            self._add(f"responses with status {status}", self.members.retries[status])
+        if (events := self.members.events["quotaclaims"]) != creates:
             raise BenchError(f"{self.server.name}: the meters saw {events} of {creates} new claims")
 
     def _names(self) -> Sequence[str]:

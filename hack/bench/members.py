@@ -16,6 +16,7 @@ API = f"/apis/{API_VERSION}"
 METERS = ("persistentvolumeclaims", "pods", "resourceclaims.resource.k8s.io", "services")
 """The chart's built-in Meters."""
 
+RETRIED = (HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 WATCH_SECONDS = 45
 _HEARTBEAT_SECONDS = 15
 _STATUS_SECONDS = 60
@@ -31,12 +32,13 @@ _READY = {
 class Members:
     """Sends the requests of one replica of the meter in each cluster.
 
-    `counts` has the number of `throttled` requests, and of the events that the watches of each resource received.
+    `retries` counts the responses that were retried, by status. `events` counts the watch events, by resource.
     """
 
     def __init__(self, session: aiohttp.ClientSession) -> None:
         self._session = session
-        self.counts: Counter[str] = Counter()
+        self.retries: Counter[int] = Counter()
+        self.events: Counter[str] = Counter()
 
     async def join(self, cluster: str, tasks: asyncio.TaskGroup) -> list[asyncio.Task[None]]:
         """Lists what a meter lists when it starts, and returns the tasks that continue until they are cancelled."""
@@ -53,7 +55,7 @@ class Members:
         return started
 
     async def request(self, method: str, path: str, body: Object | None = None, query: Object | None = None) -> Object:
-        """Sends a request until it isn't throttled. Raises BenchError if it fails."""
+        """Sends a request, and retries it as a meter would. Raises BenchError for other failures."""
         async with await self._open(method, path, body, query) as response:
             return dict(await response.json())
 
@@ -63,9 +65,9 @@ class Members:
             if response.ok:
                 return response
             text = await response.text()
-            if response.status != HTTPStatus.TOO_MANY_REQUESTS:
+            if response.status not in RETRIED:
                 raise BenchError(f"{method} {path}: {text}")
-            self.counts["throttled"] += 1
+            self.retries[response.status] += 1
             await asyncio.sleep(1)
 
     async def _watch(self, resource: str, query: Object, version: str) -> None:
@@ -77,7 +79,7 @@ class Members:
                     if event["type"] == "ERROR":
                         raise BenchError(f"a watch of {resource} failed: {event['object']}")
                     version = event["object"]["metadata"]["resourceVersion"]
-                    self.counts[resource] += event["type"] != "BOOKMARK"
+                    self.events[resource] += event["type"] != "BOOKMARK"
 
     async def _beat(self, cluster: str) -> None:
         while True:
