@@ -32,6 +32,7 @@ from quotaapi.meter.live_reads import read
 from quotaapi.meter.namespaces import Labels
 
 _NODES: Final = ApiResource("", "v1", "nodes")
+_MAX_NAME_BYTES: Final = 100
 _SIZES: Final = ("memory", "ephemeral-storage", "hugepages-")
 
 
@@ -101,8 +102,10 @@ class Nodes:
         for node in self.informer.values.values():
             if not node.is_lost:
                 totals.update({name: parsed_nanos(amount) or 0 for name, amount in node.allocatable.items()})
+        # A Shoot's tenant can invent resources, which must not make the cluster's status too large to store.
+        plausible = (name for name in +totals if len(name.encode()) <= _MAX_NAME_BYTES)
         # If there are too many, Kubernetes' own resources are kept.
-        names = sorted(+totals, key=lambda name: ("/" in name, name))[:MAX_ALLOCATABLE]
+        names = sorted(plausible, key=lambda name: ("/" in name, name))[:MAX_ALLOCATABLE]
         return {name: text_of(totals[name], "BinarySI" if name.startswith(_SIZES) else "DecimalSI") for name in names}
 
     def _convert(self, node: Object) -> Node:
