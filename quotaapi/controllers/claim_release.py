@@ -84,7 +84,7 @@ async def _reconcile(context: ControllerContext, key: str) -> None:
         return
     claims = reader.by_index(QUOTA_CLAIM.plural, OWNER_INDEX, key)
     if claims and not _is_owner(await reader.get(owner.key), owner):
-        await for_each(claims, partial(_release, context))
+        await for_each(claims, partial(_retire_claim, context))
 
 
 def _is_owner(record: Record | None, owner: Owner) -> bool:

@@ -114,9 +114,10 @@ def owner_index(claim: Object) -> tuple[str, ...]:
 
 
 def cluster_index(claim: Object) -> tuple[str, ...]:
-    """Returns a claim's value in `CLUSTER_INDEX`, unless it has no cluster or has already been released."""
+    """Returns a claim's value in `CLUSTER_INDEX`, unless it has no cluster, or is released and spends nothing."""
     cluster = text_at(claim, "spec", "objectRef", "cluster")
-    return (f"{own_namespace(claim)}/{cluster}",) if cluster and not _is_released(claim) else ()
+    has_ended = _is_released(claim) and not at(claim, "status", "running")
+    return (f"{own_namespace(claim)}/{cluster}",) if cluster and not has_ended else ()
 
 
 def namespaces_by_cluster(index_values: Iterable[str]) -> dict[str, set[str]]:

@@ -155,7 +155,10 @@ async def test_only_the_deletion_of_a_cluster_releases_its_claims(garden: Garden
     assert len(garden.reader.cached(resource_prefix("meteredclusters")) or ()) == 1
 
 
-async def test_a_finalizer_does_not_keep_a_retired_cluster_spending(garden: Garden) -> None:
+@pytest.mark.parametrize(
+    ("controller", "is_released"), [(cluster_retirement, False), (cluster_retirement, True), (claim_release, False)]
+)
+async def test_a_finalizer_does_not_keep_an_orphaned_claim_spending(garden: Garden, controller, is_released) -> None:
     def started(claim: Object) -> Object:
         return {**claim, "status": {**claim["status"], "running": {"pods": "1"}}}
 
@@ -164,11 +167,13 @@ async def test_a_finalizer_does_not_keep_a_retired_cluster_spending(garden: Gard
     claim["metadata"]["finalizers"].append("example.com/billing")
     await garden.create(claim)
     await claims.patch(USER, "garden-dev", "claim", started, WriteOptions(), subresource="status")
+    if is_released:
+        await claims.delete(USER, "garden-dev", "claim", DeleteOptions(release_finalizer=True))
     assert (await claims.get("garden-dev", "claim")).object()["status"]["running"]
     await garden.delete(await garden.create(a_metered_cluster("east")))
 
     for _ in range(2):
-        await reconcile_all(cluster_retirement, context_of(garden.served))
+        await reconcile_all(controller, context_of(garden.served))
 
     left = (await claims.get("garden-dev", "claim")).object()
     assert left["metadata"]["finalizers"] == ["example.com/billing"]
