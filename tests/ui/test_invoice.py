@@ -138,7 +138,6 @@ def test_the_cost_is_divided_by_cluster_or_by_person(site, choice, costs) -> Non
     assert {next(iter(row.values())): row["Cost"] for row in page.rows()[:-1]} == costs
 
 
-@pytest.mark.exhaustive
 def test_a_month_is_only_compared_with_a_complete_one(site) -> None:
     # The records begin in the last days of October.
     assert "Change" not in Reader(site.url, ADMIN, "/bill?month=2026-11").rows()[0]
@@ -146,7 +145,6 @@ def test_a_month_is_only_compared_with_a_complete_one(site) -> None:
     Reader(site.url, MEMBER, "/bill?namespace=speech&month=2026-12").shows("#change", "November")
 
 
-@pytest.mark.exhaustive
 def test_a_phone_shows_the_total_before_the_controls(site, browser) -> None:
     browser.open(site.url + NOVEMBER, ADMIN)
     browser.emulate(width=375)

@@ -25,7 +25,7 @@ from tests.ui.installation import ADMIN, Installation, fetch, installed
 from tests.ui.reader import Reader
 from tests.ui.totals import number_in, wrong_totals
 
-pytestmark = [pytest.mark.integration, pytest.mark.exhaustive]
+pytestmark = pytest.mark.integration
 
 CENT = Decimal("0.01")
 YEARS = count(2090)
