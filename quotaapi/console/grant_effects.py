@@ -12,7 +12,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from apis.garden.v1beta1.amounts import (
-    exact_text,
     in_one_unit,
     metric_noun,
     metric_title,
@@ -25,7 +24,7 @@ from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from apis.meta.types.quantity import NANOS, Quantity, nanos_of
+from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.headroom import bindings_of
@@ -124,22 +123,6 @@ def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
     return ", ".join(parts)
 
 
-def halved(terms: ReadOnlyObject) -> Object:
-    """Returns a quota request's terms with the amounts, budget and days halved. Halves of whole numbers are
-    rounded up.
-    """
-
-    def halves(*path: str) -> Object:
-        return {metric: _half(text) for metric, text in dict_at(terms, *path).items()}
-
-    half: Object = {"metrics": halves("metrics")}
-    if budget := halves("budget", "metrics"):
-        half["budget"] = {"metrics": budget}
-    if days := terms.get("additionalLifetimeDays"):
-        half["additionalLifetimeDays"] = -(-days // 2)
-    return half
-
-
 def _budgets_as_limits(quotas: Iterable[RawAppliedQuota]) -> list[AppliedLimit]:
     """Converts the quotas' budgets to AppliedLimits, treating the amount spent as the usage."""
     return [
@@ -147,12 +130,6 @@ def _budgets_as_limits(quotas: Iterable[RawAppliedQuota]) -> list[AppliedLimit]:
         for quota in quotas
         for name, entry in sorted(budget_metrics(quota, "status").items())
     ]
-
-
-def _half(text: str) -> str:
-    amount = Quantity.parse(text)
-    step = 1 if amount.nanos % NANOS else NANOS
-    return exact_text(Quantity(-(-amount.nanos // (2 * step)) * step, amount.format))
 
 
 def _increase(

@@ -190,11 +190,10 @@ def test_an_admin_finds_what_expires_this_week(admin) -> None:
 
 def test_an_admin_sees_the_usage_of_last_week(admin, institute) -> None:
     admin.click("research/total")
-    admin.click("Week", shows=("Week", "[aria-label=Range] [aria-current]"))
     admin.click("GPUs", shows=("GPUs, average per day", "figcaption"))
     admin.unfold("#history details")
 
-    _today, *past = admin.table("#history table")
+    _today, *past = admin.table("#history table")[:7]
     days = {row["Day"][:3]: (row["robotics"], row["Total"]) for row in past}
     # Four more GPUs ran for half of that day.
     assert days.pop(f"{institute.now - timedelta(days=3):%a}") == ("6", "13")
@@ -246,7 +245,8 @@ def test_an_admin_grants_half_of_a_request(admin, cluster) -> None:
     admin.sees("4 more GPUs", "#attention")
     admin.click("climate/more-gpus")
     admin.sees("4 more: 8 to 12")
-    admin.click("Grant half")
+    admin.fill({"GPUs": "2"})
+    admin.click("Grant")
 
     status = cluster.get("quotarequest", "more-gpus", "-n", "climate")["status"]
     assert (status["phase"], status["decidedBy"]) == ("Granted", "sam")

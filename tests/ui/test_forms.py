@@ -72,7 +72,9 @@ def test_an_admin_sees_that_the_total_is_too_small_and_grants_half(site, home, n
     page.shows(".increase.over", "GPUs", "4 more: 4 to 8")
     page.shows(f".increase {ERROR}", f"{home}/total", "1 of 1")
 
-    page.press("Grant half")
+    assert page.texts("fieldset button") == ["Grant", "Deny"]
+    page.fill({"CPUs": "4", "GPUs": "2"})
+    page.press("Grant")
 
     page.shows(".increase", "CPUs", "4 more: 20 to 24")
     (request,) = items(site, namespace, "quotarequests")
@@ -124,7 +126,7 @@ def test_an_admin_without_rights_in_the_namespace_reads_the_same_in_web_ui_and_p
         assert mentions(text, "8 more", f"{home}/total", "1 of 1", "Other quotas")
 
 
-def test_half_of_a_request_is_also_half_of_its_budget(site, home, namespace) -> None:
+def test_an_admin_grants_a_part_of_a_budget(site, home, namespace) -> None:
     site.api(
         "PATCH",
         f"namespaces/{home}/quotas/share",
@@ -133,7 +135,8 @@ def test_half_of_a_request_is_also_half_of_its_budget(site, home, namespace) -> 
     ask(site, namespace, home, budget={"metrics": {"gpu": "50"}})
     page = Reader(site.url, ADMIN, f"/requests/{namespace}/more")
 
-    page.press("Grant half")
+    page.fill({"GPU budget": "25"})
+    page.press("Grant")
 
     page.shows(".increase", "gpu budget", "hours", "25 more: 100 to 125")
 

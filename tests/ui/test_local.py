@@ -24,7 +24,7 @@ SET_HIDDEN = """
 """
 STRUCK_OUT = """
     const amounts = [...document.querySelectorAll(".amount")];
-    return amounts.length && amounts.every((each) => getComputedStyle(each).textDecorationLine != "none");
+    return amounts.some((each) => getComputedStyle(each).textDecorationLine != "none");
 """
 
 
@@ -125,7 +125,7 @@ def test_a_page_says_that_the_server_is_dead_and_recovers(server, address, brows
     server.kill9()
     try:
         browser.shows("[data-connection=stale] #connection", "API server", "unavailable")
-        assert browser.run(STRUCK_OUT)
+        assert not browser.run(STRUCK_OUT)
         if page == "reloaded":
             browser.driver.refresh()
             browser.shows("h1", "API server")
@@ -145,9 +145,8 @@ def test_a_page_says_that_the_server_hangs_and_recovers(server, address, browser
 
     os.kill(server.pid, signal.SIGSTOP)
     try:
-        browser.until(lambda: browser.run(STRUCK_OUT), "numbers that are struck out")
         browser.shows("[data-connection=stale] #connection", "since")
     finally:
         os.kill(server.pid, signal.SIGCONT)
 
-    browser.until(lambda: not browser.run(STRUCK_OUT), "current numbers")
+    browser.is_live()

@@ -229,7 +229,8 @@ def test_the_life_of_a_request_by_keyboard(site, browser, home, namespace) -> No
 
     browser.open(f"{site.url}/requests?requests={namespace}", ADMIN)
     browser.press(name)
-    browser.press("Grant half")
+    browser.fill({"CPUs": "4"})
+    browser.press("Grant")
     browser.sees("4 more: 20 to 24")
     browser.press("Take back")
     browser.shows(EFFECT, namespace, "4 more CPUs")

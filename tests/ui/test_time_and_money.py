@@ -4,7 +4,6 @@ Since 1 November, `blue` and `red` have paid 1.00 and 2.00 an hour for 4 and 8 C
 future, so that the web UI's own clock never carries a budget forward.
 """
 
-import csv
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -13,15 +12,13 @@ from uuid import uuid4
 
 import pytest
 
-from quotaapi.console.web.models.history import RANGES
-from quotaapi.console.web.readers.charts import MAX_NAMESPACE_DAYS
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
 from tests.facts import mentions
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
 from tests.ui.hostile import HOSTILE
 from tests.ui.installation import ADMIN, Installation, fetch, installed
-from tests.ui.notices import EFFECT, ERROR, WARNING
+from tests.ui.notices import EFFECT, ERROR
 from tests.ui.reader import Reader, text_of
 
 pytestmark = pytest.mark.integration
@@ -29,7 +26,7 @@ pytestmark = pytest.mark.integration
 USER = "view@blue"
 TOTAL = "/quotas/garden-trial/total"
 SHARE = "/quotas/garden-trial/share"
-CROWD = MAX_NAMESPACE_DAYS // RANGES["year"] + 1
+CROWD = 12
 LONG_METRIC = f"{'w' * 60}.example.com/{'W' * 60}"
 BILL_OF_TOTAL = "/bill?quota=garden-trial/total"
 
@@ -78,21 +75,19 @@ def download(page: Reader, name: str, user: str = ADMIN) -> str:
 
 
 @pytest.mark.slow
-def test_an_admin_sees_last_weeks_usage_in_three_clicks(site) -> None:
+def test_an_admin_sees_last_weeks_usage_in_two_clicks(site) -> None:
     page = Reader(site.url, ADMIN)
 
-    for name in ("garden-trial/total", "Week", "CPUs"):
+    for name in ("garden-trial/total", "CPUs"):
         page.press(name)
 
     header, today, yesterday, *earlier = rows_of(page, "CPUs, average per day")
     assert header == "Day red blue Total"
     assert (today, yesterday) == ("Sun 10 Dec, so far 8 4 12", "Sat 9 Dec 8 4 12")
-    assert len(earlier) == 5
+    assert len(earlier) == 28
     assert "Limit: 50" in page.text("history")
-    assert list(csv.reader(download(page, "Export CSV of the history").splitlines()))[:2] == [
-        ["date", "namespace", "cpu hours"],
-        ["2090-12-04", "blue", "96"],
-    ]
+    assert not page.select("#history form")
+    assert page.texts("#history .button") == ["Open the bill"]
 
 
 def test_an_admin_learns_what_a_namespace_cost_last_month_in_two_clicks(site) -> None:
@@ -121,18 +116,13 @@ def test_a_report_covers_a_quarter_or_any_days(site) -> None:
     assert page.rows()[-1]["Cost"] == "144.00"
 
 
-def test_a_chart_covers_last_month_or_any_days(site) -> None:
+def test_the_bill_continues_a_chart_for_other_periods(site) -> None:
     page = Reader(site.url, ADMIN, TOTAL)
 
-    page.press("Last month")
-    _, last, *earlier = rows_of(page, "Cost per day · 2,160.00 in total")
-    assert (last, len(earlier)) == ("Thu 30 Nov 48.00 24.00 72.00", 29)
-    assert download(page, "Export CSV of the history").count("2090-11-") == 2 * 30
+    for name in ("CPUs", "Open the bill", "Previous month, November"):
+        page.press(name)
 
-    page.press("CPUs")
-    page.fill({"First day": "2090-12-09", "Last day": "2091-01-31"})
-    page.press("Show these days")
-    assert rows_of(page, "CPUs")[1:] == ["Sun 10 Dec, so far 8 4 12", "Sat 9 Dec 8 4 12"]
+    page.shows("figcaption", "CPUs, average per day")
 
 
 def test_the_start_page_has_the_spending_of_the_month_and_counts_nothing_twice(site) -> None:
@@ -189,10 +179,10 @@ def test_a_spent_budget_refuses_pods_and_leads_to_a_request_for_the_rest_of_the_
     assert page.control("Last day").get("value") == "2090-12-31"
 
 
-def test_shares_are_not_added_up_and_a_year_is_shown_by_week(site) -> None:
-    rows = rows_of(Reader(site.url, ADMIN, f"{SHARE}?range=year"), "Cost per week")
+def test_shares_are_not_added_up(site) -> None:
+    rows = rows_of(Reader(site.url, ADMIN, SHARE), "Cost per day")
 
-    assert (rows[0], rows[2], len(rows)) == ("Week red blue", "Week from 27 Nov 336.00 168.00", 53)
+    assert (rows[0], rows[2]) == ("Day red blue", "Sat 9 Dec 48.00 24.00")
 
 
 def test_a_metric_whose_limit_is_a_size_is_charted_in_gib(site) -> None:
@@ -202,13 +192,10 @@ def test_a_metric_whose_limit_is_a_size_is_charted_in_gib(site) -> None:
     assert "Limit: 1,024" in page.text("history")
 
 
-@pytest.mark.slow
-def test_of_very_many_namespaces_the_web_ui_reads_little_and_says_what_it_leaves_out(site) -> None:
-    month, year = (Reader(site.url, ADMIN, f"/quotas/garden-crowd/crowd?range={span}") for span in ("month", "year"))
+def test_a_chart_adds_up_more_namespaces_than_it_has_colours(site) -> None:
+    page = Reader(site.url, ADMIN, "/quotas/garden-crowd/crowd")
 
-    assert rows_of(month, "CPUs")[2].endswith(f" {CROWD / 10:g}")
-    year.shows(f"#history {WARNING}", CROWD - 6, "namespaces")
-    assert download(year, "Export CSV of the history").count("2090-11-15") == CROWD
+    assert rows_of(page, "CPUs")[2].endswith(f" {CROWD / 10:g}")
 
 
 def test_an_admin_without_rights_in_a_namespace_sees_its_history_and_cost(site) -> None:
@@ -223,7 +210,7 @@ def test_an_admin_without_rights_in_a_namespace_sees_its_history_and_cost(site) 
 
 def test_hostile_choices_are_ignored_or_refused(site) -> None:
     text = quote(" ".join(HOSTILE))
-    chosen = Reader(site.url, USER, f"/namespaces/blue?metric={text}&range={text}&under={text}")
+    chosen = Reader(site.url, USER, f"/namespaces/blue?metric={text}&under={text}")
     month = Reader(site.url, ADMIN, f"/bill?month={text}")
 
     assert "Cost per day" in chosen.text("history")
@@ -322,10 +309,10 @@ def test_the_keyboard_changes_the_chart_and_its_numbers_stay_open(site, browser)
     browser.is_live()
 
     browser.press("Show the numbers", navigates=False)
-    browser.press("Year", navigates=False)
+    browser.press("CPUs", navigates=False)
 
-    browser.sees("Week from 27 Nov", "#history table")
+    browser.sees("CPUs, average per day", "#history")
     assert browser.run("return [document.activeElement.text, document.querySelector('#history details').open]") == [
-        "Year",
+        "CPUs",
         True,
     ]

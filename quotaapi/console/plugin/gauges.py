@@ -20,7 +20,7 @@ from quotaapi.console.plugin.view import Row, View
 _SHORTEST: Final = 5
 _LONGEST: Final = 20
 """The maximum width of a bar, in terminal cells."""
-_COLORS: Final = {"ok": "green", "near": "yellow"}
+_COLORS: Final = {"ok": "green", "near": "yellow", "full": "yellow"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,7 @@ def budget_gauge(budget: AppliedBudget, remark: str = "") -> Gauge:
     level = budget.level
     if use.is_exhausted:
         outlook = "overdrawn" if level == "over" else "spent"
-        level = "full"
+        level = "over"
     elif use.runs_out is None:
         outlook = "on track"
     elif use.runs_out.date() <= budget.now.date():

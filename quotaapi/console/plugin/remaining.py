@@ -149,7 +149,7 @@ def _print_quotas(view: View, answer: Headroom, budgeted: set[tuple[str, str]]) 
 def _gauge(answer: Headroom, limit: AppliedLimit) -> Gauge:
     gauge = gauges.limit_gauge(limit)
     if _is_spent(answer, limit) and gauge.level != "over":
-        return Gauge(gauge.name, gauge.percent, "full", gauge.amounts, "budget spent")
+        return Gauge(gauge.name, gauge.percent, "over", gauge.amounts, "budget spent")
     return gauge
 
 

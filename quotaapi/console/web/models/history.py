@@ -29,8 +29,6 @@ from quotaapi.console.web.models.plot import (
     period_points,
 )
 
-RANGES: Final = {"week": 7, "month": 30, "year": 364}
-"""The number of days in each of the predefined ranges, all of which end today."""
 MAX_SERIES: Final = 6
 """The maximum number of series, because more colours are hard to tell apart. Further namespaces are merged
 into one series.
@@ -39,6 +37,7 @@ into one series.
 _MOST_COLUMNS: Final = 100
 """A chart with more days than this shows one column per week."""
 _X_LABELS: Final = 5
+_WEEK: Final = 7
 
 
 class History:
@@ -205,7 +204,7 @@ class Chart:
         on a phone's screen.
         """
         count = len(self.periods)
-        if count <= RANGES["week"]:
+        if count <= _WEEK:
             return {index: f"{day:%a}" for index, day in enumerate(self.periods)}
         indexes = ((2 * number + 1) * count // (2 * _X_LABELS) for number in range(_X_LABELS))
         days = {index: self.periods[index] for index in indexes}
@@ -232,7 +231,7 @@ def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared:
     if others := names[len(named) :]:
         name = f"{len(others)} others" if shared else f"Highest of {len(others)} others"
         daily[name] = history.combined(metric, others, shared=shared)
-    step = 1 if len(history.hours) <= _MOST_COLUMNS else 7
+    step = 1 if len(history.hours) <= _MOST_COLUMNS else _WEEK
     starts = range(0, len(history.hours), step)
     hours = [1.0 if metric == COST else sum(history.hours[at : at + step]) for at in starts]
     series = {

@@ -2,7 +2,7 @@
 
 import re
 from functools import partial
-from typing import Final, cast
+from typing import cast
 
 from aiohttp import web
 
@@ -10,7 +10,7 @@ from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quotadecision import GRANT
-from apis.garden.v1beta1.quotarequest import is_granted, terms_text
+from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import parse_rfc3339
@@ -18,7 +18,7 @@ from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, new_object, path_of
-from quotaapi.console.grant_effects import companions, halved, increases, more_text
+from quotaapi.console.grant_effects import companions, increases, more_text
 from quotaapi.console.headroom import headroom_by_binding, quota_to_request
 from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable, is_shared
 from quotaapi.console.names import metric_word, namespace_and_name, quota_name_of
@@ -29,9 +29,6 @@ from quotaapi.console.web.readers import listings
 from quotaapi.console.web.views import start
 from quotaapi.console.web.visit import Screen, Visit, fingerprint
 from quotaapi.kube.errors import AlreadyExists, Forbidden, Refused
-
-_HALF: Final = "Half"
-"""The value of the button that grants half of the requested amounts."""
 
 
 async def index(visit: Visit) -> Screen:
@@ -144,8 +141,6 @@ async def decide(visit: Visit) -> Screen:
     is_quota_owner = await visit.may("approve", "quotas", *quota_of(request))
     may_decide = is_quota_owner and await visit.may("update", "quotarequests/approval", *here)
     warnings = await _warnings_as_requested(visit, request) if may_decide else []
-    asked = request["spec"]
-    half = halved(request["spec"])
     is_relied_on = is_granted(request) and any(
         is_shared(applied) for applied in quotas.applied if quota_of(applied) == quota_of(request)
     )
@@ -155,8 +150,6 @@ async def decide(visit: Visit) -> Screen:
         version=version,
         quotas=quotas,
         increases=increases(request, _offered(request), quotas.applied),
-        half=half if terms_text(half) != terms_text(asked) else None,
-        half_increases=increases(request, half, quotas.applied),
         effects=effects,
         confirmation=fingerprint(decision),
         is_quota_owner=is_quota_owner,
@@ -251,13 +244,11 @@ def _decision(form: Form, request: RawQuotaRequest) -> Object:
     chosen = form.get("decision", form.get("chosen", ""))
     decision: Object = {
         "metadata": {"uid": form.get("uid", "")},
-        "decision": GRANT if chosen == _HALF else chosen,
+        "decision": chosen,
         "message": form.get("message", ""),
     }
     if decision["decision"] == GRANT:
         decision |= {"additionalLifetimeDays": 0, "budget": {"metrics": {}}} | terms(form)
-        if chosen == _HALF:
-            decision |= halved(request["spec"])
         offered = _offered(request)
         if "expirationTime" in decision and form["expirationTime"] == terms_form(offered)["expirationTime"]:
             decision["expirationTime"] = offered["expirationTime"]  # the field does not show the time of day

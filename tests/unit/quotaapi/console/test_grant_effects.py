@@ -2,7 +2,7 @@
 
 import pytest
 
-from quotaapi.console.grant_effects import halved, increases
+from quotaapi.console.grant_effects import increases
 from tests.builders import a_request
 from tests.facts import mentions
 from tests.unit.quotaapi.console.applied import applied, decided
@@ -53,12 +53,3 @@ def test_terms_that_the_api_refuses_have_no_effect() -> None:
     terms = {"metrics": {"gpu": "many", "cpu": "1"}}
 
     assert increases(decided(REQUEST), terms, [SHARE]) == []
-
-
-def test_half_of_a_whole_number_is_whole() -> None:
-    asked = {"gpu": "5", "memory": "1Gi", "requests.cpu": "500m", "shoots": "1"}
-
-    half = halved({"metrics": asked, "additionalLifetimeDays": 7})
-
-    assert half["metrics"] == {"gpu": "3", "memory": "512Mi", "requests.cpu": "0.25", "shoots": "1"}
-    assert half["additionalLifetimeDays"] == 4
