@@ -37,10 +37,13 @@ from apis.garden.v1beta1.quota import (
     changes_selection,
     is_moved,
     parent_of,
+    selector_of,
 )
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
 from apis.garden.v1beta1.usagereport import SUBRESOURCE
+from apis.meta import field_errors
 from apis.meta.resource import Resource
+from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import at
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
@@ -79,6 +82,8 @@ class ChildQuotas:
         if parent and await self._may_divide(attributes.user, parent):
             await self._check_child(attributes, obj, quota, parent)
         if attributes.old is not None and is_moved(obj, attributes.old):
+            if parent is None:
+                _check_stands_alone(attributes, obj)
             attributes.warnings.extend(await self._effects_of_move(obj, attributes.old))
         if quota.scope is Scope.SHARED:
             children = await self._tree.children(quota.namespace, quota.name)
@@ -183,6 +188,20 @@ class ChildQuotas:
             return True
         usage = f"{QUOTA.plural}/{SUBRESOURCE}"
         return await self._rights.may(user, "get", QUOTA.group, usage, *quota)
+
+
+def _check_stands_alone(attributes: Attributes, quota: Object) -> None:
+    """Refuses to remove the parent of a quota whose own selector requires no label.
+
+    The quota would spread over the whole cluster, and its department admin could read and block every team.
+    """
+    selector = selector_of(quota)
+    if selector is not None and LabelSelector.of_object(selector).matches({}):
+        detail = (
+            "cannot be removed while spec.namespaceSelector requires no label, because the quota would then apply to "
+            "the whole cluster: add the parent's labels to the selector, or name the new parent instead"
+        )
+        raise attributes.invalid(field_errors.forbidden("spec.parentRef", detail))
 
 
 def _warnings(parent: QuotaView, sums: Iterable[DivisionSum]) -> list[str]:

@@ -14,15 +14,18 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST, unlimited_errors
 from apis.group import GROUP
 from apis.meta import field_errors
+from apis.meta.clock import Clock
 from apis.meta.resource import Resource
+from apis.meta.types.times import parse_rfc3339
 
 APPROVAL = "approval"
 
 
 class QuotaRequests:
-    def __init__(self, quotas: NamespaceQuotas, rights: Rights) -> None:
+    def __init__(self, quotas: NamespaceQuotas, rights: Rights, clock: Clock) -> None:
         self._quotas = quotas
         self._rights = rights
+        self._clock = clock
 
     def handles(self, resource: Resource, _operation: str) -> bool:
         return resource is QUOTA_REQUEST
@@ -31,9 +34,18 @@ class QuotaRequests:
         if attributes.resource is not QUOTA_REQUEST:
             return
         if isinstance(attributes, CreateAttributes):
+            self._check_end(attributes)
             await self._check_reference(attributes)
         elif attributes.subresource == APPROVAL:
             await self._check_right(attributes)
+
+    def _check_end(self, attributes: CreateAttributes) -> None:
+        """Refuses a request that has already ended, because nobody could grant it."""
+        text = attributes.obj["spec"].get("expirationTime")
+        end = parse_rfc3339(text) if text else None
+        if end is not None and end <= self._clock():
+            detail = "is in the past: choose a later time, or leave it out for an increase without an end"
+            raise attributes.invalid(field_errors.invalid("spec.expirationTime", text, detail))
 
     async def _check_reference(self, attributes: CreateAttributes) -> None:
         """Checks the quota that a new QuotaRequest refers to.

@@ -190,7 +190,7 @@ def _clients_only(
         ClaimRights(access.references, access.namespaces, newest),
         DeletionConfirmation(access.namespaces, required=config.require_deletion_confirmation),
         ProtectedFinalizers(config.protected_finalizers, access.references),
-        QuotaRequests(newest, access.references),
+        QuotaRequests(newest, access.references, server.clock),
         NamespaceSelectors(access.references),
         EvictionRights(newest, access.references),
         ChildQuotas(newest, metered, access.references),
