@@ -53,6 +53,11 @@ class DividedLimit:
         return canonical_name(self.metric), self.period
 
     @property
+    def column(self) -> tuple[str, bool]:
+        """The canonical metric name, and whether this is a budget. Budgets of different periods share a column."""
+        return canonical_name(self.metric), bool(self.period)
+
+    @property
     def percent(self) -> int:
         """The percentage of the limit that is in use, rounded down."""
         if not self.used:
@@ -102,14 +107,13 @@ class Tree:
     def columns(self) -> list[DividedLimit]:
         """The limits and budgets that get a column when the tree is shown as a table.
 
-        Only the limits and budgets of parent quotas get a column. If several parents limit the same metric,
-        their limits share a column. Budgets share a column if they have the same metric and period.
+        Every budget gets a column, but a limit only gets one if a parent quota has it.
         """
-        found: dict[tuple[str, str], DividedLimit] = {}
+        found: dict[tuple[str, bool], DividedLimit] = {}
         for branch in self.branches:
             for limit in branch.limits:
-                if limit.given is not None:
-                    found.setdefault(limit.key, limit)
+                if limit.given is not None or limit.period:
+                    found.setdefault(limit.column, limit)
         return list(found.values())
 
 

@@ -52,10 +52,11 @@ class Fullness:
         """Reports whether one of the budgets is in a worse state than all of the limits, and so determines `level`."""
         return all(limit.level != self.level for limit in self.limits)
 
-    def urgency(self) -> tuple[int, int, str]:
-        """Returns a sort key that puts the quota or namespace with the highest usage first."""
+    def urgency(self) -> tuple[bool, int, int, str]:
+        """Returns a sort key that puts spent budgets first, and then the highest usage."""
         percents = [limit.percent for limit in self.limits] + [budget.percent for budget in self.budgets]
-        return _LEVELS.index(self.level), -max(percents, default=0), self.name
+        is_spent = any(budget.use.is_exhausted for budget in self.budgets)
+        return not is_spent, _LEVELS.index(self.level), -max(percents, default=0), self.name
 
 
 def of_quota(

@@ -1,5 +1,6 @@
 """Shows one quota in full, for `kubectl quota show NAME`."""
 
+from datetime import datetime
 from typing import cast
 
 from apis.garden.v1beta1.appliedquota import currency_of
@@ -12,8 +13,9 @@ from apis.meta.unstructured import own_namespace
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.division import read_trees
+from quotaapi.console.fullness import Fullness, of_namespace
 from quotaapi.console.limits import applied_limits
-from quotaapi.console.names import namespace_and_name
+from quotaapi.console.names import metric_word, namespace_and_name
 from quotaapi.console.plugin.eviction_table import print_evictions
 from quotaapi.console.plugin.overview import elsewhere, place, read_summaries
 from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota
@@ -80,6 +82,7 @@ async def describe(session: Session, view: View, quota: RawAnyQuota) -> None:
         requests = list(summary.requests)
         _print_facts(view, namespace_and_name(quota), quota, _namespaces(view, summary))
         print_quota(view, summary)
+        _print_namespace_budgets(view, summary, session.clock())
         for tree in await read_trees(session, [quota]):
             print_tree(view, tree)
     await print_evictions(session, view, [quota])
@@ -87,6 +90,24 @@ async def describe(session: Session, view: View, quota: RawAnyQuota) -> None:
         view.line("")
         rows = [request_row(request, currency) for request in requests]
         view.narrowed([{name: row[name] or "-" for name in row if name != "Quota"} for row in rows], keep=3)
+
+
+def _print_namespace_budgets(view: View, summary: QuotaSummary, now: datetime) -> None:
+    """Lists all namespaces if several have a budget of their own. Those that have spent it come first."""
+    namespaces = sorted((of_namespace(applied, now) for applied in summary.applied or ()), key=Fullness.urgency)
+    rows = [
+        {
+            "Namespace": namespace.name,
+            "Budget": metric_word(budget.name),
+            "Spent": f"{budget.spent} of {budget.hard}{budget.unit}",
+            "Used": f"{budget.percent}%",
+        }
+        for namespace in namespaces
+        for budget in namespace.budgets
+    ]
+    if rows and len(namespaces) > 1:
+        view.line("")
+        view.narrowed(rows, keep=3)
 
 
 def _namespaces(view: View, summary: QuotaSummary) -> str:

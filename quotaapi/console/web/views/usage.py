@@ -36,6 +36,7 @@ from quotaapi.console.usage_values import UsageReport
 from quotaapi.console.web.models.columns import charged_columns, first_order, largest_by
 from quotaapi.console.web.models.detail_columns import namespace_columns
 from quotaapi.console.web.models.object_columns import BINDING_COLUMNS
+from quotaapi.console.web.models.paging import LONG_PAGE
 from quotaapi.console.web.models.selections import Namespaces, selected, unknown_labels
 from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.readers import (
@@ -122,11 +123,15 @@ async def _meters_of(visit: Visit, quota: RawQuota) -> list[RawMeter] | None:
 def _namespaces(
     visit: Visit, quota: Fullness, applied: Sequence[RawAppliedQuota], present: UsageReport | None
 ) -> Table[Fullness]:
-    """Returns the table of the namespaces that use a quota, with the highest usage first."""
-    rows = [of_namespace(usage, visit.clock()) for usage in in_use(applied)]
+    """Returns the table of the namespaces under a quota, with the highest usage first.
+
+    If each has its own limits, the idle ones are listed too. They may be idle because their budget is spent.
+    """
+    shared = is_shared(quota.source)
+    rows = [of_namespace(usage, visit.clock()) for usage in (in_use(applied) if shared else applied)]
     by_name = {row.name: row for row in present.rows} if present else {}
-    columns = namespace_columns(quota, by_name, shared=is_shared(quota.source))
-    return table("namespaces", columns, sorted(rows, key=Fullness.urgency), visit.query)
+    columns = namespace_columns(quota, by_name, shared=shared)
+    return table("namespaces", columns, sorted(rows, key=Fullness.urgency), visit.query, page_size=LONG_PAGE)
 
 
 async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
