@@ -108,6 +108,9 @@ async def _top(session: Session, options: Options) -> int:
         ranking.print_rankings(_view(options), rankings, metric)
     else:
         _found_nothing("Nothing is in use", session, options)
+    view = _view(options)
+    if session.everywhere and view.headers and not options.quota and not options.output:
+        await top.print_capacities(session, view)
     return 0
 
 

@@ -117,6 +117,8 @@ class ClusterStatus:
         pods = self._inventories.get(PODS)
         if pods and not pods.nodes.informer.fault and (is_due or "allocatable" not in status):
             status["allocatable"] = pods.nodes.allocatable()
+        elif is_due:
+            status.pop("allocatable", None)
         status["meters"] = within_size_limit([entries[name] for name in sorted(entries)])
         if status != cluster["status"]:
             path = f"{self._context.membership.path}/status"

@@ -69,6 +69,12 @@ MEMBER: Final = "lab"
 MEMBER_NAMESPACES: Final = frozenset({"climate", "genomics", "chemistry"})
 """The company's two clusters, and the namespaces that run in the second one."""
 
+ALLOCATABLE: Final = {
+    HUB: {"nvidia.com/gpu": "176", "cpu": "2048", "memory": "10Ti"},
+    MEMBER: {"nvidia.com/gpu": "80", "cpu": "768", "memory": "4Ti"},
+}
+"""The resources that the nodes of each cluster offer."""
+
 ADMINISTRATOR: Final = "fatima"
 """The user who creates the Meters and the departments' quotas. These quotas are in the `finance` namespace."""
 

@@ -13,7 +13,7 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi import __version__
-from quotaapi.cli.demo.company import HUB, MEMBER, MEMBER_NAMESPACES
+from quotaapi.cli.demo.company import ALLOCATABLE, HUB, MEMBER, MEMBER_NAMESPACES
 from quotaapi.console.calls import path_of
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import claim_name
@@ -165,5 +165,5 @@ def report(at: datetime, since: datetime, cluster: str, objects: Mapping[str, in
         {"name": meter, "observedGeneration": 1, "conditions": [ready], "objects": count}
         for meter, count in objects.items()
     ]
-    status = {"observedGeneration": 1, "version": __version__, "meters": entries}
+    status = {"observedGeneration": 1, "version": __version__, "meters": entries, "allocatable": ALLOCATABLE[cluster]}
     return StoryRequest(at, _METER_USER, "PATCH", f"{_path_of(metered_cluster(cluster))}/status", {"status": status})

@@ -10,10 +10,12 @@ rankings aren't merged, because several quotas can cover the same objects.
 from dataclasses import dataclass, replace
 from typing import cast
 
+from apis.garden.v1beta1.amounts import metric_noun
 from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_OBJECT, BY_QUOTA, OBJECT_LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.calls import if_allowed
+from quotaapi.console.capacity import Capacity, read_capacities
 from quotaapi.console.plugin.overview import no_access, warn_of_unenforced
 from quotaapi.console.plugin.ranking import (
     NAME,
@@ -25,7 +27,7 @@ from quotaapi.console.plugin.ranking import (
 from quotaapi.console.plugin.scope import Choice, chosen_quotas, chosen_usages
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.top_objects import of_objects
-from quotaapi.console.plugin.view import note
+from quotaapi.console.plugin.view import View, note
 from quotaapi.console.usage_reports import UsageQuery, read_usage, usage_scope_of
 from quotaapi.console.usage_values import UsageReport, UsageRow
 
@@ -58,6 +60,21 @@ async def read_rankings(session: Session, only: Choice, query: TopQuery) -> tupl
                 title = ": ".join(filter(None, (report.subject, title)))
             rankings.append(replace(table, title=title, units=report.units, currency=report.currency))
     return [ranking for ranking in rankings if ranking.consumers], metric
+
+
+async def print_capacities(session: Session, view: View) -> None:
+    """Prints how full each cluster is, if the user may know. Raises KubeError."""
+    rows = [
+        {"Cluster": cluster} | {metric_noun(capacity.measure): _capacity_text(capacity) for capacity in capacities}
+        for cluster, capacities in (await read_capacities(session)).items()
+    ]
+    if rows:
+        view.line("")
+        view.narrowed(rows, keep=2)
+
+
+def _capacity_text(capacity: Capacity) -> str:
+    return capacity.text if capacity.percent is None else f"{capacity.text} ({capacity.percent}%)"
 
 
 def _rows_query(scope: UsageReport, query: TopQuery, metric: str) -> UsageQuery:

@@ -16,6 +16,7 @@ from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from quotaapi.console import reader
 from quotaapi.console.calls import if_allowed
+from quotaapi.console.capacity import read_capacities
 from quotaapi.console.web.home import has_rights
 from quotaapi.console.web.models.quota_table import quota_table
 from quotaapi.console.web.readers import attention, consumers, pickers
@@ -67,6 +68,7 @@ async def _overview(visit: Visit, namespace: str, quotas: Sequence[RawQuota], *,
         attention=await attention.for_administrator(visit, found, only_own=only_own),
         steps=await read_first_steps(visit, has_usage=has_usage) if is_new else None,
         found=found,
+        capacities={} if namespace else await read_capacities(visit),
         quotas=quota_table(found.rows, found.bill, visit.query, visit.currency),
         may_create=may_create,
         may_correct=await visit.may("create", "corrections"),
