@@ -20,8 +20,9 @@ from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.meter_status import is_ready
 from apis.meta.clock import utc_now
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
+from quotaapi.cli.demo.repricing import follow_prices
 from quotaapi.cli.demo.story import namespaces, story
-from quotaapi.cli.demo.story_requests import StoryRequest
+from quotaapi.cli.demo.story_requests import METER_USER, StoryRequest
 from quotaapi.cli.temporary import configure
 from quotaapi.console.calls import path_of
 from quotaapi.controllers.manager import run_controllers
@@ -63,17 +64,18 @@ async def serve_demo(
         admin = AdminAccess.of(config, bound_port)
         await server.generic.storage.stack.reflector.filled.wait()
         client = KubeClient.anonymous(admin.url, admin.ca, time.monotonic)
-        async with asyncio.TaskGroup() as tasks:
-            try:
-                users = {user: client.with_token(token) for user, token in tokens.items()}
-                await play(requests, users, partial(set_time, server))
-                await set_time(server, None)
+        users = {user: client.with_token(token) for user, token in tokens.items()}
+        try:
+            await play(requests, users, partial(set_time, server))
+            await set_time(server, None)
+            async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(run_controllers(server))
                 await _until_ready(users[requests[0].user])
                 await _until_refusals_are_stored(users[requests[0].user], requests)
-            finally:
-                await client.close()
-            await when_ready(admin)
+                tasks.create_task(follow_prices(users[METER_USER]))
+                await when_ready(admin)
+        finally:
+            await client.close()
 
     await serve(config, stop, post_start, lambda: past or clock())
 

@@ -19,7 +19,7 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import claim_name
 from quotaapi.meter.keys import ApiResource
 
-_METER_USER: Final = "system:serviceaccount:quotaapi:quotaapi-meter"
+METER_USER: Final = "system:serviceaccount:quotaapi:quotaapi-meter"
 
 _PLURALS: Final = {resource.kind: resource.plural for resource in RESOURCES}
 
@@ -105,14 +105,14 @@ def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[Stor
     """
     if end is None:
         claim = {**claim, "metadata": {**claim["metadata"], "finalizers": [METER_FINALIZER]}}
-    return lifetime(start, end, _METER_USER, claim)
+    return lifetime(start, end, METER_USER, claim)
 
 
 def refuse(at: datetime, claim: Object) -> StoryRequest:
     """Returns a request that tries to create a meter's claim. The server is expected to refuse it for
     exceeding a quota.
     """
-    return replace(create(at, _METER_USER, claim), is_refused=True)
+    return replace(create(at, METER_USER, claim), is_refused=True)
 
 
 def set_running(
@@ -130,7 +130,7 @@ def set_running(
     status: Object = {"running": metrics, "lineItems": line_items_status(parts) or None}
     if node_labels:
         status["node"] = {"labels": [{"key": key, "value": value} for key, value in node_labels.items()]}
-    return StoryRequest(at, _METER_USER, "PATCH", f"{_path_of(claim)}/status", {"status": status})
+    return StoryRequest(at, METER_USER, "PATCH", f"{_path_of(claim)}/status", {"status": status})
 
 
 def run(
@@ -166,4 +166,4 @@ def report(at: datetime, since: datetime, cluster: str, objects: Mapping[str, in
         for meter, count in objects.items()
     ]
     status = {"observedGeneration": 1, "version": __version__, "meters": entries, "allocatable": ALLOCATABLE[cluster]}
-    return StoryRequest(at, _METER_USER, "PATCH", f"{_path_of(metered_cluster(cluster))}/status", {"status": status})
+    return StoryRequest(at, METER_USER, "PATCH", f"{_path_of(metered_cluster(cluster))}/status", {"status": status})
