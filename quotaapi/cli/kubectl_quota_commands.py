@@ -10,6 +10,7 @@ from typing import Final
 
 from admission.shoots.lifetimes import end_of_life
 from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
+from apis.garden.v1beta1.reports import BY_NAMESPACE, BY_QUOTA
 from apis.meta.clock import Clock
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
@@ -18,14 +19,14 @@ from quotaapi import __version__
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.console.bill_export import exported
 from quotaapi.console.bills import BillQuery
-from quotaapi.console.calls import GROUP_PATH
+from quotaapi.console.calls import GROUP_PATH, ConsoleError
 from quotaapi.console.corrections import new_correction, quota_references
 from quotaapi.console.display import time_words
 from quotaapi.console.faults import faults
 from quotaapi.console.hub import refuse_member
 from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import full_name, quota_name_of
-from quotaapi.console.periods import period_of
+from quotaapi.console.periods import DayRange, period_of
 from quotaapi.console.plugin import (
     correction,
     expiry,
@@ -43,6 +44,7 @@ from quotaapi.console.plugin.request_view import currency_for, outcome, print_re
 from quotaapi.console.plugin.scope import choice_words, chosen_quotas
 from quotaapi.console.plugin.session import Session, connect
 from quotaapi.console.plugin.suggest import read_suggestions
+from quotaapi.console.plugin.unused import unused_rows
 from quotaapi.console.plugin.view import View, note
 from quotaapi.console.plugin.why.claim_review import is_charged_directly, quotas_of_claim, review_charged
 from quotaapi.console.plugin.why.explanation import print_review
@@ -153,6 +155,8 @@ async def _refusals(session: Session, options: Options) -> int:
 
 async def _report(session: Session, options: Options) -> int:
     period = period_of(vars(options), session.clock().date())
+    if options.unused:
+        return await _unused(session, options, period)
     query = BillQuery(group_by=options.by)
     if options.output == "focus":
         await report.print_focus(session, query, period, options.quota, options.currency)
@@ -164,6 +168,18 @@ async def _report(session: Session, options: Options) -> int:
         _print(options.output, report.only_bill(bills).body)
     else:
         report.print_tables(bills, period, _view(options))
+    return 0
+
+
+async def _unused(session: Session, options: Options, period: DayRange) -> int:
+    if options.by not in (BY_NAMESPACE, BY_QUOTA) or options.output not in (None, "", "csv"):
+        raise ConsoleError("--unused lists quotas as a table, or with -o csv. Leave out --by and other formats.")
+    bills = await report.read_report(session, BillQuery(group_by=BY_QUOTA), period, options.quota)
+    rows = await unused_rows(session, bills, options.unused)
+    if options.output:
+        report.print_csv([map(str.lower, rows[0]), *(row.values() for row in rows)])
+    else:
+        _view(options).narrowed(rows, keep=len(rows[0]))
     return 0
 
 

@@ -207,6 +207,11 @@ def _add_bill_flags(report: argparse.ArgumentParser) -> None:
     add("--from", metavar="YYYY-MM-DD", help="the first day of a range")
     add("--to", metavar="YYYY-MM-DD", help="the last day of the range; defaults to today")
     add(
+        "--unused",
+        metavar="METRIC",
+        help="rank quotas by how much of their limit for a metric, such as gpu, they left unused",
+    )
+    add(
         "--currency",
         type=_currency,
         metavar="CODE",

@@ -43,6 +43,7 @@ _EXAMPLES: Final = {
         ),
     },
     "report": {
+        "report -A --unused gpu": "Find the teams with the most unused GPU quota",
         "report -A": "Show this month's spending so far",
         "report --month last --by item": "Show the quantities and prices behind last month's cost",
         "report --from 2026-11-09 --to 2026-11-09 --by workload": "Show what ran on an expensive day",

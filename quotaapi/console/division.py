@@ -48,12 +48,7 @@ class DividedLimit:
     overcommitted_by: int
 
     @property
-    def key(self) -> tuple[str, str]:
-        """The canonical metric name and the period. This key is used to find the matching limit in other quotas."""
-        return canonical_name(self.metric), self.period
-
-    @property
-    def column(self) -> tuple[str, bool]:
+    def key(self) -> tuple[str, bool]:
         """The canonical metric name, and whether this is a budget. Budgets of different periods share a column."""
         return canonical_name(self.metric), bool(self.period)
 
@@ -113,7 +108,7 @@ class Tree:
         for branch in self.branches:
             for limit in branch.limits:
                 if limit.given is not None or limit.period:
-                    found.setdefault(limit.column, limit)
+                    found.setdefault(limit.key, limit)
         return list(found.values())
 
 

@@ -15,7 +15,8 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.server import serve_demo
-from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from tests.waiting import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -126,3 +127,28 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
         sys.executable, "-m", "quotaapi", "verify", "--check-limits", f"--data-dir={tmp_path}"
     )
     assert await verify.wait() == 0
+
+
+@pytest.mark.slow
+async def test_new_prices_apply_to_everything_that_is_running(tmp_path: Path) -> None:
+    stop = asyncio.Event()
+    running: dict[str, str] = {}
+
+    async def set_prices(admin: AdminAccess) -> None:
+        client = await KubeClient.connect(admin.kubeconfig, time.monotonic)
+        meter = f"/apis/{GARDEN_V1BETA1}/meters/pods"
+
+        async def has_applied_them() -> bool:
+            return bool((await client.request("GET", meter)).body["status"]["observedGeneration"] == 2)
+
+        prices = [{"metric": GPU, "perHour": "1"}]
+        await client.request("PATCH", meter, {"spec": {"prices": prices}}, content_type=MERGE_PATCH)
+        await until(has_applied_them, seconds=120)
+        (usage,) = (await client.request("GET", f"/apis/{GARDEN_V1BETA1}/usagereports")).body["items"]
+        running.update(usage["total"]["running"])
+        await client.close()
+        stop.set()
+
+    await serve_demo(tmp_path, stop, set_prices)
+
+    assert running["cost"] == running[GPU]

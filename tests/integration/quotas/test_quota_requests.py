@@ -224,8 +224,8 @@ async def test_decisions_expiries_and_creates_at_once_end_exact(tmp_path: Path, 
         async with one.client() as first, two.client() as second:
             apis = [Api(first), Api(second)]
             await prepare(apis[0], cpus=10)
-            soon = format_rfc3339(datetime.now(UTC) + timedelta(seconds=4))
             for number in range(10):
+                soon = format_rfc3339(datetime.now(UTC) + timedelta(seconds=4))
                 until = soon if number % 2 else None
                 request = a_request(name=f"r{number}", quota="share", metrics={"cpu": "2"}, until=until)
                 await apis[0].have(request)

@@ -13,7 +13,6 @@ from apis.garden.v1beta1.quotadecision import GRANT
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console import reader
@@ -88,8 +87,6 @@ def _request(visit: Visit, quota: RawAppliedQuota) -> Object:
         raise ConsoleError.at("spec.reason", "This is required")
     if not any(asked[term] for term in asked if term != "expirationTime"):
         raise ConsoleError("Enter how much more you need.", 422)
-    if "expirationTime" in asked and parse_rfc3339(asked["expirationTime"]) <= visit.clock():
-        raise ConsoleError.at("spec.expirationTime", "This date is in the past")
     spec = {"quotaRef": quota["spec"]["quotaRef"], "reason": form["spec.reason"]}
     return new_object("QuotaRequest", name=f"{_topic(asked)}-{form['suffix']}", spec=spec | asked)
 
