@@ -16,8 +16,8 @@ from typing import Final
 
 from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.groupings import BY_QUOTA
 from apis.garden.v1beta1.metric_names import ACCELERATORS, COST, canonical_name, counts_as
-from apis.garden.v1beta1.reports import BY_QUOTA
 from apis.garden.v1beta1.wire.usagereport import RawLimit
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import parse_rfc3339

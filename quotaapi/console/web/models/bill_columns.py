@@ -11,6 +11,7 @@ from quotaapi.console.bill_values import Bill, BillRow, Correction
 from quotaapi.console.display import day_text
 from quotaapi.console.line_items import LineItem, quantity_decimals
 from quotaapi.console.periods import DayRange
+from quotaapi.console.unused_quota import QuotaUse, UnusedQuota
 from quotaapi.console.web.models.breakdowns import label_title, workload_cell, workloads_link
 from quotaapi.console.web.models.tables import Cell, ColumnSum, TableColumn, share_column, summed_column
 
@@ -60,6 +61,26 @@ def group_columns(bill: Bill, metrics: Sequence[str], name_cell: Callable[[str],
     amounts = _amount_columns(bill, metrics)
     shares = share_column(amounts[0], bill.rows) if amounts else []
     return [TableColumn("name", label_title(bill.group_noun), name), *shares, *amounts]
+
+
+def unused_columns(unused: UnusedQuota) -> Columns:
+    """Returns the columns that compare each quota's average usage with its current limit."""
+    unit = unused.unit
+    name = unit.name or metric_title(unused.metric, unused.metrics)
+
+    def column(title: str, subtitle: str, amount: Callable[[QuotaUse], int | None]) -> TableColumn[BillRow]:
+        def cell(row: BillRow) -> Cell:
+            use = None if row.correction else unused.quotas.get(row.name)
+            nanos = amount(use) if use else None
+            return Cell() if nanos is None else Cell(unit.text(nanos), unit.number(nanos))
+
+        return TableColumn(title.lower(), title, cell, "number", subtitle)
+
+    return [
+        column("Average", name, lambda use: use.average),
+        column("Limit", f"{name} today", lambda use: use.limit),
+        column("Unused", name, lambda use: use.unused),
+    ]
 
 
 def day_columns(bill: Bill, metrics: Sequence[str], address: str) -> Columns:

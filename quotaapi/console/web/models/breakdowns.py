@@ -31,7 +31,7 @@ PERIOD_PARAMETERS: Final = ("month", "quarter", "from", "to")
 
 _FILTERS: Final = ("quota", "label", "namespace", "within")
 """The filters from the widest to the narrowest."""
-_KEPT: Final = (*PERIOD_PARAMETERS, "under", *_FILTERS)
+_KEPT: Final = (*PERIOD_PARAMETERS, "under", "metric", *_FILTERS)
 """The query parameters that are kept when the grouping changes. A table's sort order, search and page number
 are reset.
 """

@@ -7,7 +7,7 @@ are floats.
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date, timedelta
 from typing import Final
 
@@ -16,8 +16,8 @@ from apis.garden.v1beta1.amounts import GIBI, PlainUnit, metric_title, rounded_p
 from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
-from apis.meta.types.units import NanoHours
-from quotaapi.console.bill_values import Bill
+from apis.meta.types.units import ZERO, NanoHours
+from quotaapi.console.bill_values import Bill, BillRow
 from quotaapi.console.display import day_text
 from quotaapi.console.periods import DayRange
 from quotaapi.console.web.models.plot import (
@@ -38,6 +38,12 @@ _MOST_COLUMNS: Final = 100
 """A chart with more days than this shows one column per week."""
 _X_LABELS: Final = 5
 _WEEK: Final = 7
+
+
+def daily_totals(bill: Bill) -> Bill:
+    """Returns a bill whose rows are the totals of its days."""
+    by_date = {day: {**spent, COST: bill.period_days[day]} for day, spent in bill.days.items()}
+    return replace(bill, rows=[BillRow("Total", spent, ZERO, spent, {}, day) for day, spent in by_date.items()])
 
 
 class History:

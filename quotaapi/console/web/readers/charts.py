@@ -21,7 +21,7 @@ from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import ZERO, NanoHours
 from apis.meta.unstructured import dict_at
 from quotaapi.console.bill_values import Bill
-from quotaapi.console.bills import BillQuery, later_pages, read_bill, scope_of
+from quotaapi.console.bills import BillQuery, read_bill, scope_of
 from quotaapi.console.calls import if_readable
 from quotaapi.console.headroom import bindings_of
 from quotaapi.console.limits import hard_limits
@@ -32,6 +32,7 @@ from quotaapi.console.web.models.history import (
     ChartLine,
     History,
     chart,
+    daily_totals,
 )
 from quotaapi.console.web.readers import consumers
 from quotaapi.console.web.visit import Visit
@@ -93,12 +94,18 @@ async def of_namespace(visit: Visit, namespace: str, applied: Sequence[RawApplie
     return HistoryPanel(shown, metrics, bill, bills, costs=_costs(bill))
 
 
+async def of_total(visit: Visit, bill: Bill, metric: str) -> Chart:
+    """Returns the daily total of a metric, for the quota or namespace and the period of a bill that may lack it."""
+    days = DayRange(bill.period.first, min(bill.period.last, bill.today))
+    found = await read_bill(visit, replace(scope_of(bill), period=days, metrics=(metric,)), past=True)
+    return chart(History(days, [daily_totals(found)]), metric, (), shared=True)
+
+
 async def _recent_history(visit: Visit, bill: Bill) -> History:
     """Reads the last 30 days of the quota or namespace that a bill covers."""
     days = DayRange(bill.today - timedelta(_DAYS - 1), bill.today)
     query = replace(scope_of(bill), period=days, by_day=True)
-    first = await read_bill(visit, query, past=True)
-    return History(days, [first, *[page async for page in later_pages(visit, query, first)]])
+    return History(days, [await read_bill(visit, query, past=True)])
 
 
 def _restricted(specs: Sequence[RawAnyQuotaSpec]) -> list[str]:

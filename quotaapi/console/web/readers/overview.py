@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.groupings import BY_QUOTA
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.metric_names import ACCELERATORS, COST
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
@@ -26,9 +26,10 @@ from quotaapi.console.refusals import RefusalCount, RefusalQuery, count_by_quota
 from quotaapi.console.usage_reports import UsageQuery, read_usages
 from quotaapi.console.usage_values import UsageReport, UsageRow
 from quotaapi.console.web.models.columns import NO_QUOTA
+from quotaapi.console.web.models.history import Chart
 from quotaapi.console.web.models.month_chart import MonthChart
 from quotaapi.console.web.models.quota_table import QuotaRow
-from quotaapi.console.web.readers import consumers
+from quotaapi.console.web.readers import charts, consumers
 from quotaapi.console.web.visit import Visit
 
 
@@ -40,6 +41,7 @@ class Overview:
     * `departments` are the ones that they can't list, but whose reports they may read.
     * `divisible` names the quotas that they can't list, but may divide.
     * `choices` are the bills that they may read, and `bill` is the one that `chart` shows.
+    * `accelerators` can be charted instead of the cost. `usage_chart` shows the one that the user chose.
     * `warnings` say what is missing from the usage.
     """
 
@@ -51,6 +53,8 @@ class Overview:
     choices: Sequence[Bill]
     bill: Bill | None
     chart: MonthChart | None
+    accelerators: Sequence[str]
+    usage_chart: Chart | None
     warnings: Sequence[str]
 
 
@@ -82,6 +86,8 @@ async def read_overview(visit: Visit, own: Sequence[RawQuota], *, only_own: bool
     if bill and visit.sees_meters:
         # Both reports warn about Meters that aren't ready, which get their own items under "Needs attention".
         warnings.difference_update(bill.warnings)
+    accelerators = [name for name in (*ACCELERATORS, "gpu") if usage and name in usage.units]
+    metric = visit.query.get("metric", "")
     return Overview(
         now=now,
         own=own,
@@ -91,6 +97,8 @@ async def read_overview(visit: Visit, own: Sequence[RawQuota], *, only_own: bool
         choices=bills,
         bill=bill,
         chart=consumers.month(bill, usage) if bill and usage else None,
+        accelerators=accelerators,
+        usage_chart=await charts.of_total(visit, bill, metric) if bill and metric in accelerators else None,
         warnings=[] if only_own else sorted(warnings),
     )
 

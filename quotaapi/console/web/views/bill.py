@@ -2,7 +2,8 @@
 
 It has the same rows and the same CSV export as `kubectl quota report`. The filters are described in
 `models/breakdowns.py`. The query parameter `by` is either the bill's `groupBy`, or `day` to list one
-namespace's spending by day.
+namespace's spending by day. `metric` chooses what the chart shows or, in the bill by quota, which limits the
+usage is compared with.
 
 The bill of a namespace, a label or a quota opens as an invoice (`by=item`). Its line items say what was paid for.
 The chart and a second table say who spent it: the namespaces, or the workloads of a single namespace.
@@ -25,17 +26,18 @@ from apis.garden.v1beta1.groupings import (
     OBJECT_LABEL_PREFIX,
     Groupings,
 )
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.meta.types.units import ZERO
 from quotaapi.console.bill_export import exported
 from quotaapi.console.bill_values import Bill, BillRow
 from quotaapi.console.bills import BillQuery, read_bill, read_bills
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.periods import DayRange, period_of, presets
+from quotaapi.console.unused_quota import UnusedQuota, read_unused
 from quotaapi.console.web.models import bill_columns
 from quotaapi.console.web.models.breakdowns import PERIOD_PARAMETERS, Choice, Filters
 from quotaapi.console.web.models.columns import main_metrics
-from quotaapi.console.web.models.history import Chart, History, chart
+from quotaapi.console.web.models.history import Chart, History, chart, daily_totals
 from quotaapi.console.web.models.paging import LONG_PAGE
 from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.readers import breakdowns
@@ -68,6 +70,9 @@ async def breakdown(visit: Visit) -> Screen:
     rows_by = DAY if query.by_day else bill.group_by
     by = BY_ITEM if invoice else rows_by
     metrics = main_metrics(bill.main_units, bill.restricted)
+    wanted = canonical_metric(visit.query.get("metric", "")) or ""
+    has_whole_quotas = bill.group_by == BY_QUOTA and not query.label
+    unused = await read_unused(visit, bill, wanted) if has_whole_quotas else None
     previous, following = period.neighbours()
     has_earlier = period.first > bill.today - timedelta(KEPT_DAYS)
     return Screen(
@@ -83,9 +88,11 @@ async def breakdown(visit: Visit) -> Screen:
             if COST in bill.units
         ],
         related=await breakdowns.related_pages(visit, found.filters),
-        table=_table(visit, found, metrics, by_day=query.by_day),
+        table=_table(visit, found, metrics, unused, by_day=query.by_day),
+        unused=unused,
+        metrics=metrics,
         has_more_metrics=not invoice and len(bill.main_units) > len(metrics),
-        chart=await _chart(visit, bill, query, metrics[0]) if metrics else None,
+        chart=await _chart(visit, bill, query, wanted or metrics[0]) if metrics else None,
         period=period,
         previous=previous if period.kind and has_earlier else None,
         following=following if period.kind and following.first <= bill.today else None,
@@ -169,7 +176,9 @@ def _item_table(visit: Visit, bill: Bill) -> Table[BillRow]:
     return table("items", columns, bill.largest_first(COST), visit.query, page_size=_ITEMS_PER_PAGE)
 
 
-def _table(visit: Visit, found: Breakdown[Bill], metrics: Sequence[str], *, by_day: bool) -> Table[BillRow]:
+def _table(
+    visit: Visit, found: Breakdown[Bill], metrics: Sequence[str], unused: UnusedQuota | None, *, by_day: bool
+) -> Table[BillRow]:
     bill = found.report
     if by_day:
         columns = bill_columns.day_columns(bill, metrics, found.link(namespace=bill.namespace))
@@ -177,6 +186,10 @@ def _table(visit: Visit, found: Breakdown[Bill], metrics: Sequence[str], *, by_d
     else:
         columns = bill_columns.group_columns(bill, metrics, found.name_cell)
         rows = bill.largest_first(metrics[0]) if metrics else []
+    if unused:
+        columns[1:1] = bill_columns.unused_columns(unused)
+        idle = unused.quotas.keys() - {row.name for row in rows if not row.correction}
+        rows += (BillRow(name, {}, ZERO, {}, {}) for name in sorted(idle))
     return table(_KEY, columns, rows, visit.query, page_size=LONG_PAGE)
 
 
@@ -189,6 +202,10 @@ async def _chart(visit: Visit, bill: Bill, query: BillQuery, metric: str) -> Cha
     count = (days.last - days.first).days + 1
     if bill.group_by == BY_QUOTA or not 1 < count <= KEPT_DAYS:
         return None
+    if metric != COST and not bill.groups_namespaces:
+        # The other groupings only divide the cost.
+        query = replace(query, group_by=BY_NAMESPACE)
+        bill = await read_bill(visit, query, past=True)
     if query.by_day:
         daily = bill
     elif len(bill.rows) * count <= _MAX_CHARTED_ROWS:
@@ -197,8 +214,6 @@ async def _chart(visit: Visit, bill: Bill, query: BillQuery, metric: str) -> Cha
         named = [replace(row, name=bill_columns.group_name(bill, row)) for row in daily.rows]
         daily = replace(daily, rows=named)
     else:
-        by_date = {day: {**spent, COST: bill.period_days[day]} for day, spent in bill.days.items()}
-        totals = [BillRow("Total", spent, ZERO, spent, {}, day) for day, spent in by_date.items()]
-        daily = replace(bill, rows=totals)
+        daily = daily_totals(bill)
     found = chart(History(days, [daily]), metric, (), shared=True)
     return found if found.series else None
