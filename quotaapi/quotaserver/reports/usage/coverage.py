@@ -8,7 +8,7 @@ A report for a namespace or a quota looks up its records by key or by index, and
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -56,15 +56,17 @@ class _Account(NamedTuple):
     links: Sequence[Record]
 
 
-async def read_coverage(sources: ReportSources, scope: ReportScope, group_by: str) -> Coverage:
-    """Returns what a report covers. Raises storage errors."""
+async def read_coverage(
+    sources: ReportSources, scope: ReportScope, group_by: str, only: Container[str] | None = None
+) -> Coverage:
+    """Returns what a report covers. It may skip the namespaces that aren't in `only`. Raises storage errors."""
     if hides_ledgers(sources, scope):
         return Coverage()
     records = await _quota_records(sources, scope)
     quotas = {_name_of(record): sources.views.quota(record) async for some in in_parts(records) for record in some}
     if scope.quota and scope.quota not in quotas:
         return Coverage()
-    found = [account async for account in _accounts(sources, scope, quotas)]
+    found = [account async for account in _accounts(sources, scope, quotas, only)]
     owners = {account.name: account.owners for account in found}
     idle = {account.name for account in found if not account.charge}
     accounts = [
@@ -129,12 +131,14 @@ async def _tree(sources: ReportSources, scope: ReportScope) -> list[Record]:
 
 
 async def _accounts(
-    sources: ReportSources, scope: ReportScope, quotas: Mapping[str, QuotaView]
+    sources: ReportSources, scope: ReportScope, quotas: Mapping[str, QuotaView], only: Container[str] | None
 ) -> AsyncIterator[_Account]:
     """Yields the accounts that the report may need. Their owners only name the given quotas."""
     uids = {quota.uid for quota in quotas.values()}
     async for ledgers in in_parts(_namespace_ledgers(sources, scope, quotas)):
         for ledger in ledgers:
+            if only is not None and namespace_of_ledger(ledger.key) not in only:
+                continue
             stored = sources.views.selection(ledger).owners
             owners = Owners(tuple(quota for quota in stored.quotas if quota.uid in uids), stored.labels)
             yield _Account(namespace_of_ledger(ledger.key), owners, decode(ledger.header.charge), [ledger])

@@ -13,12 +13,14 @@ from functools import partial
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.usage import decode
 from apis.garden.storage_keys import resource_prefix, split_object_key
+from apis.garden.v1beta1.claim_owners import CLUSTER_INDEX
 from apis.garden.v1beta1.common import EXPIRING
-from apis.garden.v1beta1.groupings import BY_OBJECT
-from apis.garden.v1beta1.quotaclaim import PENDING, RUNNING, evicting_quota
+from apis.garden.v1beta1.groupings import BY_CLUSTER, BY_OBJECT
+from apis.garden.v1beta1.quotaclaim import PENDING, QUOTA_CLAIM, RUNNING, evicting_quota
 from apis.garden.v1beta1.register import BY_PLURAL, SHOOT
 from apis.garden.v1beta1.usagereport import OBJECT_FIELDS
 from apis.meta.storage.record import Record
+from apis.meta.types.units import Nanos
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
@@ -35,7 +37,10 @@ _Objects = AsyncIterator[tuple[Object, RowSum]]
 
 async def add_object_rows(page: UsagePage, sources: ReportSources, query: UsageQuery, coverage: Coverage) -> None:
     """Adds the rows and the total of a report that lists or groups objects. Raises storage errors."""
-    objects = _matching(sources, query, coverage)
+    if query.group_by == BY_CLUSTER and not (query.object_fields.text or query.within):
+        objects = _alike_in_clusters(sources, coverage)
+    else:
+        objects = _matching(sources, query, coverage)
     if query.group_by == BY_OBJECT:
         async for item, amounts in objects:
             page.total.add(amounts)
@@ -85,17 +90,48 @@ async def _matching(sources: ReportSources, query: UsageQuery, coverage: Coverag
                     continue
                 item = charged_item(obj)
                 if is_within(item, query.within):
-                    state = item.get("state", RUNNING)
-                    yield (
-                        item,
-                        RowSum(
-                            decode(record.header.charge),
-                            1,
-                            int(state == RUNNING),
-                            int(state == PENDING),
-                        ),
-                    )
+                    yield item, _amounts(item, record)
         await asyncio.sleep(0)
+
+
+async def _alike_in_clusters(sources: ReportSources, coverage: Coverage) -> _Objects:
+    """Like `_matching`, but yields one object for all of an account's claims that have the same cluster and charge.
+
+    The web UI's overview needs the usage of whole clusters. Most pods are replicas, which needn't be decoded.
+    """
+    index_values = defaultdict[str, list[str]](list)
+    for value in sources.reader.index_values(QUOTA_CLAIM.plural, CLUSTER_INDEX):
+        index_values[value.partition("/")[0]].append(value)
+    for included in coverage.accounts:
+        clusters = {
+            claim.key: value
+            for value in index_values[included.namespace]
+            for claim in sources.reader.by_index(QUOTA_CLAIM.plural, CLUSTER_INDEX, value)
+        }
+        alike = defaultdict[object, list[Record]](list)
+        for plural in CHARGED_KINDS:
+            async for some in in_parts(_charged(sources, coverage, included, plural)):
+                for record in some:
+                    charge = tuple((record.header.charge or {}).items())
+                    alike[clusters.get(record.key, record.key), charge].append(record)
+        for records in alike.values():
+            item = charged_item(records[0].object())
+            yield item, _amounts(item, records[0], len(records))
+            await asyncio.sleep(0)
+
+
+def _amounts(item: Object, record: Record, count: int = 1) -> RowSum:
+    """Returns the usage of `count` objects like this one."""
+    state = item.get("state", RUNNING)
+    charge = {metric: Nanos(nanos * count) for metric, nanos in decode(record.header.charge).items()}
+    return RowSum(charge, count, count if state == RUNNING else 0, count if state == PENDING else 0)
+
+
+def possible_namespaces(sources: ReportSources, query: UsageQuery) -> set[str] | None:
+    """Returns the only namespaces in which objects can match the query, or None if no index knows that."""
+    if not query.object_fields.requires("expirationTime"):
+        return None
+    return {split_object_key(key)[1] for key in _expiring_keys(sources, list(CHARGED_KINDS))}
 
 
 def _expiring_keys(sources: ReportSources, plurals: Sequence[str]) -> set[str]:

@@ -290,3 +290,14 @@ async def test_a_quotas_row_has_the_current_state_of_its_limits_and_budgets(
         "12",
         "2026-01-30T12:00:00Z",
     )
+
+
+async def test_replicas_add_up_by_cluster_as_they_do_one_by_one(world: World) -> None:
+    for number, (cluster, cpus) in enumerate([("east", "1"), ("east", "1"), ("east", "4"), ("west", "1")]):
+        pod = {"cluster": cluster, "resource": "pods", "name": f"pod-{number}"}
+        await world.have(a_claim(pod["name"], {"requests.cpu": cpus}, namespace=ONE, objectRef=pod))
+
+    rows = (await world.usage("groupBy=cluster"))["rows"]
+
+    assert rows == (await world.usage("groupBy=cluster&objectFieldSelector=metadata.name!=none"))["rows"]
+    assert (rows[0]["name"], rows[0]["used"]["requests.cpu"], rows[0]["pendingCount"]) == ("east", "6", 3)
