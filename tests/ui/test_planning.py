@@ -23,7 +23,12 @@ STUDENTS = [f"student-{number:02}" for number in range(40)]
 
 def team_quota(name: str, gpus: int) -> Object:
     return a_quota(
-        name=name, namespace="lab", scope="shared", metrics={GPU: str(gpus)}, selects={"team": name}, parent="lab/all"
+        name=name,
+        namespace="lab",
+        scope="shared",
+        metrics={GPU: str(gpus)},
+        selects={"team": name},
+        parent="company/lab",
     )
 
 
@@ -40,7 +45,7 @@ def add_department(site: Installation) -> None:
         site.cluster.add_namespace(team, labels=LAB | {"team": team})
     for student in STUDENTS:
         site.cluster.add_namespace(student, labels=LAB | {"team": "class"})
-    department = a_quota(name="all", namespace="lab", scope="shared", metrics={GPU: "64"}, selects=LAB)
+    department = a_quota(name="lab", namespace="company", scope="shared", metrics={GPU: "64"}, selects=LAB)
     department["spec"]["budget"] = {"metrics": {"cost": "90000"}}
     course = team_quota("class", 0)
     course["spec"] |= {"scope": "project", "metrics": {"pods": "1"}}
@@ -109,7 +114,7 @@ def test_the_plugin_ranks_the_quotas_that_existed_in_an_earlier_period(site, cap
         ["lab/idle", "0.00", "5.00", "5.00"],
         ["lab/restored", "1.00", "4.00", "3.00"],
         ["lab/busy", "6.00", "8.00", "2.00"],
-        ["lab/all", "7.00", "64.00", ""],
+        ["company/lab", "7.00", "64.00", ""],
     ]
     assert site.plugin(ADMIN, "report", "-A", "--unused=memory", "--month=2090-11") == 1
 
@@ -136,7 +141,7 @@ def test_a_class_lists_every_student_with_the_overdrawn_ones_first(site, capsys)
 
 
 def test_a_department_shows_a_budget_whose_period_differs_from_its_own(site) -> None:
-    Reader(site.url, ADMIN, "/quotas/lab/all").shows(".tree tr", "lab/class", 40, "50.00")
+    Reader(site.url, ADMIN, "/quotas/company/lab").shows(".tree tr", "lab/class", 40, "50.00")
 
 
 @pytest.mark.slow
