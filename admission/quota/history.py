@@ -75,16 +75,16 @@ def account_of(ledger_key: str) -> str:
     return ledger_key.split("/", 2)[2]
 
 
-def books_of(ledger: Record) -> Books | None:
+def books_of(ledger: Record, selection_of: Callable[[Record], Selection] = Selection.of_record) -> Books | None:
     """Returns the daily spending that is stored in a ledger, or None if it has none.
 
     `ledger` is a namespace's ledger, a QuotaUsage, or the record that keeps the spending of a removed
-    QuotaUsage.
+    QuotaUsage. `selection_of` can decode the ledger's selection through a cache.
     """
     stored = ledger.header.books
     if stored is None or not ledger.key.startswith(NAMESPACE_LEDGERS):
         return usage_books(ledger.header)
-    owners = Selection.of_record(ledger).owners
+    owners = selection_of(ledger).owners
     return Books.decode(stored, decode(ledger.header.charge), owners, decode_items(ledger.header.items, Nanos))
 
 

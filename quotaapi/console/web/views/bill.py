@@ -180,6 +180,10 @@ def _table(
     visit: Visit, found: Breakdown[Bill], metrics: Sequence[str], unused: UnusedQuota | None, *, by_day: bool
 ) -> Table[BillRow]:
     bill = found.report
+    # A quota that used nothing isn't on the bill, but has the most to spare.
+    billed = {row.name for row in bill.listed_rows if not row.correction}
+    idle = [BillRow(name, {}, ZERO, {}, {}) for name in unused.quotas if name not in billed] if unused else []
+    bill = replace(bill, rows=[*bill.rows, *idle])
     if by_day:
         columns = bill_columns.day_columns(bill, metrics, found.link(namespace=bill.namespace))
         rows = sorted(bill.listed_rows, key=lambda row: row.day or bill.today, reverse=True)
@@ -188,8 +192,7 @@ def _table(
         rows = bill.largest_first(metrics[0]) if metrics else []
     if unused:
         columns[1:1] = bill_columns.unused_columns(unused)
-        idle = unused.quotas.keys() - {row.name for row in rows if not row.correction}
-        rows += (BillRow(name, {}, ZERO, {}, {}) for name in sorted(idle))
+        rows += idle
     return table(_KEY, columns, rows, visit.query, page_size=LONG_PAGE)
 
 

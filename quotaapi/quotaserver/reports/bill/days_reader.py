@@ -111,7 +111,7 @@ class DaysReader:
         found = {}
         async for some in in_parts(ledgers):
             for ledger in some:
-                if (books := books_of(ledger)) is not None:
+                if (books := books_of(ledger, self._sources.views.selection)) is not None:
                     found[account_of(ledger.key)] = books.advanced(now_millis)
         return found
 
