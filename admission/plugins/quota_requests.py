@@ -42,8 +42,7 @@ class QuotaRequests:
     def _check_end(self, attributes: CreateAttributes) -> None:
         """Refuses a request that has already ended, because nobody could grant it."""
         text = attributes.obj["spec"].get("expirationTime")
-        end = parse_rfc3339(text) if text else None
-        if end is not None and end <= self._clock():
+        if text and parse_rfc3339(text) <= self._clock():
             detail = "is in the past: choose a later time, or leave it out for an increase without an end"
             raise attributes.invalid(field_errors.invalid("spec.expirationTime", text, detail))
 
