@@ -178,12 +178,13 @@ def test_uninstalling_removes_what_belongs_to_that_cluster(cluster, metering) ->
 
     assert "kept: it belongs to cluster east" in run_meter(*uninstall, "--cluster=west").stdout
     assert meter.stop() == 0
-    assert meter_webhooks(cluster)
+    installed = meter_webhooks(cluster)
+    assert installed
     assert len(team.claims()) == 1
 
     gone = run_meter("--uninstall", f"--quota-kubeconfig={cluster.admin}", "--cluster=east")
     assert "claims of cluster east released: 1" in gone.stdout, gone.stderr
-    assert (len(meter_webhooks(cluster)), team.claims(), team.used()) == (2, [], {"pods": "0"})
+    assert (meter_webhooks(cluster), team.claims(), team.used()) == (installed, [], {"pods": "0"})
     assert not cluster.get("meteredcluster", "east")["status"].get("meters")
 
     _, documented = example("docs/tasks/meter.md", "uninstall").splitlines()

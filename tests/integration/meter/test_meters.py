@@ -306,6 +306,9 @@ async def test_an_edit_of_a_meter_does_not_disturb_the_condition_enforced(api: A
     async def has_reason(reason: str) -> bool:
         return bool((await condition())["reason"] == reason)
 
+    async def has_observed(generation: int) -> bool:
+        return (await metered.entry()).get("observedGeneration") == generation
+
     team = await metered.namespace({"pods": "2"})
     await metered.start_meter("--reservation-timeout=2s")
     await metered.enforce()
@@ -313,8 +316,8 @@ async def test_an_edit_of_a_meter_does_not_disturb_the_condition_enforced(api: A
     before = (await api.get("Quota", team, "quota")).body
 
     patch = {"spec": {"charges": [{"metrics": "{'example.com/seats': 1}"}]}}
-    await api.request("PATCH", "meters/pods", patch, headers=MERGE)
-    await metered.until_reason("EarlierWrites")
+    edited = await api.request("PATCH", "meters/pods", patch, headers=MERGE)
+    await until(lambda: has_observed(edited.body["metadata"]["generation"]))
     await metered.until_reason("Charged")
 
     # Even the resourceVersion is the same.

@@ -132,7 +132,7 @@ async def test_the_emergency_switch_admits_pods_while_the_server_is_down(
     assert "\nquotaapi_meter_emergency_switch 1" in metrics
 
     await switch("false")
-    await metered.until_reason("EarlierWrites")
+    await metered.until_reason("EarlierWrites", "Charged")
     assert (await metered.create_pod("c", team)).status == 403
 
 
