@@ -9,7 +9,7 @@ Start with `rule`, which explains the design. The other modules are:
     running_services   remembers the services whose pods a spent budget still admits
     backlog            tracks existing objects that don't have a claim yet
     controller         charges existing objects and ends reservations; nothing else lowers a claim
-    reporter           writes the cluster's entry in a Meter's status
+    reporter           reports a Meter's state, for the status of the MeteredCluster
     inventory          caches the objects and claims of one Meter
     context            provides the clients and informers that all Meters share
     evaluator          prices an object with `pricing`, and fetches the objects that it refers to
