@@ -21,6 +21,7 @@ from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.cli.doctor.command import run as doctor
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
+from quotaapi.cli.kubectl_quota_commands import DOES_NOT_FIT
 from quotaapi.kube.kueue import WEBHOOK_NAME, workloads_path
 from quotaapi.meter.eviction.pod_api import EVICTED, NOTICE
 from quotaapi.meter.kueue.activation import INCOMPLETE, REACTIVATED, WAITING
@@ -187,7 +188,7 @@ async def test_a_team_without_budget_leaves_all_gpus_to_the_other_until_a_grant(
     assert described.count(WAITING) == 1
     assert mentions(described, *facts)
     why = ["why", "job/train", "-n", poor.name, f"--kubeconfig={cluster.admin}"]
-    assert await asyncio.to_thread(kubectl_quota, why) != 0
+    assert await asyncio.to_thread(kubectl_quota, why) == DOES_NOT_FIT
     assert mentions(" ".join(capsys.readouterr().out.split()), "Workload", *facts)
 
     await poor.grant()
