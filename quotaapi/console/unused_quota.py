@@ -6,7 +6,7 @@ has the quotas that used nothing, which aren't on the bill.
 
 A quota that was created during the period is averaged over its own lifetime, or else a new team would look idle.
 But the bill knows quotas by name, and a quota may have been recreated, for example from a backup. So if its name
-has spending on the period's first day, the whole period counts.
+has spending from before the first of the period's new quotas was created, the whole period counts.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -64,7 +64,8 @@ async def read_unused(asker: Asker, bill: Bill, wanted: str = "") -> UnusedQuota
     Returns None if there are no limits, if the user may not read them, or if the bill only has one namespace's share
     of them. Raises KubeError.
     """
-    if bill.namespace or bill.period.first > bill.today:
+    has_days = bill.period.first <= bill.today and bill.period.last >= bill.today - timedelta(KEPT_DAYS)
+    if bill.namespace or not has_days:
         return None
     usage = await if_readable(read_usage(asker, UsageQuery(BY_QUOTA, quota=bill.quota_key)))
     if usage is None or not (limited := {metric for row in usage.rows for metric in _limits(row)}):
@@ -104,7 +105,8 @@ async def _hours(asker: Asker, bill: Bill, quotas: Iterable[UsageRow]) -> dict[s
         for row in quotas
     }
     if newer := {name for name, created in since.items() if created.date() > first}:
-        query = replace(scope_of(bill), period=DayRange(first, first), group_by=BY_QUOTA)
-        first_day = await read_bill(asker, query, past=True)
-        since |= {row.name: start for row in first_day.rows if row.name in newer}
+        day_before = min(since[name] for name in newer).date() - timedelta(1)
+        query = replace(scope_of(bill), period=DayRange(first, min(day_before, last)), group_by=BY_QUOTA)
+        earlier = await read_bill(asker, query, past=True)
+        since |= {row.name: start for row in earlier.rows if row.name in newer}
     return {name: (end - created) / _HOUR for name, created in since.items()}

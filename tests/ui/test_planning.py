@@ -119,6 +119,14 @@ def test_the_plugin_ranks_the_quotas_that_existed_in_an_earlier_period(site, cap
     assert site.plugin(ADMIN, "report", "-A", "--unused=memory", "--month=2090-11") == 1
 
 
+def test_a_restored_quota_that_was_idle_on_the_first_day_is_averaged_over_the_whole_period(site, capsys) -> None:
+    period = ("--from=2090-10-22", "--to=2090-12-10")
+
+    assert site.plugin(ADMIN, "report", "--quota=lab/restored", "--unused=gpu", *period, "-o", "csv") == 0
+
+    assert list(csv.reader(capsys.readouterr().out.splitlines()))[1:] == [["lab/restored", "0.80", "4.00", "3.20"]]
+
+
 @pytest.mark.parametrize("path", ["/", "/bill"])
 def test_the_chart_of_the_company_can_show_gpus(site, path: str) -> None:
     page = Reader(site.url, ADMIN, path)
