@@ -171,8 +171,16 @@ def test_the_export_of_the_table_of_quotas_has_used_and_pending_amounts_and_limi
 
     rows = {row["Quota"]: row for row in csv.DictReader(exported.text.splitlines())}
     steady = rows["platform/steady"]
-    assert [steady[column] for column in ("GPUs", "GPUs pending", "GPUs limit")] == ["7", "4", "8"]
+    assert [steady[column] for column in ("GPUs", "GPUs pending", "GPUs limit")] == ["gpu 7", "gpu-pending 4", "8"]
     assert 0 < int(steady["Budget (% used)"]) < 100
+
+
+@pytest.mark.parametrize(("by", "cell"), [("quota", "gpu 3"), ("namespace", "3")])
+def test_the_export_of_usage_has_numbers_only_if_they_add_up(site, by: str, cell: str) -> None:
+    exported = fetch("GET", f"{site.url}/usage?quota=platform/steady&by={by}&export=usage", ADMIN)
+
+    (row,) = csv.DictReader(exported.text.splitlines())
+    assert cell in row.values()
 
 
 def test_the_form_for_a_new_quota_shows_the_usage_of_the_team_that_it_selects(site) -> None:

@@ -94,11 +94,11 @@ def quota_table(
             style="gauged",
             is_percentage=True,
         ),
-        TableColumn("spent", "Spent", partial(_spent_cell, spent), "number", currency, exported=False),
-        TableColumn("forecast", "Forecast", partial(_forecast_cell, forecasts), "number", currency, exported=False),
+        TableColumn("spent", "Spent", partial(_spent_cell, spent), "number", currency, overlaps=True),
+        TableColumn("forecast", "Forecast", partial(_forecast_cell, forecasts), "number", currency, overlaps=True),
         TableColumn("budget", "Budget", _budget_cell, "number", monthly, style="gauged", is_percentage=True),
         TableColumn("runs-out", "Runs out", _end_cell, "expiry"),
-        TableColumn("refusals", "Refusals", _refusals_cell, "number", "7 days"),
+        TableColumn("refusals", "Refusals", _refusals_cell, "number", "7 days", overlaps=True),
         TableColumn("enforced", "Enforcement", _enforcement_cell, shown=False),
         TableColumn(
             "contact",
@@ -165,6 +165,7 @@ def _measure_columns(measure: str) -> list[TableColumn[QuotaRow]]:
     """Returns a measure's column, and two more for the CSV export, which can't show a note or a bar."""
     unit = PlainUnit.of(measure)
     title = metric_title(measure)
+    used = partial(_measure_cell, measure)
 
     def pending(row: QuotaRow) -> Cell:
         return Cell(number=unit.number(_used_and_pending(measure, row)[1]))
@@ -174,8 +175,8 @@ def _measure_columns(measure: str) -> list[TableColumn[QuotaRow]]:
         return Cell(number=unit.number(limit.limit.nanos)) if limit else Cell()
 
     return [
-        TableColumn(measure, title, partial(_measure_cell, measure), "number", unit.name, style="gauged"),
-        TableColumn(f"{measure}-pending", f"{title} pending", pending, "number", unit.name, shown=False),
+        TableColumn(measure, title, used, "number", unit.name, style="gauged", overlaps=True),
+        TableColumn(f"{measure}-pending", f"{title} pending", pending, "number", unit.name, shown=False, overlaps=True),
         TableColumn(f"{measure}-limit", f"{title} limit", hard, "number", unit.name, shown=False),
     ]
 

@@ -95,7 +95,8 @@ class TableColumn(Generic[T]):
     false, the column only appears in the CSV export. `style` is a CSS class for the column's cells.
 
     Set `is_percentage` if the cells' numbers are percentages, so that the CSV export labels them correctly.
-    Unset `exported` for money in rows that overlap, which a spreadsheet would add up wrongly.
+    Set `overlaps` if several rows can count the same amount. The numbers are then exported as text, such as
+    `gpu 7`, which spreadsheets don't add up.
     """
 
     key: str
@@ -107,12 +108,18 @@ class TableColumn(Generic[T]):
     sum: ColumnSum[T] | None = None
     style: str = ""
     is_percentage: bool = False
-    exported: bool = True
+    overlaps: bool = False
 
     @property
     def exported_heading(self) -> str:
         unit = "% used" if self.is_percentage else self.unit
         return f"{self.title} ({unit})" if unit else self.title
+
+    def exported_cell(self, row: T) -> str:
+        cell = self.cell(row)
+        if cell.number is None:
+            return visible(cell.text)
+        return f"{self.key} {cell.number:f}" if self.overlaps else f"{cell.number:f}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,11 +159,9 @@ class Table(Generic[T]):
 
     def exported(self) -> Iterator[list[str]]:
         """Yields the headings and all rows for a spreadsheet."""
-        columns = [column for column in self.columns if column.exported]
-        yield [column.exported_heading for column in columns]
+        yield [column.exported_heading for column in self.columns]
         for row in self.rows:
-            cells = (column.cell(row) for column in columns)
-            yield [visible(cell.text) if cell.number is None else f"{cell.number:f}" for cell in cells]
+            yield [column.exported_cell(row) for column in self.columns]
 
 
 def table(

@@ -157,6 +157,8 @@ def _ledgers(visit: Visit, found: Breakdown[UsageReport]) -> Table[UsageRow]:
         TableColumn("name", found.title, lambda row: found.name_cell(row.name)),
         *ledger_columns(usage.rows, total, measure, usage.currency),
     ]
+    if usage.group_by == BY_QUOTA:
+        columns = [replace(column, overlaps=True) for column in columns]
     if usage.group_by == BY_NAMESPACE:
         # The overview searches this column to list the namespaces without a quota.
         columns.append(
