@@ -152,8 +152,11 @@ def test_a_quota_with_the_scope_project_is_one_row_for_all_its_namespaces(site) 
     assert row["Spent"] == f"{4 * 108}.00"
 
 
-def test_the_page_of_a_quota_has_one_export(site) -> None:
-    assert Reader(site.url, ADMIN, "/quotas/platform/steady").texts("a").count("Export CSV") == 1
+def test_the_page_of_a_quota_leaves_exports_to_the_bill(site) -> None:
+    page = Reader(site.url, ADMIN, "/quotas/platform/steady")
+
+    assert "Export CSV" not in page.texts("a")
+    assert any(link.get("href", "").startswith("/bill?quota=platform/steady") for link in page.select("a"))
 
 
 def test_a_limit_needs_attention_if_it_is_exceeded_or_has_just_refused_something(site) -> None:
