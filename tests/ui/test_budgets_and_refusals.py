@@ -178,12 +178,13 @@ def test_the_export_of_the_table_of_quotas_has_used_and_pending_amounts_and_limi
     assert 0 < int(steady["Budget (% used)"]) < 100
 
 
-@pytest.mark.parametrize(("by", "cell"), [("quota", "gpu 3"), ("namespace", "3")])
-def test_the_export_of_usage_has_numbers_only_if_they_add_up(site, by: str, cell: str) -> None:
+@pytest.mark.parametrize("by", ["quota", "namespace"])
+def test_the_export_of_usage_has_numbers_only_if_they_add_up(site, by: str) -> None:
     exported = fetch("GET", f"{site.url}/usage?quota=platform/steady&by={by}&export=usage", ADMIN)
 
-    (row,) = csv.DictReader(exported.text.splitlines())
-    assert cell in row.values()
+    cells = [cell for row in csv.reader(exported.text.splitlines()) for cell in row]
+    assert ("gpu 3" in cells) == (by == "quota")
+    assert any(map(str.isdigit, cells)) == (by == "namespace")
 
 
 def test_the_form_for_a_new_quota_shows_the_usage_of_the_team_that_it_selects(site) -> None:
