@@ -179,7 +179,7 @@ def test_a_correction_needs_consent_and_counts_once_if_responses_are_lost(
 
     async def lose_responses(client: ApiClient, method: str, url: str, **options: Any) -> object:
         answer = await send(client, method, url, **options)
-        if method in lost and "dryRun" not in url:
+        if method in lost and "/corrections" in url and "dryRun" not in url:
             lost.remove(method)
             answer.response.close()
             raise aiohttp.ServerDisconnectedError

@@ -63,7 +63,7 @@ async def test_the_demos_company_is_the_same_after_an_import(tmp_path: Path, own
     now = datetime(2026, 12, 10, 12, tzinfo=UTC)
     days = "from=2026-10-01&to=2026-12-10"
     groupings = ("namespace", "quota", "label:team", "label:department", "label:cost-center")
-    paths = [f"bills?{days}&interval=day&groupBy={grouping}" for grouping in groupings]
+    paths = [f"bills?{days}&interval=day&limit=20000&groupBy={grouping}" for grouping in groupings]
     paths += ["appliedquotas", "quotarequests", "corrections", "quotaclaims"]
     demo = tmp_path / "demo"
     demo.mkdir()

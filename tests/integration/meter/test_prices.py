@@ -110,7 +110,7 @@ async def check_line_items(metered: MeteredCluster, team: str) -> None:
     for row in rows:
         product = Decimal(row["item"]["quantity"]) * Decimal(row["item"]["unitPrice"])
         assert abs(product - Decimal(row["spent"]["cost"])) < Decimal("1e-7")
-        assert row["item"]["cluster"] == (await metered.entry())["name"]
+        assert row["item"]["cluster"] == "local"
 
 
 async def test_a_namespace_without_a_quota_spends_its_cost_and_built_in_metrics(
