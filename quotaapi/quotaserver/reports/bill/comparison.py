@@ -134,7 +134,8 @@ async def _sums(
     # This can be after the end of a shorter month.
     same_day = query.first + timedelta(query.now.day - 1)
     millis = millis_of(query.now) % DAY
-    whole = BillSums(query)
+    # If only its totals are needed, the cheapest grouping will do.
+    whole = BillSums(replace(query, group_by=BY_NAMESPACE) if is_running else query)
     part = BillSums(query)
     async with aclosing(DaysReader(sources, query).runs(books, first, query.last)) as all_runs:
         async for runs in all_runs:
