@@ -27,6 +27,7 @@ class Fleet:
         self._namespaces = namespaces
         self._clusters: dict[bytes, Object] = {}
         self._states: Mapping[str, MeterState] = {}
+        self._system_uid = ""
         self._inputs: object = None
         self._index_values: Sequence[str] = ()
         self._charged: Mapping[str, Set[str]] = {}
@@ -65,8 +66,11 @@ class Fleet:
         }
 
     def _hub_uid(self) -> str:
-        known = self._namespaces.known_namespaces() or {}
-        return text_at(known.get("kube-system"), "metadata", "uid")
+        """Returns the uid of kube-system. It never changes, so it is only looked up until it is found."""
+        if not self._system_uid:
+            known = self._namespaces.known_namespaces() or {}
+            self._system_uid = text_at(known.get("kube-system"), "metadata", "uid")
+        return self._system_uid
 
 
 def claims_of_cluster(reader: Reader, cluster: str) -> list[Record]:
