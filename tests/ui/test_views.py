@@ -191,7 +191,7 @@ def test_the_details_of_a_quota_link_to_its_grants_but_not_to_pending_requests(s
 def test_users_are_offered_what_they_may_do_and_see_no_other_namespace(site) -> None:
     viewer, editor = (crawl(site, user, NAMESPACE_VIEW) for user in (VIEWER, USER))
 
-    assert set(viewer) == {
+    assert {re.sub("[?&]metric=cpu", "", path) for path in viewer} == {
         *("/", "/namespace", "/requests", "/search"),
         *("/bill", "/bill?namespace=garden-blue", "/usage", "/usage?namespace=garden-blue"),
         *(NAMESPACE_VIEW, REQUEST, GRANT, CLUSTER, "/clusters/garden-blue/demo"),

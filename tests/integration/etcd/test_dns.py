@@ -3,7 +3,7 @@
 import asyncio
 import socket
 from collections.abc import AsyncIterator
-from functools import partial
+from functools import partialmethod
 
 import aiohttp
 import pytest
@@ -47,8 +47,8 @@ async def dns(monkeypatch: pytest.MonkeyPatch) -> Dns:
 @pytest.fixture
 async def client(etcd_process: EtcdProcess, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Client]:
     """Resolves the name for every request, which otherwise takes an idle time of 15 seconds."""
-    forgetful = partial(aiohttp.TCPConnector, force_close=True, use_dns_cache=False)
-    monkeypatch.setattr(aiohttp, "TCPConnector", forgetful)
+    forgetful = partialmethod(aiohttp.TCPConnector.__init__, force_close=True, use_dns_cache=False)
+    monkeypatch.setattr(aiohttp.TCPConnector, "__init__", forgetful)
     client = Client([f"{NAME}:{etcd_process.port}"], connect_seconds=60, timeout_seconds=60)
     yield client
     await client.close()
