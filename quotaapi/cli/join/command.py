@@ -2,7 +2,10 @@
 
 import argparse
 import asyncio
+import io
+import os
 import re
+import stat
 import sys
 import time
 from base64 import b64decode
@@ -71,6 +74,7 @@ async def _join(client: KubeClient, member: Member, options: argparse.Namespace)
     entry = hub_entry(own, _authorities(own), issued.cluster_ca, options.hub_url or "")
     url = entry["server"]
     kubeconfig = member.kubeconfig(entry, issued.token)
+    restrict_output()
     if options.output == "kubeconfig":
         _print(kubeconfig)
     else:
@@ -80,6 +84,18 @@ async def _join(client: KubeClient, member: Member, options: argparse.Namespace)
         _note("Warning: pods in another cluster can't reach that address. Pass one that they can reach with --hub-url.")
     if issued.earlier:
         _note(f"Once the member uses the new token, run `quotaapi join {member.name} --revoke-old-tokens`.")
+
+
+def restrict_output() -> None:
+    """Makes standard output readable only by its owner if it is a regular file, or warns if that fails."""
+    try:
+        descriptor = sys.stdout.fileno()
+        if stat.S_ISREG(os.fstat(descriptor).st_mode):
+            os.fchmod(descriptor, 0o600)
+    except io.UnsupportedOperation:
+        pass  # The stream is in memory.
+    except OSError as error:
+        _note(f"Warning: other users may be able to read the output file: {error}")
 
 
 def _own_entry(options: argparse.Namespace) -> Object:
