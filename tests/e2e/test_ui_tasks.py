@@ -435,7 +435,7 @@ def test_an_administrator_credits_a_team(administrator, institute, cluster) -> N
     day = f"{institute.now - timedelta(days=65):%F}"
 
     administrator.click("Credit a team")
-    administrator.fill({"Namespace to correct": "team-30", "Day or month": day})
+    administrator.fill({"Namespace or quota": "team-30", "Day or month": day})
     administrator.fill({"Amount": "12.50", "Reason": "The nodes were down."})
     administrator.click("Review the correction")
     administrator.click("Add the correction")

@@ -64,7 +64,7 @@ def test_three_clicks_credit_a_team_after_showing_the_spending_of_the_day(site, 
 
     page.press("Credit a team")
     page.fill({"Day or month": "2090-12-10"})
-    page.fill({"Namespace to correct": "vision", "Amount": "20.50", "Reason": reason})
+    page.fill({"Namespace or quota": "vision", "Amount": "20.50", "Reason": reason})
     page.press(REVIEW)
     amounts = [str(number_in(text_of(number))) for number in page.page.iter("strong")]
     assert (amounts, stored(site, reason)) == (["72.00", "-20.50", "51.50"], [])

@@ -161,7 +161,7 @@ def test_the_invoice_of_a_team_with_one_namespace_has_one_table_and_proposes_its
 
     page.press("Credit a team")
 
-    assert [page.control(name).get("value") for name in ("Namespace to correct", "Day or month")] == [
+    assert [page.control(name).get("value") for name in ("Namespace or quota", "Day or month")] == [
         "speech",
         "2026-11",
     ]

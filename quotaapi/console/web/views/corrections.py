@@ -1,8 +1,12 @@
 """The form that adds a Correction, which is a manual adjustment, to the bill, or undoes one.
 
 A Correction can't be deleted, so the form always does a dry run first, and shows how spending and budgets would change.
+
+A full refund for a quota is one Correction for each namespace on its bill. The form carries the reviewed specs, so
+confirming again creates only those that are missing. A new review skips the namespaces that have been refunded.
 """
 
+import json
 import re
 import secrets
 from collections.abc import Mapping
@@ -15,6 +19,7 @@ from aiohttp import web
 
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.correction import CORRECTION, DATE_FORMS, days_of
+from apis.garden.v1beta1.groupings import BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import text_at
@@ -51,19 +56,17 @@ async def create(visit: Visit) -> Screen:
     # submitted twice.
     visit.form.setdefault("more.token", secrets.token_hex(8))
     bill = await _corrected_bill(visit)
-    trial = None
+    trials: list[KubeResponse] = []
     if visit.posted:
         with visit.attempt():
-            if visit.form.get("more.direction") == "refund":
-                await _fill_in_refund(visit, bill)
-            trial = await _send(visit, bill)
+            trials = await _send(visit, bill)
     return Screen(
         "correction",
         bill=bill,
         existing=_existing(bill) if bill and bill.namespace else [],
         metrics=main_metrics(bill.main_units, bill.restricted) if bill else [],
-        effects=corrections.effects_of(trial.body) if trial else None,
-        warnings=confirming.warnings(trial) if trial else [],
+        effects=[corrections.effects_of(trial.body) for trial in trials],
+        warnings=[warning for trial in trials for warning in confirming.warnings(trial)],
         confirmation=confirming.confirmation(visit),
     )
 
@@ -87,31 +90,98 @@ def _existing(bill: Bill) -> list[BillRow]:
     return [*own, *bill.later_corrections]
 
 
-async def _fill_in_refund(visit: Visit, bill: Bill | None) -> None:
-    """Turns the form for a full refund into a credit of a fixed amount, so that the user confirms that amount."""
+async def _specs(visit: Visit, bill: Bill | None) -> list[Object]:
+    """Returns the spec of each Correction that the submitted form asks for. Raises KubeError."""
+    form = visit.form
+    if form.get("spec.undoes") or form.get("more.direction") == "charge":
+        return [_spec(form, bill)]
+    namespaces = [form.get("spec.namespace", "")]
+    is_unbilled = bill is not None and not (bill.rows or bill.later_corrections)
+    if (is_unbilled or "/" in namespaces[0]) and (days := _days(form)):
+        bill = await _quota_bill(visit, namespaces[0], days)
+        namespaces = [row.name for row in bill.listed_rows if not row.correction]
+    forms = [{**form, "spec.namespace": namespace} for namespace in namespaces]
+    if form.get("more.direction") != "refund":
+        if len(forms) != 1:
+            raise _wrong_name(f"Choose Full refund, or enter one of this quota's namespaces: {', '.join(namespaces)}.")
+        return [_spec(forms[0], bill)]
+    if bill and bill.quota:
+        await _require_whole_namespaces(visit, bill)
+    if not (refunds := [spec for each in forms if (spec := await _refund(visit, each, bill))]):
+        raise ConsoleError.at("spec.date", "Nothing is left to refund for that time. It may already be refunded.")
+    return refunds
+
+
+def _wrong_name(message: str) -> ConsoleError:
+    return ConsoleError.at("spec.namespace", message)
+
+
+async def _quota_bill(visit: Visit, name: str, days: DayRange) -> Bill:
+    """Returns the bill of the quota `namespace/name`, or of the only quota with that name. Raises KubeError."""
+    billed = await if_allowed(read_bill(visit, BillQuery(days, group_by=BY_QUOTA)))
+    quotas = {row.name for row in billed.rows if row.name} if billed else set()
+    matches = sorted(quota for quota in quotas if name in (quota, quota.partition("/")[2]))
+    if not matches:
+        raise _wrong_name(f"No namespace or quota named {name} is on the bill for {visit.form['spec.date']}.")
+    if len(matches) > 1:
+        raise _wrong_name(f"Several quotas have that name. Enter one as NAMESPACE/NAME, such as {matches[0]}.")
+    namespace, _, name = matches[0].partition("/")
+    return await read_bill(visit, BillQuery(days, quota=(namespace, name)))
+
+
+async def _require_whole_namespaces(visit: Visit, bill: Bill) -> None:
+    """Raises ConsoleError if refunding the namespaces on a quota's bill would refund other spending too."""
+    metric = visit.form.get("more.metric") or COST
+    everything = await read_bill(visit, BillQuery(bill.period))
+    spent = {row.name: row.spent.get(metric, 0) for row in everything.rows if not row.correction}
+    # Today's spending grows between two reads, so the quota's share has to be read last.
+    shares = await read_bill(visit, BillQuery(bill.period, quota=bill.quota_key))
+    for row in shares.listed_rows:
+        if not row.correction and row.spent.get(metric, 0) < spent.get(row.name, 0):
+            raise _wrong_name(f"{row.name} also spent outside {bill.quota}. Credit each namespace separately.")
+
+
+async def _refund(visit: Visit, form: Mapping[str, str], bill: Bill | None) -> Object | None:
+    """Returns the spec that credits all of a namespace's remaining spending, or None if nothing remains."""
     # The dry run of any charge states the spending after earlier corrections.
-    charge = _spec({**visit.form, "more.direction": "charge", "spec.metrics": "1"}, bill)
+    charge = _spec({**form, "more.direction": "charge", "spec.metrics": "1"}, bill)
     trial = await corrections.preview(visit.call, corrections.new_correction(charge, token=secrets.token_hex(8)))
     (spending,) = corrections.effects_of(trial.body).spending
-    if not (nanos := spending.unit.rounded(spending.before)):
-        raise ConsoleError.at("spec.date", "There is no spending to refund for that time.")
-    visit.form |= {"more.direction": "credit", "spec.metrics": f"{spending.unit.number(nanos):.2f}"}
+    nanos = spending.unit.rounded(spending.before)
+    return _spec({**form, "spec.metrics": f"{spending.unit.number(nanos):.2f}"}, bill) if nanos > 0 else None
 
 
-async def _send(visit: Visit, bill: Bill | None) -> KubeResponse:
-    """Returns a dry run to confirm. Once it is confirmed, creates the Correction and redirects to the current bill."""
-    correction = corrections.new_correction(_spec(visit.form, bill), token=visit.form["more.token"])
-    try:
-        if visit.form.get("confirm") != confirming.confirmation(visit):
-            return await corrections.preview(visit.call, correction)
-        correction = await corrections.create(visit.call, correction)
-        done = "corrected"
-    except AlreadyExists:
-        correction = await corrections.find(visit.call, correction["metadata"]["name"]) or correction
-        done = "corrected-before"
-    month = text_at(correction, "status", "bookingDate").rpartition("-")[0]
-    query = {"namespace": text_at(correction, "spec", "namespace"), "month": month, "done": done}
-    raise web.HTTPSeeOther(f"/bill?{urlencode(query)}")
+async def _send(visit: Visit, bill: Bill | None) -> list[KubeResponse]:
+    """Returns dry runs to confirm. Once they are confirmed, creates the Corrections and redirects to the bill."""
+    is_confirmed = visit.form.get("confirm") == confirming.confirmation(visit)
+    if not is_confirmed:
+        visit.form["more.reviewed"] = json.dumps(await _specs(visit, bill))
+    wanted = [corrections.new_correction(spec, token=visit.form["more.token"]) for spec in _reviewed(visit.form)]
+    trials = []
+    done = "corrected-before"
+    for correction in wanted:
+        try:
+            if is_confirmed:
+                stored = await corrections.create(visit.call, correction)
+                done = "corrected"
+            else:
+                trials.append(await corrections.preview(visit.call, correction))
+        except AlreadyExists:
+            stored = await corrections.find(visit.call, correction["metadata"]["name"]) or correction
+    if trials:
+        return trials
+    month = text_at(stored, "status", "bookingDate").rpartition("-")[0]
+    scope = {"namespace": text_at(stored, "spec", "namespace")} if len(wanted) == 1 else {}
+    raise web.HTTPSeeOther(f"/bill?{urlencode(scope | {'month': month, 'done': done})}")
+
+
+def _reviewed(form: Mapping[str, str]) -> list[Object]:
+    """Returns the specs that the user was shown. The confirmation covers them, and the server validates them."""
+    with suppress(ValueError, TypeError):
+        specs = [dict(spec) for spec in json.loads(form.get("more.reviewed", ""))]
+        if specs and all("undoes" in spec or {"namespace", "date"} <= spec.keys() for spec in specs):
+            return specs
+    raise ConsoleError("The form is incomplete. Review the correction again.", 400)
 
 
 def _spec(form: Mapping[str, str], bill: Bill | None) -> Object:

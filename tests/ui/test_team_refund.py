@@ -1,0 +1,92 @@
+"""Finance refunds November to the demo's team `vision`, which has two namespaces."""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import pytest
+
+from quotaapi.cli.demo.story import namespaces, story
+from quotaapi.cli.demo.story_requests import StoryRequest
+from tests.facts import mentions
+from tests.harness.server import GROUP_PATH
+from tests.harness.set_clock import SetClock
+from tests.ui.installation import ADMIN, Installation, installed
+from tests.ui.reader import Reader
+
+pytestmark = pytest.mark.integration
+
+NOW = datetime(2026, 12, 28, tzinfo=UTC)
+NAME = "Namespace or quota"
+CONFIRM = "Add the correction"
+LABELS = {item["metadata"]["name"]: item["metadata"].get("labels", {}) for item in namespaces()}
+TEAM = sorted(name for name, labels in LABELS.items() if labels.get("team") == "vision")
+
+
+def concerns_vision(request: StoryRequest) -> bool:
+    if any(f"/{namespace}/quotaclaims" in request.path for namespace in TEAM):
+        return not request.is_refused
+    name = (request.body or {}).get("metadata", {}).get("name")
+    return "/meteredclusters" in request.path or name in ("pods", "research", "vision")
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    directory = tmp_path_factory.mktemp("ui")
+    requests = list(filter(concerns_vision, story(NOW)))
+    clock = SetClock(directory / "now", requests[0].at)
+    with installed(directory, program=clock.program(), arguments=["--currency=EUR"]) as site:
+        for name in ("finance", "research", *TEAM):
+            site.cluster.add_namespace(name, labels=LABELS[name])
+        for request in requests:
+            clock.set(request.at)
+            if request.method == "POST" and request.body:
+                site.have(request.body)
+            else:
+                site.api(request.method, request.path.removeprefix(f"{GROUP_PATH}/"), request.body).raise_for_status()
+        yield site
+
+
+def reviewed(site: Installation, name: str, date: str, **fields: str) -> Reader:
+    page = Reader(site.url, ADMIN)
+    page.press("Credit a team")
+    page.fill({NAME: name, "Day or month": date, "Type": "refund", "Reason": "Outage", **fields})
+    page.press("Review the correction")
+    return page
+
+
+def credited(site: Installation, date: str) -> list[tuple[str, Decimal]]:
+    items = site.api("GET", f"corrections?fieldSelector=spec.date={date}").json()["items"]
+    return sorted((item["spec"]["namespace"], -Decimal(item["spec"]["metrics"]["cost"])) for item in items)
+
+
+def test_three_clicks_refund_every_namespace_once(site) -> None:
+    (bill,) = site.api("GET", "bills?from=2026-11-01&to=2026-11-30").json()["items"]
+    page = reviewed(site, "vision", "2026-11")
+    page.shows("#effect", *TEAM)
+    confirmation = page.page
+
+    page.press(CONFIRM)
+    assert (page.status, page.clicks, len(credited(site, "2026-11"))) == (200, 3, 2)
+    page.page = confirmation
+    page.press(CONFIRM)
+
+    assert "already" in page.text()
+    assert credited(site, "2026-11") == sorted((row["name"], Decimal(row["roundedCost"])) for row in bill["rows"])
+
+
+def test_a_partial_refund_is_completed(site) -> None:
+    reviewed(site, TEAM[0], "2026-12-20").press(CONFIRM)
+
+    reviewed(site, "research/vision", "2026-12-20").press(CONFIRM)
+
+    assert [namespace for namespace, _ in credited(site, "2026-12-20")] == TEAM
+
+
+@pytest.mark.parametrize("kind", ["refund", "credit"])
+def test_an_unknown_name_is_marked(site, kind: str) -> None:
+    assert "visoin" in reviewed(site, "visoin", "2026-11", Type=kind, Amount="1").error_at(NAME)
+
+
+def test_an_amount_needs_one_of_the_namespaces(site) -> None:
+    assert mentions(reviewed(site, "vision", "2026-11", Type="credit", Amount="1").error_at(NAME), *TEAM)
