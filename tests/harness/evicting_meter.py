@@ -40,6 +40,7 @@ class Connection:
 
     def __init__(self, client: KubeClient) -> None:
         self._client = client
+        self.server = client.server
         self.is_down = False
         self.watches_flow = asyncio.Event()
         self.watches_flow.set()
