@@ -6,7 +6,6 @@ A full refund for a quota is one Correction for each namespace on its bill. The 
 confirming again creates only those that are missing. A new review skips the namespaces that have been refunded.
 """
 
-import json
 import re
 import secrets
 from collections.abc import Mapping
@@ -21,6 +20,7 @@ from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.correction import CORRECTION, DATE_FORMS, days_of
 from apis.garden.v1beta1.groupings import BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST
+from apis.meta.encoding import codec
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -107,7 +107,7 @@ async def _specs(visit: Visit, bill: Bill | None) -> list[Object]:
         return [_spec(forms[0], bill)]
     if bill and bill.quota:
         await _require_whole_namespaces(visit, bill)
-    if not (refunds := [spec for each in forms if (spec := await _refund(visit, each, bill))]):
+    if not (refunds := [spec for fields in forms if (spec := await _refund(visit, fields, bill))]):
         raise ConsoleError.at("spec.date", "Nothing is left to refund for that time. It may already be refunded.")
     return refunds
 
@@ -155,7 +155,7 @@ async def _send(visit: Visit, bill: Bill | None) -> list[KubeResponse]:
     """Returns dry runs to confirm. Once they are confirmed, creates the Corrections and redirects to the bill."""
     is_confirmed = visit.form.get("confirm") == confirming.confirmation(visit)
     if not is_confirmed:
-        visit.form["more.reviewed"] = json.dumps(await _specs(visit, bill))
+        visit.form["more.reviewed"] = codec.encode(await _specs(visit, bill)).decode()
     wanted = [corrections.new_correction(spec, token=visit.form["more.token"]) for spec in _reviewed(visit.form)]
     trials = []
     done = "corrected-before"
@@ -177,8 +177,8 @@ async def _send(visit: Visit, bill: Bill | None) -> list[KubeResponse]:
 
 def _reviewed(form: Mapping[str, str]) -> list[Object]:
     """Returns the specs that the user was shown. The confirmation covers them, and the server validates them."""
-    with suppress(ValueError, TypeError):
-        specs = [dict(spec) for spec in json.loads(form.get("more.reviewed", ""))]
+    with suppress(codec.DecodeError, ValueError, TypeError):
+        specs = [dict(spec) for spec in codec.decode_leniently(form.get("more.reviewed", "").encode())]
         if specs and all("undoes" in spec or {"namespace", "date"} <= spec.keys() for spec in specs):
             return specs
     raise ConsoleError("The form is incomplete. Review the correction again.", 400)
