@@ -97,7 +97,11 @@ _STATUS = Struct(
         "namespaces": MEMBER_NAMESPACES,
         "allocatable": MapOf(
             doc="The sum of the nodes' allocatable resources. It is updated at most once a minute.",
-            values=QuantityText(doc="The amount of one resource, such as `cpu`.", minimum="0"),
+            values=QuantityText(
+                doc="The amount of one resource, such as `cpu`.",
+                minimum="0",
+                instead_of_null="null is not a valid amount: omit the resource instead",
+            ),
             max_properties=MAX_ALLOCATABLE,
         ),
     },
