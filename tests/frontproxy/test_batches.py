@@ -57,7 +57,7 @@ async def codes(post: Post, *items: object) -> list[int]:
     return [line["code"] for line in await answers(post, *items)]
 
 
-async def test_each_item_has_its_own_answer_and_its_own_line_in_the_log(server, post, namespace) -> None:
+async def test_each_item_has_its_own_answer_and_a_failure_is_logged(server, post, namespace) -> None:
     path = claims(namespace)
     long = {"long": "x" * 200_000}
     assert await codes(post, create(namespace, "old", annotations=long)) == [201]
@@ -71,14 +71,15 @@ async def test_each_item_has_its_own_answer_and_its_own_line_in_the_log(server, 
         item("PATCH", f"{path}/old", {"metadata": {"resourceVersion": "1"}}),
         item("GET", f"{path}/old"),
         item("GET", f"{claims('')}/old"),
+        create(namespace, "bad", "?fieldValidation=Strict", unknown=1),
         headers={"Audit-Id": namespace},
     )
 
-    assert [line["code"] for line in found] == [201, 201, 409, 422, 409, 200, 404]
+    assert [line["code"] for line in found] == [201, 201, 409, 422, 409, 200, 404, 400]
     assert any("metadata.unknown" in warning for warning in found[0]["warnings"])
     assert found[5]["body"]["metadata"]["annotations"]["long"] == long["long"]
     assert await codes(post, item("GET", f"{path}/new"), item("GET", f"{path}/dry")) == [200, 404]
-    await until(lambda: all(f"{namespace}-{index}" in server.log() for index in range(5)))
+    await until(lambda: f"{namespace}-7" in server.log())
 
 
 async def test_one_decision_serves_a_verb_in_a_namespace(cluster, post, namespace) -> None:

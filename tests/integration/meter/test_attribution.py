@@ -63,7 +63,7 @@ async def create(metered: MeteredCluster, obj: Object, owner: str = "", labels: 
 
 async def rows(metered: MeteredCluster, team: str, report: str, by: str = "workload") -> dict[str, Object]:
     answer = await metered.api.request("GET", f"namespaces/{team}/quotas/quota/{report}", params={"groupBy": by})
-    return {row["name"].removeprefix(f"{team}/"): row for row in answer.body["rows"]}
+    return {row["name"].removeprefix(f"{team}/"): row for row in answer.body["items"][0]["rows"]}
 
 
 async def test_a_dag_and_a_dask_cluster_have_one_row_each_in_all_reports(metered: MeteredCluster) -> None:

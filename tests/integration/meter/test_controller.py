@@ -139,6 +139,7 @@ async def scene(metered: MeteredCluster, fake: RestorableCluster, server: Server
             limits_changed=lambda: None,
             shoot_changed=lambda: None,
         )
+        context.membership.informer.put(a_metered_cluster())
         inventory: Inventory = Inventory(reduced_meter(meter), context)
         scene = Scene(metered, team, inventory)
         yield scene

@@ -32,7 +32,7 @@ def test_a_name_depends_on_all_of_the_objects_identity_but_not_on_the_api_versio
 
 @pytest.mark.parametrize("text", ["{", "7", "[7]", '[{"id": "a"}]', '[{"id": "a", "metrics": {"pods": "x"}}]'])
 def test_an_annotation_that_cannot_be_read_keeps_the_whole_charge(text: str) -> None:
-    metadata = {"resourceVersion": "1", "annotations": {RESERVATIONS: text}}
+    metadata = {"namespace": "team", "resourceVersion": "1", "annotations": {RESERVATIONS: text}}
 
     state = parse_claim({"metadata": metadata, "spec": {"metrics": {"pods": "1"}}}).state
 

@@ -10,11 +10,12 @@ from quotaapi.meter.inventory import Inventory
 
 
 async def test_objects_can_change_while_they_are_counted() -> None:
-    priced = SimpleNamespace(amounts=lambda _limited: {}, price=SimpleNamespace(running={}))
+    priced = SimpleNamespace(amounts=lambda _limited: {}, price=None)
     objects = {Key("team", f"pod-{number}"): priced for number in range(3 * COUNTED_AT_ONCE)}
     inventory = SimpleNamespace(
         objects=SimpleNamespace(values=objects),
         context=SimpleNamespace(limited=frozenset()),
+        pricer=SimpleNamespace(uncontrolled=lambda _price, _limited: ()),
         is_selected=lambda _key: True,
     )
     asyncio.get_running_loop().call_soon(objects.clear)

@@ -27,9 +27,9 @@ def accounts_read(world: World) -> Iterator[set[str]]:
     read = backend.read
     read_range = backend.range
 
-    def decode(ledger: Record) -> Books | None:
+    def decode(ledger: Record, selection) -> Books | None:
         keys.add(ledger.key)
-        return books_of(ledger)
+        return books_of(ledger, selection)
 
     async def spy_read(wanted: Collection[str]) -> tuple[int, dict[str, Snapshot]]:
         keys.update(wanted)
