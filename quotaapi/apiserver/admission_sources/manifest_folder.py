@@ -64,7 +64,7 @@ class ManifestSource(Followers):
 
     def replace(self, manifests: Manifests) -> None:
         self._manifests = manifests
-        self._known = {name: self._namespace(name) for name in manifests.named(NAMESPACE)}
+        self._namespaces = {name: self._namespace(name) for name in manifests.named(NAMESPACE)}
         for kind in KINDS:
             self.publish(kind, manifests.named(ParamKind(API_VERSION, kind)).values())
         self.on_change()
@@ -83,7 +83,7 @@ class ManifestSource(Followers):
         return self._namespace(name)
 
     def known_namespaces(self) -> Mapping[str, Object]:
-        return self._known
+        return self._namespaces
 
     def _namespace(self, name: str) -> Object:
         """Returns the Namespace with this name, with kube-apiserver's defaults applied.
