@@ -158,6 +158,7 @@ async def _send(visit: Visit, bill: Bill | None) -> list[KubeResponse]:
         visit.form["more.reviewed"] = codec.encode(await _specs(visit, bill)).decode()
     wanted = [corrections.new_correction(spec, token=visit.form["more.token"]) for spec in _reviewed(visit.form)]
     trials = []
+    stored: Object = {}
     done = "corrected-before"
     for correction in wanted:
         try:
