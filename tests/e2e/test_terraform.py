@@ -16,6 +16,7 @@ from tests.builders import (
     a_claim,
     a_core,
     a_meter,
+    a_metered_cluster,
     a_quota,
     a_shoot,
     a_worker,
@@ -172,6 +173,7 @@ def test_the_examples_and_all_other_kinds_are_applied_once(cluster: RealCluster,
     meter = a_meter("jobs.batch", charges=[{"metrics": '{"example.com/jobs": 1}'}])
     meter["spec"]["namespaceSelector"] = {"matchLabels": {"team": namespace}}
     objects.append(meter)
+    objects.append(a_metered_cluster(namespace))
     objects.append(a_claim(namespace=namespace, binding=None, expirationTime="2999-01-01T00:00:00Z"))
     for kind in ("SecretBinding", "PrivateSecretBinding"):
         objects.append(a_binding(namespace=namespace, kind=kind, quota_namespace=namespace))
