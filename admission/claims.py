@@ -34,7 +34,7 @@ would release quota that is still in use.
 cluster spends `status.running` instead. That field is empty until an observer has seen the object run. The
 field `spec.objectRef.cluster` tells the two types of claim apart, and only meters can set it. A status
 field wouldn't work for this, because a new claim has no status. `status.lineItems` explains the running
-cost on the bill (`admission.quota.line_items`).
+cost on the bill (`admission.quota.model.line_items`).
 
 **Clients can choose any metric name.** Ledgers add up every metric, even one without a limit. So a limit can
 be added later without recounting the claims. A claim has at most 32 metric names, and
@@ -49,10 +49,10 @@ from typing import Final
 
 from admission.attributes import Attributes
 from admission.meter_pricing.claim_items import items_of, parts_in
-from admission.quota.balances import QuotaAccount
 from admission.quota.charged_kind import Cost, Read
-from admission.quota.line_items import encode_items
-from admission.quota.usage import Usage, adjustments, decode, encode
+from admission.quota.ledgers.balances import QuotaAccount
+from admission.quota.model.line_items import encode_items
+from admission.quota.model.usage import Usage, adjustments, decode, encode
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.claim_increase import increased_metrics, is_for_service
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST

@@ -6,7 +6,7 @@ from typing import Any
 
 from admission.attributes import CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.cluster_lookups import NamespacePhase
-from admission.quota.views import BindingView, QuotaLifetime, binding_view, lifetime_of
+from admission.quota.model.views import BindingView, QuotaLifetime, binding_view, lifetime_of
 from admission.shoots.prices.charges import ShootCharge, charge
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND

@@ -13,7 +13,7 @@ from fractions import Fraction
 from math import floor
 from typing import Final
 
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.metric_names import (
     ACCELERATORS,
     DEVICE_CLASS_RESOURCE,

@@ -17,7 +17,7 @@ from typing import Any
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.price_list import MeterPrices
 from admission.meter_pricing.resource_claims import with_gpu_prices
-from admission.quota.usage import Usage, decode
+from admission.quota.model.usage import Usage, decode
 from apis.garden.v1beta1.claim_owners import resource_of
 from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
 from apis.garden.v1beta1.metric_names import (

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.volume_claims import broader_metrics
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.meter_prices import nanos_in
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.types.quantity import NANOS

@@ -17,7 +17,7 @@ from admission.policy.cel.compiler import compile_expression
 from admission.policy.cel.datatypes import CompilationError
 from admission.policy.cel.evaluation import Declarations, Evaluate, Frame
 from admission.policy.cel.syntax import Expr, parse
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.field_errors import FieldError, invalid
 from apis.meta.values import Object, ReadOnlyObject

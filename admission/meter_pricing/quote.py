@@ -13,7 +13,7 @@ The format is documented in docs/reference/metering.md, and clients may rely on 
 
 from typing import Final
 
-from admission.quota.usage import Usage, decode, encode
+from admission.quota.model.usage import Usage, decode, encode
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS, is_extended_resource
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import Nanos, Sums

@@ -1,6 +1,6 @@
 """Computes the usage of a Service, in the same way as core ResourceQuota in Kubernetes 1.34."""
 
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 

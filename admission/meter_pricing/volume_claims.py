@@ -3,7 +3,7 @@
 from typing import Final
 
 from admission.meter_pricing.pod_resources import amounts
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object

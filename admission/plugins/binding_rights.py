@@ -27,7 +27,7 @@ from collections.abc import Iterable, Sequence
 from admission.attributes import Attributes
 from admission.cluster_lookups import NamespaceLookup, NamespacePhase, Rights
 from admission.plugins.lookups import Accounts
-from admission.quota.views import BindingView, quota_keys
+from admission.quota.model.views import BindingView, quota_keys
 from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.quota import QUOTA
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of

@@ -11,7 +11,7 @@ Approving a QuotaRequest for a child can also make the sum too large. The approv
 `divide` on the parent, or are allowed to read the parent's usage.
 
 If several children are created at the same time, they might all pass the check and exceed the maximum number.
-The newest children then select no namespaces (`admission.quota.division`).
+The newest children then select no namespaces (`admission.quota.model.division`).
 """
 
 from collections.abc import Iterable
@@ -22,10 +22,10 @@ from typing import Final
 from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import MeteredClusters, QuotaTree
-from admission.quota.child_size import check_child_size
-from admission.quota.division_sums import DivisionSum, Share, division_sums
-from admission.quota.grants import grant_of
-from admission.quota.views import QuotaView, quota_view
+from admission.quota.ledgers.child_size import check_child_size
+from admission.quota.model.division_sums import DivisionSum, Share, division_sums
+from admission.quota.model.grants import grant_of
+from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.amounts import shown_amount
 from apis.garden.v1beta1.common import quota_of, some_names

@@ -24,7 +24,7 @@ from admission.attributes import Attributes
 from admission.claims import FOR_OBSERVATION
 from admission.cluster_lookups import NamespaceLookup, NamespacePhase, Rights
 from admission.plugins.lookups import Owners
-from admission.quota.usage import decode
+from admission.quota.model.usage import decode
 from apis.garden.v1beta1.claim_increase import increased_metrics
 from apis.garden.v1beta1.claim_owners import METERED_PREFIX, is_metered
 from apis.garden.v1beta1.meteredcluster import CHARGE, METERED_CLUSTER, is_retiring, shoot_of_cluster

@@ -18,7 +18,7 @@ from collections.abc import AsyncIterator
 from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import QuotaTree
-from admission.quota.views import QuotaView
+from admission.quota.model.views import QuotaView
 from apis.garden.v1beta1.budget import EVICT, WhenSpent, declared_when_spent
 from apis.garden.v1beta1.quota import MAX_DEPTH, QUOTA, changes_selection, is_moved
 from apis.meta.field_errors import go_quote

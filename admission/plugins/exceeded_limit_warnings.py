@@ -20,10 +20,10 @@ from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
 from admission.enforcement.condition import why_unenforced
 from admission.plugins.lookups import CurrentUsage, LimitedUsage, MeteredClusters
-from admission.quota.budget_status import budget_uses
-from admission.quota.grants import granted_budget, granted_limits
-from admission.quota.usage import QuotaLimit
-from admission.quota.views import QuotaView, quota_view
+from admission.quota.model.budget_status import budget_uses
+from admission.quota.model.grants import granted_budget, granted_limits
+from admission.quota.model.usage import QuotaLimit
+from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.amounts import shown_amount
 from apis.garden.v1beta1.budget import WhenSpent

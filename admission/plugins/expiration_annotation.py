@@ -10,7 +10,7 @@ from datetime import datetime
 from admission.attributes import CreateAttributes, UpdateAttributes, WriteAttributes, is_terminating
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import SHOOTS, Lifetimes
-from admission.quota.views import QuotaLifetime
+from admission.quota.model.views import QuotaLifetime
 from admission.shoots.budget_expiration import annotations_of
 from admission.shoots.lifetimes import (
     LIFETIMES,

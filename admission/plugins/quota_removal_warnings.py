@@ -9,7 +9,7 @@ from typing import Final
 
 from admission.attributes import Attributes, CreateAttributes, is_terminating
 from admission.plugins.lookups import QuotaTree
-from admission.quota.views import QuotaView, budget_of
+from admission.quota.model.views import QuotaView, budget_of
 from admission.quota.write_rules.protection import describe_users
 from apis.garden.v1beta1.quota import QUOTA, Scope
 from apis.meta.resource import Resource

@@ -19,7 +19,7 @@ from admission.attributes import Attributes
 from admission.claims import CLAIM_KIND, FOR_OBSERVATION
 from admission.cluster_lookups import ReferenceChecker
 from admission.plugins.lookups import SHOOTS, Bindings, Profiles
-from admission.quota.usage import decode, difference
+from admission.quota.model.usage import decode, difference
 from admission.quota.write_rules.charged_change import CHECKED_BINDINGS
 from admission.shoots.kind import SHOOT_KIND
 from admission.shoots.prices.demand import is_reduction, provider_of, same_demand

@@ -5,15 +5,15 @@ An AppliedQuota shows one quota that applies to the namespace, with the same num
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from admission.quota.balances import Balances, QuotaAccount
-from admission.quota.budget_status import budget_status, budget_uses
-from admission.quota.charge_targets import charge_target
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import Dependencies
-from admission.quota.selection import Selection
-from admission.quota.usage import left_of, shown
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import QuotaView
+from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.model.budget_status import budget_status, budget_uses
+from admission.quota.model.charge_targets import charge_target
+from admission.quota.model.selection import Selection
+from admission.quota.model.usage import left_of, shown
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import (
     IDLE_SPENDING,
     NAMESPACE_LEDGERS,

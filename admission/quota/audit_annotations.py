@@ -13,8 +13,8 @@ from typing import Final
 
 from admission.interface import ObjectWrite
 from admission.quota.charged_kind import ChargedKinds
-from admission.quota.grants import grant_of
-from admission.quota.usage import Usage, decode, difference, encode, without_adjustments
+from admission.quota.model.grants import grant_of
+from admission.quota.model.usage import Usage, decode, difference, encode, without_adjustments
 from apis.garden.storage_keys import parse_object_key
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.refusal_causes import shortages_of

@@ -28,8 +28,8 @@ from dataclasses import field
 from typing import Protocol
 
 from admission.attributes import Attributes
-from admission.quota.balances import QuotaAccount
-from admission.quota.usage import Usage
+from admission.quota.ledgers.balances import QuotaAccount
+from admission.quota.model.usage import Usage
 from apis.meta.resource import Resource
 from apis.meta.storage.record import Header, Record
 from apis.meta.values import Object, valueclass

@@ -9,8 +9,8 @@ from datetime import date, datetime
 from typing import Protocol
 
 from admission.attributes import Attributes
-from admission.quota.refusal_records import Excess
-from admission.quota.selection import Resolution, Selectors
+from admission.quota.history.refusal_records import Excess
+from admission.quota.model.selection import Resolution, Selectors
 from apis.meta.storage.record import Record
 from apis.meta.values import valueclass
 

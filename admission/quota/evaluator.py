@@ -24,7 +24,7 @@ the namespace (`selection.py`).
    transaction returned. The first `retries` attempts are immediate, and later ones follow at random intervals
    until the timeout (504).
 
-Replicas that write the same ledger avoid most conflicts by taking turns (`turns.py`).
+Replicas that write the same ledger avoid most conflicts by taking turns (`replica_turns.py`).
 """
 
 import asyncio
@@ -35,14 +35,14 @@ from dataclasses import replace
 
 from admission.interface import FencingToken, ObjectWrite
 from admission.quota.audit_annotations import note_refusal, note_write
-from admission.quota.balances import Balances
-from admission.quota.batch import BatchProcessor
+from admission.quota.batching.batch import BatchProcessor
+from admission.quota.batching.queues import Waiter
+from admission.quota.batching.scheduler import BatchScheduler
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import Dependencies, ReferenceIndex, RequiredKeys
-from admission.quota.queues import Waiter
-from admission.quota.scheduler import BatchScheduler
-from admission.quota.spending_ledgers import idle_spending_keys
-from admission.quota.view_cache import ViewCache
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.spending_ledgers import idle_spending_keys
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.binding_change import BindingChange
 from admission.quota.write_rules.change import Change, ObjectChange, check_size
 from admission.quota.write_rules.charge_path import ChargePath, UnresolvedError

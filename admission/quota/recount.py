@@ -25,16 +25,16 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import chain
 
-from admission.quota.charge_targets import binding_ledger_of, references_of, usage_key
 from admission.quota.charged_kind import ChargedKinds
-from admission.quota.grants import grant_of
-from admission.quota.line_items import add_items, decode_items
-from admission.quota.quota_ledgers import any_time, fill_status, is_left_behind, shows_limits
-from admission.quota.selection import Selection
-from admission.quota.spending_ledgers import total_spending
-from admission.quota.usage import Usage, add, decode, encode, shown
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import QuotaView, quota_keys
+from admission.quota.ledgers.quota_ledgers import any_time, fill_status, is_left_behind, shows_limits
+from admission.quota.ledgers.spending_ledgers import total_spending
+from admission.quota.model.charge_targets import binding_ledger_of, references_of, usage_key
+from admission.quota.model.grants import grant_of
+from admission.quota.model.line_items import add_items, decode_items
+from admission.quota.model.selection import Selection
+from admission.quota.model.usage import Usage, add, decode, encode, shown
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView, quota_keys
 from admission.quota.write_rules.protection import GRANTS
 from admission.quota.write_rules.repair_change import LedgerDiscrepancy, LedgerKind, mod_revision_of
 from apis.garden.storage_keys import (

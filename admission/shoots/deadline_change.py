@@ -6,13 +6,13 @@ The deadline is withdrawn when the budget is no longer spent.
 from collections.abc import Collection, Mapping
 from datetime import datetime
 
-from admission.quota.budget_status import expiring_metrics
-from admission.quota.charge_targets import usage_key
 from admission.quota.charged_kind import Read
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.spending import millis_of
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import QuotaView
+from admission.quota.model.budget_status import expiring_metrics
+from admission.quota.model.charge_targets import usage_key
+from admission.quota.model.spending import millis_of
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView
 from admission.shoots.budget_expiration import (
     Annotations,
     annotations_of,

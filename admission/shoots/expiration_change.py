@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Final
 
-from admission.quota.balances import Balances
 from admission.quota.charged_kind import Read
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.view_cache import ViewCache
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.view_cache import ViewCache
 from admission.shoots.budget_expiration import Annotations, annotations_of
 from admission.shoots.kind import SHOOT_KIND
 from apis.garden.storage_keys import split_object_key

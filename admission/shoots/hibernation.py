@@ -6,11 +6,11 @@ and the machines would start while the status still describes the previous hiber
 
 So a shoot only falls asleep through a fresh report. Either `status.hibernated` has just become true, or
 `status.observedGeneration` shows that the provisioner has seen the current spec. The stored charge remembers the
-result, in the same way as for a pending pod (`admission.quota.usage.adjustments`).
+result, in the same way as for a pending pod (`admission.quota.model.usage.adjustments`).
 """
 
-from admission.quota.line_items import encode_items
-from admission.quota.usage import adjustments, decode, encode, rate_of
+from admission.quota.model.line_items import encode_items
+from admission.quota.model.usage import adjustments, decode, encode, rate_of
 from admission.shoots.prices.charges import ShootCharge
 from apis.meta.storage.record import Header
 from apis.meta.unstructured import at, own_namespace, text_at

@@ -15,12 +15,12 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from typing import Final
 
 from admission.attributes import Attributes, is_terminating
-from admission.quota.balances import Balances, QuotaAccount
 from admission.quota.charged_kind import Cost, Read
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.usage import Usage, decode, difference
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import QuotaView
+from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.model.usage import Usage, decode, difference
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView
 from admission.quota.write_rules.charge_path import ChargePath
 from admission.shoots.hibernation import header_of, is_hibernated, may_change_spending
 from admission.shoots.lifetimes import LIFETIMES, regular_expiration_of

@@ -10,8 +10,8 @@ rolling updates (`maxSurge`). The answer is then found by binary search.
 
 from collections.abc import Callable, Collection, Iterable, Iterator
 
-from admission.quota.balances import Balances
-from admission.quota.usage import Usage
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.usage import Usage
 from admission.quota.write_rules.charged_change import ChargedChange, Judgement
 from admission.shoots.kind import ShootCost
 from admission.shoots.limit_ranges.limits import ShootBounds

@@ -3,13 +3,13 @@
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 
-from admission.quota.balances import Balances
-from admission.quota.charge_targets import ChargeTarget, charge_target
 from admission.quota.charged_kind import Read
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.grants import granted_lifetime
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import QuotaView
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.charge_targets import ChargeTarget, charge_target
+from admission.quota.model.grants import granted_lifetime
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView
 from admission.shoots.budget_expiration import (
     Annotations,
     annotations_of,

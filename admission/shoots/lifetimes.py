@@ -8,7 +8,7 @@ from dataclasses import field
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from admission.quota.views import QuotaLifetime
+from admission.quota.model.views import QuotaLifetime
 from admission.shoots.budget_expiration import (
     Annotations,
     annotations_of,

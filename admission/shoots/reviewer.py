@@ -3,13 +3,13 @@
 from contextlib import suppress
 
 from admission.interface import ObjectWrite
-from admission.quota.balances import Balances, QuotaAccount
-from admission.quota.budget_status import budget_status
 from admission.quota.charged_kind import ChargedKind
 from admission.quota.dependencies import Dependencies
-from admission.quota.spending_ledgers import idle_spending_keys
-from admission.quota.usage import left_of, shown
-from admission.quota.view_cache import ViewCache
+from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.ledgers.spending_ledgers import idle_spending_keys
+from admission.quota.model.budget_status import budget_status
+from admission.quota.model.usage import left_of, shown
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.change import check_size
 from admission.quota.write_rules.charge_path import UnresolvedError
 from admission.quota.write_rules.charged_change import ChargedChange, Judgement

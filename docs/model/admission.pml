@@ -4,7 +4,7 @@
  * describes the abstractions.
  *
  *   Waiter    one request: quotaapi/apiserver/registry/create.py, deletion.py; admission/quota/evaluator.py
- *   Batch     one worker: admission/quota/scheduler.py, batch.py, balances.py
+ *   Batch     one worker: admission/quota/batching/scheduler.py, batch.py, balances.py
  *   locks     storage/locks.py: `holder` (lock_object) and `locked` (try_lock of the ledger)
  *   cached    storage/cache/: the revision of a replica's watch cache, which advances one by one
  *   uncached  storage/uncached_writes.py and cached_transactor.py: later values that the replica knows

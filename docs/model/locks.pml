@@ -2,7 +2,7 @@
  *
  *   lock, release   storage/locks.py `LockTable`: queues; a released key goes to the first waiter
  *   try_lock        locks all keys or none, never waits; fails for keys that have waiters
- *   Shoot           a batch of shoots: admission/quota/scheduler.py
+ *   Shoot           a batch of shoots: admission/quota/batching/scheduler.py
  *   Binding         a change of a binding's quotas: holds the binding, then needs keys of higher order
  *   Writer          writes a quota repeatedly, without pauses
  *   Sharer          batches of other bindings' shoots, which only guard a quota, without pauses

@@ -1,6 +1,6 @@
 /* The running sums of a budget: the ledgers of two namespaces and their quota's total, written by two replicas with any clocks.
  *
- *   Replica   admission/quota/spending.py, spending_ledgers.py, balances.py
+ *   Replica   admission/quota/model/spending.py, spending_ledgers.py, balances.py
  *
  * A replica reads, takes any time from its clock, and commits at any later moment, or never. Its write makes a namespace
  * (`namespace`) use one unit more or less. With WAITING, a unit may also be a claim that waits: it is charged, and spends only once

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import date, timedelta
 from itertools import groupby
 
-from admission.quota.books import Day, Owners, OwningQuota, encode_amounts
-from admission.quota.history import add_days
-from admission.quota.line_items import LineItem
+from admission.quota.history.spending_history import add_days
+from admission.quota.model.books import Day, Owners, OwningQuota, encode_amounts
+from admission.quota.model.line_items import LineItem
 from apis.garden.storage_keys import account_index_prefix
 from apis.meta.encoding import codec
 from apis.meta.storage.record import NO_HEADER

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, time, timedelta
 from typing import Final
 
-from admission.quota.history import KEPT_DAYS
+from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.groupings import BY_QUOTA
 from apis.garden.v1beta1.metric_names import ACCELERATORS, COST, canonical_name, counts_as

@@ -21,9 +21,9 @@ from datetime import UTC, datetime, time, timedelta
 from functools import partial
 from typing import Final
 
-from admission.quota.charge_targets import usage_name
-from admission.quota.selection import MAX_QUOTAS
-from admission.quota.spending import millis_of
+from admission.quota.model.charge_targets import usage_name
+from admission.quota.model.selection import MAX_QUOTAS
+from admission.quota.model.spending import millis_of
 from admission.quota.write_rules.day_recording import DayRecording, has_ended_days
 from admission.quota.write_rules.idle_spending import (
     Disposal,

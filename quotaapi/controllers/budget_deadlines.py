@@ -18,9 +18,9 @@ from datetime import timedelta
 from functools import partial
 from typing import Final
 
-from admission.quota.budget_status import expiring_metrics
-from admission.quota.spending import millis_of
-from admission.quota.views import QuotaView
+from admission.quota.model.budget_status import expiring_metrics
+from admission.quota.model.spending import millis_of
+from admission.quota.model.views import QuotaView
 from admission.shoots.budget_expiration import annotations_of, deadlines_of
 from admission.shoots.deadline_change import DeadlineChange
 from apis.garden.storage_keys import resource_prefix, split_object_key

@@ -9,8 +9,8 @@ updates the NearLimit condition and triggers an event. Nothing is written in bet
 from functools import partial
 from typing import Final
 
-from admission.quota.budget_status import outdated_at
-from admission.quota.spending import millis_of, moment_of
+from admission.quota.model.budget_status import outdated_at
+from admission.quota.model.spending import millis_of, moment_of
 from admission.quota.write_rules.budget_refresh import BudgetRefresh
 from apis.garden.v1beta1.budget_use import BUDGET_INDEX
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE

@@ -7,8 +7,8 @@ from datetime import datetime
 from typing import Any, Final, Protocol, TypeVar
 
 from admission.interface import FencingToken
+from admission.quota.batching.write_rate import LEDGER_BURST_BYTES, LEDGER_BYTES_PER_SECOND
 from admission.quota.evaluator import QuotaEvaluator
-from admission.quota.write_rate import LEDGER_BURST_BYTES, LEDGER_BYTES_PER_SECOND
 from admission.quota.write_rules.change import Change
 from apis.garden.storage_keys import split_object_key
 from apis.meta.storage.record import Record

@@ -13,7 +13,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from admission.quota.near_limit import reached_budgets
+from admission.quota.model.near_limit import reached_budgets
 from admission.shoots.budget_expiration import annotations_of, deadlines_of, expires_by_budget
 from apis.garden.v1beta1.common import NEAR_LIMIT
 from apis.garden.v1beta1.quota import QUOTA, Scope

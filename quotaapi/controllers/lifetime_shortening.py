@@ -24,7 +24,7 @@ from collections.abc import Iterable, Sequence
 from datetime import timedelta
 from functools import partial
 
-from admission.quota.views import QuotaLifetime
+from admission.quota.model.views import QuotaLifetime
 from admission.shoots.lifetime_change import LifetimeApplied, LifetimeChange, was_extended
 from admission.shoots.lifetimes import earlier_expiration
 from apis.garden.storage_keys import (

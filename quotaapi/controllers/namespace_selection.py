@@ -1,7 +1,7 @@
 """Keeps track of which quotas select each namespace, as labels and selectors change.
 
 Each namespace's ledger lists the quotas that select the namespace, and the labels by which the bill is grouped.
-These are called the namespace's *selection* (see `admission.quota.selection`).
+These are called the namespace's *selection* (see `admission.quota.model.selection`).
 
 Each round compares every namespace's selection with its cached labels, and updates the ledgers that are out
 of date. It then sets the quotas' `Ready` and `Enforced` conditions. To save work in the next round, the
@@ -21,7 +21,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from admission.enforcement.condition import judge
-from admission.quota.selection import Selection, Selectors
+from admission.quota.model.selection import Selection, Selectors
 from admission.quota.write_rules import readiness
 from admission.quota.write_rules.namespace_change import NamespaceChange, NamespaceRemoval
 from apis.garden.storage_keys import (

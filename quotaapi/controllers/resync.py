@@ -18,8 +18,8 @@ import logging
 from collections.abc import Sequence
 from typing import Final
 
+from admission.quota.model.usage import encode
 from admission.quota.recount import Recount
-from admission.quota.usage import encode
 from admission.quota.write_rules.repair_change import (
     LedgerDiscrepancy,
     LedgerKind,

@@ -9,8 +9,8 @@ limits, but admission decisions are not affected.
 from collections.abc import Iterable
 from functools import partial
 
-from admission.quota.quota_ledgers import shows_limits
-from admission.quota.views import QuotaView
+from admission.quota.ledgers.quota_ledgers import shows_limits
+from admission.quota.model.views import QuotaView
 from admission.quota.write_rules.quota_change import UsageRefresh
 from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.common import quota_of

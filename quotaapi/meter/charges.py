@@ -12,7 +12,7 @@ depend on three things that are stored in the existing claim:
 from collections.abc import Collection, Container
 from dataclasses import replace
 
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.meter import count_metric
 from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS

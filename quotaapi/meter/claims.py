@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Any, NoReturn, cast
 
 from admission.meter_pricing.claim_items import line_items_status
-from admission.quota.usage import Usage, encode
+from admission.quota.model.usage import Usage, encode
 from apis.garden.v1beta1.claim_increase import FOR_SERVICE, INCREASE, increase_annotation
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.meteredcluster import CHARGE_TO

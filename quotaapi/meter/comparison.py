@@ -6,7 +6,7 @@ exceptions, in which the caches are enough to write a claim. `quotaapi.meter.rul
 `quotaapi.meter.backlog` explain why those are safe.
 """
 
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
 from quotaapi.meter.claim_format import Claim

@@ -56,7 +56,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from admission.meter_pricing.price_list import CostPart
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.meta.types.units import ZERO
 from apis.meta.values import valueclass
 

@@ -33,7 +33,7 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Final, NamedTuple, NewType
 
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 

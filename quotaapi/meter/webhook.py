@@ -16,7 +16,7 @@ from typing import Final
 from weakref import WeakValueDictionary
 
 from admission.meter_pricing.quote import ONLY_WARNS, quote, wants_quote
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.meter import OBSERVE, PODS, WARN, fails_closed, meter_name
 from apis.meta import metrics
 from apis.meta.backoff import Backoff

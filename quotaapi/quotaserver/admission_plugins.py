@@ -50,7 +50,7 @@ from admission.policy.registration.configuration_source import (
     MUTATING_WEBHOOKS,
     VALIDATING_WEBHOOKS,
 )
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.view_cache import ViewCache
 from apis.group import GROUP
 from apis.meta import metrics
 from apis.meta.errors import StatusError

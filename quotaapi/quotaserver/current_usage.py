@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from admission.plugins.lookups import LimitedUsage, MeteredClusters
-from admission.quota.charge_targets import usage_key, usage_name
-from admission.quota.history import account_of
-from admission.quota.spending import millis_of
-from admission.quota.spending_ledgers import total_spending
-from admission.quota.usage import Usage, add, decode
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import QuotaView, quota_view
+from admission.quota.history.spending_history import account_of
+from admission.quota.ledgers.spending_ledgers import total_spending
+from admission.quota.model.charge_targets import usage_key, usage_name
+from admission.quota.model.spending import millis_of
+from admission.quota.model.usage import Usage, add, decode
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.storage_keys import (
     idle_spending_key,
     namespace_ledger_key,

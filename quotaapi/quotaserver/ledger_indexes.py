@@ -6,9 +6,9 @@ A namespace's ledger also lists the quotas that select the namespace.
 from collections.abc import Iterator
 from typing import Final
 
-from admission.quota.history import books_of
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import QuotaView
+from admission.quota.history.spending_history import books_of
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import IDLE_SPENDING, NAMESPACE_LEDGERS, namespace_ledgers_prefix
 from apis.meta.storage.record import Record
 from storage.interface import HiddenIndex, Reader

@@ -7,11 +7,11 @@ from typing import Any
 from admission.interface import FinalAdmission, ObjectWrite
 from admission.parsed_records import ParsedRecords
 from admission.plugins.lookups import SHOOTS
-from admission.quota.charge_targets import usage_key
-from admission.quota.division_sums import Share
-from admission.quota.grants import granted_lifetime
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import (
+from admission.quota.model.charge_targets import usage_key
+from admission.quota.model.division_sums import Share
+from admission.quota.model.grants import granted_lifetime
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import (
     BindingView,
     QuotaLifetime,
     QuotaView,

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from admission.enforcement.heartbeats import overdue
 from admission.enforcement.metering import Metering, MeterState
 from admission.meter_pricing.limited_metrics import ignored_in, parse_quota
-from admission.quota.selection import Selectors
+from admission.quota.model.selection import Selectors
 from apis.garden.storage_keys import (
     heartbeats_prefix,
     namespace_of_ledger,

@@ -6,8 +6,8 @@ The resulting list of quotas is called the namespace's *selection*. It is stored
 
 from collections.abc import Sequence
 
-from admission.quota.selection import Resolution, Selection, Selectors
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.selection import Resolution, Selection, Selectors
+from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import (
     SELECTORS,
     namespace_ledger_key,

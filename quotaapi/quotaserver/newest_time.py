@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from admission.enforcement.heartbeats import Heartbeat
-from admission.quota.spending import moment_of
+from admission.quota.model.spending import moment_of
 from apis.garden.storage_keys import HEARTBEATS, NAMESPACE_LEDGERS, resource_prefix
 from apis.garden.v1beta1.quota import QUOTA
 from apis.meta.types.times import parse_rfc3339

@@ -8,8 +8,8 @@ from itertools import chain
 from prometheus_client import Metric
 
 from admission.plugins.omitted_quotas import is_total, omissions
-from admission.quota.charge_targets import usage_name
-from admission.quota.views import BindingView, binding_view, quota_view
+from admission.quota.model.charge_targets import usage_name
+from admission.quota.model.views import BindingView, binding_view, quota_view
 from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.budget import period_of
 from apis.garden.v1beta1.budget_use import uses_at

@@ -2,7 +2,7 @@
 
 A refusal must stay cheap, or one team's retries would slow down everybody else. So admission only adds to a
 tally in memory. A background task adds each tally to the namespace's stored record
-(`admission.quota.refusal_records`). It sends one transaction at a time, and pauses after each round. The
+(`admission.quota.history.refusal_records`). It sends one transaction at a time, and pauses after each round. The
 number of writes therefore doesn't grow with the number of refusals. A round also ends after `ROUND_BYTES`,
 because tenants can make their records large, and etcd keeps every version for minutes.
 
@@ -24,7 +24,7 @@ from typing import Final
 from prometheus_client import Metric
 
 from admission.attributes import Attributes
-from admission.quota.refusal_records import DayRefusals, Excess
+from admission.quota.history.refusal_records import DayRefusals, Excess
 from apis.garden.storage_keys import (
     object_key,
     refusal_index_key,

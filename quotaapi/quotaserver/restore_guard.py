@@ -23,9 +23,9 @@ from typing import Final
 
 from admission.attributes import Attributes
 from admission.claims import ClaimKind
-from admission.quota.balances import QuotaAccount
 from admission.quota.charged_kind import Cost
-from admission.quota.usage import decode
+from admission.quota.ledgers.balances import QuotaAccount
+from admission.quota.model.usage import decode
 from apis.garden.v1beta1.claim_owners import is_metered
 from apis.garden.v1beta1.quotaclaim import charged_of
 from apis.meta import errors

@@ -16,10 +16,10 @@ from admission.chain import MeasuredAdmission
 from admission.charged_kinds import CHARGED_KINDS
 from admission.cluster_lookups import Rights
 from admission.plugins.limit_ranger import LimitRanger
+from admission.quota.batching.scheduler import QUEUE_NAME
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
-from admission.quota.scheduler import QUEUE_NAME
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer
 from apis.garden.v1beta1.register import (
     APPLIED_QUOTA,

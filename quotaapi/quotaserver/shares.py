@@ -1,9 +1,9 @@
 """Reads how much a quota allows in all of its namespaces together, for reports and for warnings."""
 
-from admission.quota.division_sums import Share
-from admission.quota.grants import grant_of
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import QuotaView
+from admission.quota.model.division_sums import Share
+from admission.quota.model.grants import grant_of
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import namespace_of_ledger, split_object_key
 from apis.garden.v1beta1.register import QUOTA_REQUEST
 from quotaapi.quotaserver.ledger_indexes import selected_ledgers

@@ -12,7 +12,7 @@ from typing import Any, NoReturn
 import aiohttp
 
 from admission.meter_pricing.limited_metrics import MAX_ADDED_NAMES
-from admission.quota.selection import MAX_CHILD_QUOTAS
+from admission.quota.model.selection import MAX_CHILD_QUOTAS
 from apis.meta.encoding.codec import encode
 from apis.meta.values import Object
 from tests.builders import a_pod, a_quota, a_request

@@ -6,17 +6,17 @@ from datetime import UTC, date, datetime
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.interface import ObjectWrite
-from admission.quota.balances import Balances
-from admission.quota.books import Day
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import change_of
-from admission.quota.history import account_of, books_of
-from admission.quota.month_records import days_in
-from admission.quota.selection import Resolution, Selection, Selectors
-from admission.quota.spending import millis_of
-from admission.quota.spending_ledgers import idle_spending_keys
-from admission.quota.view_cache import ViewCache
+from admission.quota.history.month_records import days_in
+from admission.quota.history.spending_history import account_of, books_of
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.spending_ledgers import idle_spending_keys
+from admission.quota.model.books import Day
+from admission.quota.model.selection import Resolution, Selection, Selectors
+from admission.quota.model.spending import millis_of
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.change import Change
 from admission.quota.write_rules.charged_change import ChargedChange
 from admission.quota.write_rules.correction_change import CorrectionChange

@@ -12,7 +12,7 @@ from admission.attributes import Attributes
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.view_cache import ViewCache
 from apis.garden.v1beta1.register import RESOURCES, SHOOT
 from quotaapi.apiserver.auth.stand_alone import UncheckedReferences
 from quotaapi.apiserver.offload import ThreadOffload

@@ -15,14 +15,14 @@ import pytest
 
 from admission.enforcement.gaps import decode_gaps, encode_gaps
 from admission.enforcement.heartbeats import Heartbeat
-from admission.quota import usage
-from admission.quota.charge_targets import usage_key
-from admission.quota.grants import grant_of
-from admission.quota.history import books_of, encode_usage_books
-from admission.quota.month_records import days_in, encode_days, overflow_of
-from admission.quota.refusal_records import DayRefusals
-from admission.quota.selection import Selection
-from admission.quota.spending import spending_of
+from admission.quota.history.month_records import days_in, encode_days, overflow_of
+from admission.quota.history.refusal_records import DayRefusals
+from admission.quota.history.spending_history import books_of, encode_usage_books
+from admission.quota.model import usage
+from admission.quota.model.charge_targets import usage_key
+from admission.quota.model.grants import grant_of
+from admission.quota.model.selection import Selection
+from admission.quota.model.spending import spending_of
 from admission.shoots import budget_expiration
 from admission.shoots.prices import charges
 from apis.garden import storage_keys

@@ -13,7 +13,7 @@ from contextlib import suppress
 
 from admission.meter_pricing.claim_items import line_items_status
 from admission.meter_pricing.price_list import MeterPrices
-from admission.quota.usage import decode
+from admission.quota.model.usage import decode
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
 from tests.harness.api import Api, Object, path_of
 from tests.harness.spending_oracle import Cluster

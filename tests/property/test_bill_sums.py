@@ -9,9 +9,9 @@ from fractions import Fraction
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.quota.bookings import AccountEntry
-from admission.quota.books import Day, Owners, OwningQuota
-from admission.quota.month_records import runs_of
+from admission.quota.history.bookings import AccountEntry
+from admission.quota.history.month_records import runs_of
+from admission.quota.model.books import Day, Owners, OwningQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import NanoHours
 from apis.meta.values import Object

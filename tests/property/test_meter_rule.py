@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.meta.types.units import Nanos
 from quotaapi.meter import rule
 from quotaapi.meter.rule import NOTHING, AdmittedRequest, ClaimState, Reservations, Version

@@ -8,9 +8,9 @@ from unittest.mock import patch
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.quota import history
-from admission.quota.books import Day, Owners, OwningQuota
-from admission.quota.month_records import days_in, overflow_of
+from admission.quota.history import spending_history
+from admission.quota.history.month_records import days_in, overflow_of
+from admission.quota.model.books import Day, Owners, OwningQuota
 from apis.garden.storage_keys import DAYS, items_key, month_key, overflow_key
 from apis.meta.storage.record import Record
 from apis.meta.types.units import NanoHours
@@ -32,7 +32,7 @@ batches = st.lists(days, min_size=1, max_size=3, unique_by=lambda day: day.date)
 def recorded(additions: Iterable[Sequence[Day]]) -> dict[str, Record]:
     store: dict[str, Record] = {}
     for batch in additions:
-        for key, body in history.add_days(store.get, "ml", batch).items():
+        for key, body in spending_history.add_days(store.get, "ml", batch).items():
             store[key] = Record(key, 1, 0, body)
     return store
 
@@ -54,7 +54,7 @@ def sums(some: Iterable[Day]) -> Counter[object]:
 
 @given(st.lists(batches, min_size=1, max_size=6), st.sampled_from([0, 200, 400, 10_000]))
 def test_days_keep_their_amounts_and_first_owners_in_any_order(additions: list[list[Day]], size: int) -> None:
-    with patch.object(history, "MAX_MONTH_BYTES", size):
+    with patch.object(spending_history, "MAX_MONTH_BYTES", size):
         found = days_of(recorded(additions))
 
     added = [day for batch in additions for day in batch]
@@ -86,5 +86,5 @@ def test_new_names_on_every_day_make_no_record_large_and_lose_nothing() -> None:
 
     store = recorded([day] for day in month)
 
-    assert max(len(record.body) for record in store.values()) <= history.MAX_MONTH_BYTES
+    assert max(len(record.body) for record in store.values()) <= spending_history.MAX_MONTH_BYTES
     assert days_of(store) == month

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.quota.refusal_records import (
+from admission.quota.history.refusal_records import (
     MAX_REMAINDER_ROWS,
     MAX_ROWS_WITHOUT_QUOTAS,
     SEVERAL_UIDS,

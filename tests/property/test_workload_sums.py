@@ -6,7 +6,7 @@ from collections import Counter
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.quota.spending import DAY, day_of
+from admission.quota.model.spending import DAY, day_of
 from apis.garden.v1beta1.bill import WORKLOADS_PER_DAY
 from apis.meta.types.units import ZERO, NanoHours, Nanos
 from quotaapi.quotaserver.reports.bill.workloads import fitted

@@ -30,20 +30,20 @@ that none of the binding's Shoots has a forbidden type, but the binding's ledger
 from collections.abc import Iterator, Mapping, Sequence
 
 from admission.interface import InUseError, ObjectWrite
-from admission.quota.balances import Balances, QuotaAccount
-from admission.quota.charge_targets import (
+from admission.quota.charged_kind import ChargedKinds
+from admission.quota.dependencies import NO_KEYS, RequiredKeys
+from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.ledgers.base import HIDDEN
+from admission.quota.model.charge_targets import (
     binding_ledger_of,
     charge_target,
     have_distinct_scopes,
     references_of,
 )
-from admission.quota.charged_kind import ChargedKinds
-from admission.quota.dependencies import NO_KEYS, RequiredKeys
-from admission.quota.ledgers import HIDDEN
-from admission.quota.refusal import refusal
-from admission.quota.usage import difference
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import QuotaView, quota_keys
+from admission.quota.model.refusal import refusal
+from admission.quota.model.usage import difference
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView, quota_keys
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.metric_bounds import too_many_metrics
 from admission.quota.write_rules.protection import MAX_NAMED_USERS, describe_users, ends_protection

@@ -6,9 +6,9 @@ depend on the refresh. It exists for events, and for clients that read or watch 
 
 from collections.abc import Mapping
 
-from admission.quota.balances import Balances
-from admission.quota.budget_status import outdated_at
 from admission.quota.dependencies import RequiredKeys
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.budget_status import outdated_at
 from apis.meta.storage.transaction import Snapshot
 
 

@@ -5,8 +5,8 @@ from typing import Final, Protocol
 
 from admission.attributes import is_terminating
 from admission.interface import ObjectWrite
-from admission.quota.balances import Balances
 from admission.quota.dependencies import NO_KEYS, RequiredKeys
+from admission.quota.ledgers.balances import Balances
 from apis.meta.storage.record import NO_HEADER, Header, encode_body
 from apis.meta.storage.transaction import Snapshot, TooLarge
 

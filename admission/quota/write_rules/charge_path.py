@@ -6,13 +6,13 @@ bindings, such as a SecretBinding.
 
 from collections.abc import Mapping
 
-from admission.quota.balances import Balances, QuotaAccount
-from admission.quota.charge_targets import ChargeTargets
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.ledgers import NamespaceLedger
-from admission.quota.selection import MAX_QUOTAS_TEXT, Resolution
-from admission.quota.usage import Usage
-from admission.quota.view_cache import ViewCache
+from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.ledgers.base import NamespaceLedger
+from admission.quota.model.charge_targets import ChargeTargets
+from admission.quota.model.selection import MAX_QUOTAS_TEXT, Resolution
+from admission.quota.model.usage import Usage
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.namespace_change import resolution_keys, resolve
 from apis.garden.storage_keys import namespace_ledger_key
 from apis.meta import errors

@@ -11,13 +11,13 @@ from functools import partial
 from typing import Final
 
 from admission.interface import ObjectWrite
-from admission.quota.balances import Balances, QuotaAccount
 from admission.quota.charged_kind import ChargedKind, Cost
 from admission.quota.dependencies import NO_KEYS, RequiredKeys
-from admission.quota.refusal import refusal
-from admission.quota.refusal_records import Excess
-from admission.quota.usage import Usage, decode, difference, without_adjustments
-from admission.quota.view_cache import ViewCache
+from admission.quota.history.refusal_records import Excess
+from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.model.refusal import refusal
+from admission.quota.model.usage import Usage, decode, difference, without_adjustments
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.charge_path import ChargePath
 from admission.quota.write_rules.claim_bound import too_many_claims

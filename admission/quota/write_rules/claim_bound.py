@@ -12,8 +12,8 @@ is always charged.
 
 from collections.abc import Iterable, Iterator
 
-from admission.quota.balances import QuotaAccount
-from admission.quota.usage import Usage
+from admission.quota.ledgers.balances import QuotaAccount
+from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY
 from apis.meta.types.quantity import NANOS

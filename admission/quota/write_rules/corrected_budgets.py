@@ -8,12 +8,12 @@ the changes to the budget that the quota has now.
 from collections.abc import Iterator
 from datetime import date
 
-from admission.quota.balances import Balances
-from admission.quota.bookings import BudgetEntry
-from admission.quota.charge_targets import usage_key
-from admission.quota.grants import granted_budget
-from admission.quota.spending_ledgers import SpendingLedger
-from admission.quota.views import QuotaView
+from admission.quota.history.bookings import BudgetEntry
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.spending_ledgers import SpendingLedger
+from admission.quota.model.charge_targets import usage_key
+from admission.quota.model.grants import granted_budget
+from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import object_key, retired_spending_key
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.quota import QUOTA

@@ -28,14 +28,14 @@ from datetime import timedelta
 from itertools import chain
 
 from admission.interface import ObjectWrite
-from admission.quota.balances import Balances
-from admission.quota.bookings import Amounts, Booking, BudgetEntry, CorrectedMonth, negated
-from admission.quota.books import Owners
-from admission.quota.corrected_days import CorrectedDays, amount_text
 from admission.quota.dependencies import Dependencies, RequiredKeys
-from admission.quota.history import KEPT_DAYS, day_keys
-from admission.quota.selection import Selection
-from admission.quota.spending import added, day_of, millis_of
+from admission.quota.history.bookings import Amounts, Booking, BudgetEntry, CorrectedMonth, negated
+from admission.quota.history.corrected_days import CorrectedDays, amount_text
+from admission.quota.history.spending_history import KEPT_DAYS, day_keys
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.books import Owners
+from admission.quota.model.selection import Selection
+from admission.quota.model.spending import added, day_of, millis_of
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.corrected_budgets import (
     CorrectedBudget,

@@ -1,4 +1,4 @@
-"""Moves the spending of completed days to the history (`admission.quota.history`).
+"""Moves the spending of completed days to the history (`admission.quota.history.spending_history`).
 
 Until then, a day's spending is stored in a ledger.
 
@@ -16,12 +16,12 @@ from dataclasses import replace
 from datetime import date, timedelta
 from typing import Final
 
-from admission.quota.balances import Balances
-from admission.quota.books import Books, Day
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.history import account_of, add_days, books_of, day_keys, encode_usage_books
-from admission.quota.ledgers import HIDDEN
-from admission.quota.spending import DAY, day_of
+from admission.quota.history.spending_history import account_of, add_days, books_of, day_keys, encode_usage_books
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.base import HIDDEN
+from admission.quota.model.books import Books, Day
+from admission.quota.model.spending import DAY, day_of
 from apis.garden.storage_keys import (
     IDLE_SPENDING,
     NAMESPACE_LEDGERS,

@@ -7,11 +7,11 @@ An *idle spending record* keeps a namespace's spending against a quota while the
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 
-from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.history import account_of, usage_books
-from admission.quota.selection import Selection
-from admission.quota.views import QuotaView
+from admission.quota.history.spending_history import account_of, usage_books
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.selection import Selection
+from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import (
     namespace_ledger_key,
     retired_spending_key,

@@ -17,8 +17,8 @@ They do apply if a tenant sends that report, as a Shoot's meter does.
 from collections.abc import Iterable, Iterator, Set
 from typing import Final
 
-from admission.quota.balances import QuotaAccount
-from admission.quota.usage import Usage, metrics_in
+from admission.quota.ledgers.balances import QuotaAccount
+from admission.quota.model.usage import Usage, metrics_in
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
 from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY
 

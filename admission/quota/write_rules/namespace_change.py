@@ -1,15 +1,15 @@
 """Changes the set of quotas that select a namespace, and moves the namespace's usage between those quotas.
 
-`admission.quota.selection` explains the design.
+`admission.quota.model.selection` explains the design.
 """
 
 from collections.abc import Mapping
 
-from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.ledgers import NamespaceLedger
-from admission.quota.selection import Resolution, Selection
-from admission.quota.usage import add, difference
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.base import NamespaceLedger
+from admission.quota.model.selection import Resolution, Selection
+from admission.quota.model.usage import add, difference
 from apis.garden.storage_keys import SELECTORS, namespace_ledger_key, retired_spending_key
 from apis.meta.storage.transaction import Snapshot
 

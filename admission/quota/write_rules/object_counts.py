@@ -23,8 +23,8 @@ from dataclasses import replace
 from typing import Final
 
 from admission.attributes import Attributes
-from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
+from admission.quota.ledgers.balances import Balances
 from admission.quota.write_rules.change import Change, ObjectChange
 from apis.garden.storage_keys import count_marker_key
 from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY, exceeded_message

@@ -10,7 +10,7 @@ If `clusterLifetimeDays` is added or lowered, it also applies to existing Shoots
 work item, which tells the leader to update them (`quotaapi.controllers.lifetime_shortening`).
 
 A request that sets, changes or deletes a selector or a parent also writes the key `SELECTORS`
-(`admission.quota.selection`). This keeps anyone from storing a namespace's list of quotas that was computed
+(`admission.quota.model.selection`). This keeps anyone from storing a namespace's list of quotas that was computed
 from the old selectors.
 """
 
@@ -18,14 +18,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from admission.interface import InUseError, ObjectWrite
-from admission.quota.balances import Balances
-from admission.quota.charge_targets import references_of
-from admission.quota.child_size import base_of
 from admission.quota.dependencies import ReferenceIndex, RequiredKeys
-from admission.quota.ledgers import HIDDEN
-from admission.quota.quota_ledgers import fill_status, shows_limits
-from admission.quota.spending_ledgers import total_header, total_spending
-from admission.quota.views import is_shortened, lifetime_of, quota_view
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.base import HIDDEN
+from admission.quota.ledgers.child_size import base_of
+from admission.quota.ledgers.quota_ledgers import fill_status, shows_limits
+from admission.quota.ledgers.spending_ledgers import total_header, total_spending
+from admission.quota.model.charge_targets import references_of
+from admission.quota.model.views import is_shortened, lifetime_of, quota_view
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.protection import (
     GRANTS,

@@ -2,10 +2,10 @@
 
 A move transfers nothing between quotas, because every quota counts its own usage and spending. It only changes
 which namespaces the quota and its descendants select. So it writes `SELECTORS`, and the leader applies it like a
-new selector (`admission.quota.selection`). The bill and the refusals record the parents of their time, so the new
+new selector (`admission.quota.model.selection`). The bill and the refusals record the parents of their time, so the new
 parent gains no access to earlier days.
 
-A child that isn't attached to the tree limits nothing (`admission.quota.division`). That is harmless for a new
+A child that isn't attached to the tree limits nothing (`admission.quota.model.division`). That is harmless for a new
 quota, but a move could silently switch off quotas that are in force. So such a move is refused.
 
 That check needs the whole tree, and two moves that are valid alone can form a cycle together. Therefore the
@@ -16,9 +16,9 @@ since. If it has, the evaluator reads the tree again.
 from typing import Final
 
 from admission.interface import ObjectWrite
-from admission.quota.balances import Balances
-from admission.quota.division import Detachment
-from admission.quota.selection import Selectors
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.division import Detachment
+from admission.quota.model.selection import Selectors
 from admission.quota.write_rules.charge_path import UnresolvedError
 from apis.garden.storage_keys import SELECTORS
 from apis.garden.v1beta1.quota import MAX_CHILDREN, MAX_DEPTH, parent_of

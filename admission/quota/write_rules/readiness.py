@@ -12,10 +12,10 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
-from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.division import Detachment
-from admission.quota.selection import MAX_QUOTAS_TEXT
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.division import Detachment
+from admission.quota.model.selection import MAX_QUOTAS_TEXT
 from apis.garden.v1beta1.common import ENFORCED, enforced_condition, some_names
 from apis.garden.v1beta1.quota import MAX_CHILDREN, MAX_DEPTH, READY, ready_condition
 from apis.meta.storage.record import encode_body

@@ -12,11 +12,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum
 
-from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.line_items import Items
-from admission.quota.selection import Selection
-from admission.quota.usage import Usage
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.line_items import Items
+from admission.quota.model.selection import Selection
+from admission.quota.model.usage import Usage
 from apis.garden.storage_keys import (
     namespace_of_ledger,
 )

@@ -1,7 +1,7 @@
 """Handles changes to QuotaRequests. Approving a request raises the quota's limits in the same transaction.
 
 While the grant lasts, it is stored with the usage that the limits apply to, either in the Quota or in the
-namespace's QuotaUsage (`admission.quota.grants`). A QuotaUsage with a grant exists even when nothing is in use.
+namespace's QuotaUsage (`admission.quota.model.grants`). A QuotaUsage with a grant exists even when nothing is in use.
 
 A grant counts as a reference to its quota, so the quota is only removed after its grants have ended
 (`protection.py`). A grant doesn't depend on the quota's selector, so it remains even if the quota stops
@@ -12,12 +12,12 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 
 from admission.interface import ObjectWrite
-from admission.quota.balances import Balances
-from admission.quota.charge_targets import references_of, usage_key
 from admission.quota.dependencies import NO_KEYS, RequiredKeys
-from admission.quota.grants import MAX_CHILD_GRANT_BYTES, MAX_GRANTS, grant_of
-from admission.quota.spending_ledgers import SpendingLedger
-from admission.quota.views import QuotaView
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.spending_ledgers import SpendingLedger
+from admission.quota.model.charge_targets import references_of, usage_key
+from admission.quota.model.grants import MAX_CHILD_GRANT_BYTES, MAX_GRANTS, grant_of
+from admission.quota.model.views import QuotaView
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.protection import GRANTS
 from apis.garden.storage_keys import object_key, retired_spending_key, split_object_key

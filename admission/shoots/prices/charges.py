@@ -8,7 +8,7 @@ All functions expect valid objects.
 from collections.abc import Mapping, Sequence, Set
 from typing import Any
 
-from admission.quota.line_items import Items, LineItem
+from admission.quota.model.line_items import Items, LineItem
 from admission.shoots.prices.demand import TypeName, demand_of
 from admission.shoots.prices.metric_evaluators import (
     Machine,

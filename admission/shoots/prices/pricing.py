@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, TypeVar
 
-from admission.quota.line_items import LineItem
+from admission.quota.model.line_items import LineItem
 from admission.shoots.prices.demand import Demand, TypeName, WorkerPool
 from admission.shoots.prices.metric_evaluators import Machine
 from admission.shoots.prices.price_lists import (

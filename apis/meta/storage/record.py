@@ -47,12 +47,12 @@ class Header:
       type is later removed from its CloudProfile, the server can still recompute the charge from this list.
     * `grants`: the extra quota that has been granted through QuotaRequests. It is stored in the ledger whose
       limits it raises.
-    * `spending`: the cumulative totals of a budget (see `admission.quota.spending`).
-    * `books`: daily spending that hasn't been moved to the history yet (see `admission.quota.books`).
+    * `spending`: the cumulative totals of a budget (see `admission.quota.model.spending`).
+    * `books`: daily spending that hasn't been moved to the history yet (see `admission.quota.model.books`).
     * `items`: the quantities and prices behind the cost that an object is spending, or their sum in a namespace's
-      ledger (see `admission.quota.line_items`).
+      ledger (see `admission.quota.model.line_items`).
     * `base`: identifies a separately stored copy of the metadata and spec (see `apis.meta.storage.bases`).
-    * `booking`: what a Correction has added to the bill and to budgets (see `admission.quota.bookings`).
+    * `booking`: what a Correction has added to the bill and to budgets (see `admission.quota.history.bookings`).
 
     This class is the only part of the generic API server code that knows about quotas. It declares these
     fields because every write reads them, so it is worth giving them types. The storage code uses only

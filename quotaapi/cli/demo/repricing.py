@@ -7,7 +7,7 @@ from typing import Final, NoReturn
 
 from admission.meter_pricing.claim_items import line_items_status
 from admission.meter_pricing.price_list import MeterPrices
-from admission.quota.usage import decode, encode
+from admission.quota.model.usage import decode, encode
 from apis.garden.v1beta1.meteredcluster import entries_of
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.unstructured import dict_at, list_at

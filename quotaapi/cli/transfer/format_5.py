@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Final
 
 from admission.enforcement.heartbeats import Heartbeat, Sender
-from admission.quota.spending import moment_of
+from admission.quota.model.spending import moment_of
 from apis.garden.storage_keys import refusal_index_key
 from apis.garden.v1beta1.meter_status import owes_heartbeats
 from apis.meta.storage.record import Record

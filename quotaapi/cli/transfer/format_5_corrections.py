@@ -11,9 +11,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from datetime import date
 
-from admission.quota.bookings import AccountEntry, Booking, CorrectedMonth
-from admission.quota.books import Owners
-from admission.quota.selection import Selection
+from admission.quota.history.bookings import AccountEntry, Booking, CorrectedMonth
+from admission.quota.model.books import Owners
+from admission.quota.model.selection import Selection
 from apis.garden.storage_keys import corrected_key
 from apis.garden.v1beta1.correction import amounts_of
 from apis.meta.storage.record import Header, Record

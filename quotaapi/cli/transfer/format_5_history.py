@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 from datetime import date
 from itertools import groupby
 
-from admission.quota.books import Day, Owners, OwningQuota
-from admission.quota.history import add_days
+from admission.quota.history.spending_history import add_days
+from admission.quota.model.books import Day, Owners, OwningQuota
 from apis.meta.storage.record import Record
 from apis.meta.types.units import NanoHours
 

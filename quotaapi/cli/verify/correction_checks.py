@@ -11,8 +11,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from datetime import date
 
-from admission.quota.charge_targets import usage_key
-from admission.quota.history import day_keys
+from admission.quota.history.spending_history import day_keys
+from admission.quota.model.charge_targets import usage_key
 from apis.garden.storage_keys import CORRECTED, object_key
 from apis.meta.storage.record import Record
 from apis.meta.types.units import ZERO, AnyAmount, NanoHours, NanoMillis, Sums

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from datetime import date
 from typing import NamedTuple
 
-from admission.quota.history import KEPT_DAYS
+from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.storage_keys import (
     ACCOUNT_INDEX,
     DAYS,

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
 from typing import Any, Generic, NamedTuple
 
-from admission.quota.history import day_keys
+from admission.quota.history.spending_history import day_keys
 from apis.garden.storage_keys import NAMESPACE_LEDGERS, parse_month_key, split_object_key
 from apis.meta.storage.record import Record
 from apis.meta.types.units import AnyAmount, NanoHours, NanoMillis, Nanos, Sums

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from datetime import date
 from typing import Final
 
-from admission.quota.spending import MAX_IDLE_NAMES
+from admission.quota.model.spending import MAX_IDLE_NAMES
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
 from apis.meta.storage.record import Record
 from apis.meta.types.units import AnyAmount, NanoMillis, Nanos, Sums

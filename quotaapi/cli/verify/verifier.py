@@ -15,7 +15,7 @@ from datetime import date, timedelta
 from types import MappingProxyType
 from typing import Final
 
-from admission.quota.history import KEPT_DAYS
+from admission.quota.history.spending_history import KEPT_DAYS
 from apis.meta.storage.keys import UNCACHED
 from apis.meta.storage.record import Record
 from quotaapi.cli.verify import books_checks, correction_checks, month_checks, spending_checks

@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
-from admission.quota.usage import encode
+from admission.quota.model.usage import encode
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.cluster_reports import reports_for

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping
 from typing import NamedTuple
 
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.meter import DENY, PODS, RESOURCE_CLAIMS
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.pod_resources import amounts, pod_resources, running_pod_resources
 from admission.meter_pricing.services import service_counts
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
 from apis.garden.v1beta1.metric_names import is_gpu
 from apis.meta.encoding import codec

@@ -21,7 +21,7 @@ from functools import partial
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.price_list import MeterPrices
 from admission.meter_pricing.resource_claims import allocated_devices, device_requests, requested_devices
-from admission.quota.usage import Usage, difference
+from admission.quota.model.usage import Usage, difference
 from apis.meta.types.units import ZERO, Nanos, Sums
 from apis.meta.values import Object
 from quotaapi.meter.pricing.built_in import Amounts, Unpaid

@@ -19,7 +19,7 @@ from admission.meter_pricing.program import COST_LIMIT, Program
 from admission.meter_pricing.references import Lookup
 from admission.meter_pricing.resource_claims import allocated_node, with_gpu_prices
 from admission.meter_pricing.volume_claims import bound_volume_usage, volume_claim_usage
-from admission.quota.usage import Usage, difference
+from admission.quota.model.usage import Usage, difference
 from apis.garden.v1beta1 import meter as meters
 from apis.garden.v1beta1.metric_names import (
     COST,

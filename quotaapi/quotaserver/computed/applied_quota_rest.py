@@ -23,8 +23,8 @@ from admission.enforcement.condition import judge
 from admission.enforcement.metering import Metering
 from admission.quota.applied_quotas import AppliedQuotas
 from admission.quota.dependencies import Dependencies
-from admission.quota.selection import Selection
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.selection import Selection
+from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import (
     idle_spending_prefix,
     namespace_ledgers_prefix,

@@ -14,9 +14,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from admission.cluster_lookups import Rights
-from admission.quota.charge_targets import usage_name
-from admission.quota.view_cache import ViewCache
-from admission.quota.views import QuotaView
+from admission.quota.model.charge_targets import usage_name
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.divisiblequota import DIVISIBLE_QUOTA, MAX_CHECKED
 from apis.garden.v1beta1.quota import DIVIDE, MAX_DEPTH, QUOTA, Scope

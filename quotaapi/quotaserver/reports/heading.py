@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from datetime import date, datetime
 
 from admission.enforcement.metering import UNREADY_GRACE_PERIOD, Metering, MeterState
-from admission.quota.usage import QuotaLimit
-from admission.quota.views import QuotaView
+from admission.quota.model.usage import QuotaLimit
+from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.groupings import LABEL_PREFIX
 from apis.garden.v1beta1.metric_names import COST, is_fixed_name

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from admission.quota.dependencies import Dependencies
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.view_cache import ViewCache
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource

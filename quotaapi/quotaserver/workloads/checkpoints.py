@@ -5,8 +5,8 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from typing import Final
 
-from admission.quota.selection import Selection
-from admission.quota.spending import DAY, day_of
+from admission.quota.model.selection import Selection
+from admission.quota.model.spending import DAY, day_of
 from apis.garden.storage_keys import (
     namespace_of_ledger,
     split_object_key,

@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
-from admission.quota.usage import decode, rate_of
+from admission.quota.model.usage import decode, rate_of
 from apis.garden.v1beta1.groupings import BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.garden.v1beta1.meteredcluster import member_of
 from apis.garden.v1beta1.metric_names import COST

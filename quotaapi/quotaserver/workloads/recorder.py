@@ -22,8 +22,8 @@ from datetime import date, datetime
 from typing import Final
 
 from admission.parsed_records import ParsedRecords
-from admission.quota.spending import day_of, millis_of
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.spending import day_of, millis_of
+from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import (
     NAMESPACE_LEDGERS,
     namespace_ledger_key,

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import field, replace
 from typing import Final
 
-from admission.quota.books import decode_amounts, encode_amounts
+from admission.quota.model.books import decode_amounts, encode_amounts
 from apis.garden.v1beta1.bill import WORKLOADS_PER_DAY
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from datetime import date, timedelta
 from typing import Final, NamedTuple
 
-from admission.quota.spending import DAY, day_of
+from admission.quota.model.spending import DAY, day_of
 from apis.garden.v1beta1.bill import WORKLOAD_DAYS
 from apis.meta.types.units import (
     ZERO,

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from admission.quota.selection import MAX_QUOTAS
+from admission.quota.model.selection import MAX_QUOTAS
 from tests.builders import a_core, a_pod, a_quota
 from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.api import Object

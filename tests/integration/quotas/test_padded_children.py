@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from admission.quota.selection import MAX_CHILD_QUOTAS
+from admission.quota.model.selection import MAX_CHILD_QUOTAS
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.transaction import Delete, Transaction, TransactionConflict
 from quotaapi.__main__ import main

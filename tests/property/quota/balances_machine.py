@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from admission.quota.grants import grant_of
-from admission.quota.usage import Usage, add, decode
-from admission.quota.views import quota_references
+from admission.quota.model.grants import grant_of
+from admission.quota.model.usage import Usage, add, decode
+from admission.quota.model.views import quota_references
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric
 from apis.meta.errors import StatusError

@@ -3,9 +3,9 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.quota.division_sums import Share, division_sums
-from admission.quota.usage import QuotaLimit
-from admission.quota.views import quota_view
+from admission.quota.model.division_sums import Share, division_sums
+from admission.quota.model.usage import QuotaLimit
+from admission.quota.model.views import quota_view
 from apis.meta.types.quantity import NANOS
 from tests.builders import a_quota
 

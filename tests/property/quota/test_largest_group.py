@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.quota.balances import Balances
-from admission.quota.view_cache import ViewCache
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.charged_change import ChargedChange
 from admission.shoots.kind import SHOOT_KIND
 from admission.shoots.largest_group import ReviewedShoot, WorkerGroup

@@ -6,9 +6,9 @@ from itertools import count
 from hypothesis import given
 from hypothesis import strategies as st
 
+from admission.quota.batching.queues import LedgerQueues, LedgerSet, Waiter
+from admission.quota.batching.write_rate import WriteRate
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.queues import LedgerQueues, LedgerSet, Waiter
-from admission.quota.write_rate import WriteRate
 from admission.quota.write_rules.charged_change import ChargedChange
 
 queues = st.lists(st.frozensets(st.sampled_from("abcdefgh"), max_size=3), min_size=1, max_size=12)

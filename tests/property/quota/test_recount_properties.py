@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.charged_kinds import CHARGED_KINDS
-from admission.quota.balances import Balances
+from admission.quota.ledgers.balances import Balances
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.recount import Recount
-from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.repair_change import LedgerDiscrepancy, LedgerRepair
 from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Put

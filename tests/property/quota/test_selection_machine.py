@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import initialize, invariant, rule
 
 from admission.charged_kinds import CHARGED_KINDS
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.recount import Recount
-from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import at

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from admission.quota.selection import Selection
+from admission.quota.model.selection import Selection
 from apis.garden.storage_keys import (
     binding_ledger_key,
     namespace_ledger_key,

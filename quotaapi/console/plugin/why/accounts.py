@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, cast
 
 from admission.meter_pricing.pod_resources import amounts
-from admission.quota.usage import QuotaLimit
+from admission.quota.model.usage import QuotaLimit
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import Action, action_of, quota_of

@@ -2,7 +2,7 @@
 
 from typing import cast
 
-from admission.quota.usage import decode, difference
+from admission.quota.model.usage import decode, difference
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_name
 from apis.garden.v1beta1.quotaclaim import binding_of, charged_of

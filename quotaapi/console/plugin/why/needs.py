@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.meta.types.units import ZERO, Nanos, Sums
 from apis.meta.values import Object
 

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from admission.quota.usage import difference
+from admission.quota.model.usage import difference
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.refusal_causes import OBJECTION
 from apis.group import GROUP

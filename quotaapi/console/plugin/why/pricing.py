@@ -16,7 +16,7 @@ from admission.meter_pricing.quote import FIELD_MANAGER, ONLY_WARNS, parse_quote
 from admission.meter_pricing.resource_claims import requested_devices
 from admission.meter_pricing.services import service_counts
 from admission.meter_pricing.volume_claims import broader_metrics, volume_claim_usage
-from admission.quota.usage import Usage, decode, encode
+from admission.quota.model.usage import Usage, decode, encode
 from apis.garden.v1beta1.meter import DENY, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS, count_metric, meter_name
 from apis.garden.v1beta1.metric_names import ACCELERATORS, CLAIM_COUNT, COST
 from apis.garden.v1beta1.quotaclaim import charged_of

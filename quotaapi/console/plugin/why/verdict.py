@@ -5,7 +5,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Final
 
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
-from admission.quota.usage import QuotaLimit, Usage, encode
+from admission.quota.model.usage import QuotaLimit, Usage, encode
 from apis.garden.v1beta1.metric_names import ACCELERATORS, DEVICES_OF_CLASS
 from apis.garden.v1beta1.refusal_causes import (
     BUDGET_SPENT,

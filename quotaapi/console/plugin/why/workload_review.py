@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from admission.quota.usage import Usage
+from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.meter import PODS, count_metric
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import at, dict_at, list_at, text_at

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import date, timedelta
 from typing import Final
 
-from admission.quota.spending import added
+from admission.quota.model.spending import added
 from apis.garden.v1beta1.amounts import GIBI, PlainUnit, metric_title, rounded_parts
 from apis.garden.v1beta1.budget import unit_suffix
 from apis.garden.v1beta1.metric_names import COST

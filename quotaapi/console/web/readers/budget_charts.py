@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from datetime import timedelta
 
-from admission.quota.history import KEPT_DAYS
+from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.v1beta1.common import quota_of
 from quotaapi.console.bills import BillQuery, read_bill
 from quotaapi.console.calls import if_readable

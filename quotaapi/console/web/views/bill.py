@@ -14,7 +14,7 @@ from dataclasses import replace
 from datetime import date, timedelta
 from typing import Final
 
-from admission.quota.history import KEPT_DAYS
+from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.v1beta1.bill import BILL, DAY
 from apis.garden.v1beta1.correction import CORRECTION
 from apis.garden.v1beta1.groupings import (

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final, cast
 
 from admission.meter_pricing.charged_metrics import meter_for
-from admission.quota.usage import Usage, encode
+from admission.quota.model.usage import Usage, encode
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND

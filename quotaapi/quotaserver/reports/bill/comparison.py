@@ -18,10 +18,10 @@ from dataclasses import replace
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Final
 
-from admission.quota.books import Books
-from admission.quota.history import KEPT_DAYS
-from admission.quota.month_records import Run
-from admission.quota.spending import DAY, millis_of
+from admission.quota.history.month_records import Run
+from admission.quota.history.spending_history import KEPT_DAYS
+from admission.quota.model.books import Books
+from admission.quota.model.spending import DAY, millis_of
 from apis.garden.v1beta1.groupings import BY_NAMESPACE, Groupings
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.values import Object

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import field
 from datetime import date
 
-from admission.quota.bookings import Booking, BudgetEntry, Entries
+from admission.quota.history.bookings import Booking, BudgetEntry, Entries
 from apis.garden.v1beta1.correction import BOOKING_INDEX, CORRECTION, NAMESPACE_INDEX, days_of
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import text_at

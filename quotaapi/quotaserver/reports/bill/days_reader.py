@@ -30,11 +30,11 @@ from functools import cache
 from itertools import groupby
 from typing import Final
 
-from admission.quota.books import Books, Day
-from admission.quota.charge_targets import usage_name
-from admission.quota.history import account_of, books_of
-from admission.quota.month_records import overflow_of
-from admission.quota.spending import millis_of
+from admission.quota.history.month_records import overflow_of
+from admission.quota.history.spending_history import account_of, books_of
+from admission.quota.model.books import Books, Day
+from admission.quota.model.charge_targets import usage_name
+from admission.quota.model.spending import millis_of
 from apis.garden.storage_keys import (
     account_index_prefix,
     idle_spending_prefix,

@@ -6,9 +6,9 @@ with bindings takes what was spent under it. Such quotas can overlap too, so the
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from admission.quota.bookings import negated
-from admission.quota.books import OwningQuota
-from admission.quota.spending import added
+from admission.quota.history.bookings import negated
+from admission.quota.model.books import OwningQuota
+from admission.quota.model.spending import added
 from apis.meta.types.units import ZERO, NanoHours
 from quotaapi.quotaserver.reports.accounts import IncludedAccount
 

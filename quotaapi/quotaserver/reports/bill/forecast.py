@@ -7,8 +7,8 @@ Amounts of money are in nanos (billionths of the currency unit). This module doe
 from collections.abc import Mapping
 from datetime import UTC, date, datetime, time, timedelta
 
-from admission.quota.books import Books
-from admission.quota.usage import rate_of
+from admission.quota.model.books import Books
+from admission.quota.model.usage import rate_of
 from apis.garden.v1beta1.groupings import BY_QUOTA, Groupings
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.times import next_month

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Set
 from datetime import date
 
 from admission.enforcement.gaps import Gap, merged
-from admission.quota.books import Books
+from admission.quota.model.books import Books
 from quotaapi.quotaserver.reports.accounts import included_accounts, visible_quotas
 from quotaapi.quotaserver.reports.bill.query import BillQuery
 from quotaapi.quotaserver.reports.gaps import find_gaps

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import Final
 
-from admission.quota.books import Day
-from admission.quota.line_items import LineItem
+from admission.quota.model.books import Day
+from admission.quota.model.line_items import LineItem
 from apis.garden.v1beta1.amounts import decimal_text, is_size, metric_noun, metric_title
 from apis.garden.v1beta1.bill import MAX_NAMED_ROWS, OTHER
 from apis.garden.v1beta1.groupings import BY_CLUSTER

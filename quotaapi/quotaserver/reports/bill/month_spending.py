@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date
 from itertools import groupby
 
-from admission.quota.books import Books, Day
-from admission.quota.month_records import Run, days_in, runs_in, runs_of
+from admission.quota.history.month_records import Run, days_in, runs_in, runs_of
+from admission.quota.model.books import Books, Day
 from apis.garden.storage_keys import items_key, parse_month_key
 from apis.meta.storage.record import Record
 

@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from datetime import timedelta
 
-from admission.quota.spending import added
-from admission.quota.views import QuotaView
+from admission.quota.model.spending import added
+from admission.quota.model.views import QuotaView
 from apis.garden.v1beta1.groupings import BY_NAMESPACE
 from apis.meta.types.units import to_nano_hours
 from apis.meta.values import Object

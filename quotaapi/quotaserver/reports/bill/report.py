@@ -11,9 +11,9 @@ from dataclasses import replace
 from datetime import date, timedelta
 from typing import Final
 
-from admission.quota.books import Books
-from admission.quota.history import KEPT_DAYS
-from admission.quota.views import QuotaView
+from admission.quota.history.spending_history import KEPT_DAYS
+from admission.quota.model.books import Books
+from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.groupings import BY_NAMESPACE
 from apis.garden.v1beta1.quota import QUOTA

@@ -14,10 +14,10 @@ from datetime import date
 from functools import cache
 from operator import add
 
-from admission.quota.bookings import negated
-from admission.quota.books import Day
-from admission.quota.month_records import Run
-from admission.quota.spending import added
+from admission.quota.history.bookings import negated
+from admission.quota.history.month_records import Run
+from admission.quota.model.books import Day
+from admission.quota.model.spending import added
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from datetime import date, timedelta
 from typing import Final
 
-from admission.quota.books import Day
+from admission.quota.model.books import Day
 from apis.garden.v1beta1.bill import MAX_NAMED_ROWS, WORKLOAD_DAYS
 from apis.garden.v1beta1.groupings import BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.garden.v1beta1.metric_names import COST

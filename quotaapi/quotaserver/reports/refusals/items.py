@@ -3,7 +3,7 @@
 import hashlib
 from datetime import date
 
-from admission.quota.refusal_records import RecordedCause, Tally
+from admission.quota.history.refusal_records import RecordedCause, Tally
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal_causes import BUDGET_SPENT

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from datetime import UTC, date, datetime, timedelta
 from typing import Final
 
-from admission.quota.refusal_records import Tally
+from admission.quota.history.refusal_records import Tally
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.groupings import BY_QUOTA, Groupings
 from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS

@@ -1,4 +1,4 @@
-"""Reads one day's recorded refusals (`admission.quota.refusal_records`) from etcd, as far as a scope may see them.
+"""Reads one day's recorded refusals (`admission.quota.history.refusal_records`) from etcd, as far as a scope may see them.
 
 A report for one quota names only that quota and its descendants. A quota counts as a descendant if it was one at the
 time of the refusal.
@@ -12,7 +12,7 @@ from dataclasses import replace
 from datetime import date
 from typing import Final, NamedTuple
 
-from admission.quota.refusal_records import DayRefusals, Subject, Tally
+from admission.quota.history.refusal_records import DayRefusals, Subject, Tally
 from apis.garden.storage_keys import refusal_index_prefix, refusals_key
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import text_at

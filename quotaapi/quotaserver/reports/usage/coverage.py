@@ -12,10 +12,10 @@ from collections.abc import AsyncIterator, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from admission.quota.books import Owners, OwningQuota
-from admission.quota.charge_targets import usage_name
-from admission.quota.usage import Usage, decode
-from admission.quota.views import QuotaView
+from admission.quota.model.books import Owners, OwningQuota
+from admission.quota.model.charge_targets import usage_name
+from admission.quota.model.usage import Usage, decode
+from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import (
     namespace_ledgers_prefix,
     namespace_of_ledger,

@@ -14,9 +14,9 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
-from admission.quota.charge_targets import usage_name
-from admission.quota.usage import Usage, add, decode
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.charge_targets import usage_name
+from admission.quota.model.usage import Usage, add, decode
+from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.claim_owners import OWNER_INDEX, shoot_owner
 from apis.garden.v1beta1.metric_names import counts_as

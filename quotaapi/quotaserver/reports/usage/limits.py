@@ -1,18 +1,18 @@
 """Reports a quota's limits and budgets, and how much of them is used and given to child quotas.
 
-`admission.quota.division_sums` does the arithmetic.
+`admission.quota.model.division_sums` does the arithmetic.
 """
 
 from dataclasses import replace
 from datetime import datetime
 
-from admission.quota.budget_status import budget_uses
-from admission.quota.division_sums import DivisionSum, Share, division_sums
-from admission.quota.grants import granted_budget
-from admission.quota.spending import millis_of
-from admission.quota.spending_ledgers import total_spending
-from admission.quota.usage import Usage, add, decode
-from admission.quota.views import QuotaView
+from admission.quota.ledgers.spending_ledgers import total_spending
+from admission.quota.model.budget_status import budget_uses
+from admission.quota.model.division_sums import DivisionSum, Share, division_sums
+from admission.quota.model.grants import granted_budget
+from admission.quota.model.spending import millis_of
+from admission.quota.model.usage import Usage, add, decode
+from admission.quota.model.views import QuotaView
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.register import QUOTA_USAGE

@@ -10,7 +10,7 @@ from functools import partial
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.applied_quotas import AppliedQuotas, applied_spec
-from admission.quota.usage import add
+from admission.quota.model.usage import add
 from apis.garden.storage_keys import idle_spending_prefix, resource_prefix
 from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.common import enforced_condition

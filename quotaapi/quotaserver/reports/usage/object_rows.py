@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
 
 from admission.charged_kinds import CHARGED_KINDS
-from admission.quota.usage import decode
+from admission.quota.model.usage import decode
 from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.claim_owners import CLUSTER_INDEX
 from apis.garden.v1beta1.common import EXPIRING

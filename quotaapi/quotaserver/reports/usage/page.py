@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from admission.quota.usage import Usage, add, pending_of, rate_of, without_adjustments
+from admission.quota.model.usage import Usage, add, pending_of, rate_of, without_adjustments
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.groupings import Groupings
 from apis.garden.v1beta1.metric_names import measured

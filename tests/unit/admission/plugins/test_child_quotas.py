@@ -6,8 +6,8 @@ from typing import cast
 from admission.attributes import Attributes, CreateAttributes, UpdateAttributes
 from admission.plugins.child_quotas import ChildQuotas
 from admission.plugins.lookups import MeteredClusters
-from admission.quota.division_sums import Share
-from admission.quota.views import QuotaView, quota_view
+from admission.quota.model.division_sums import Share
+from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.quota import MAX_CHILDREN, QUOTA, parent_of
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST

@@ -11,7 +11,7 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.interface import ValidatingPlugin
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND, RESOURCES
 from apis.meta.errors import StatusError

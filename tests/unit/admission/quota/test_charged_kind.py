@@ -5,8 +5,8 @@ import pytest
 from admission.attributes import Attributes
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.charged_kind import Cost
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.recount import Recount
-from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import Header

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator, Mapping
 import pytest
 
 from admission.interface import FencingToken
-from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
+from admission.quota.ledgers.balances import Balances
 from apis.meta.storage.transaction import (
     Committed,
     Delete,
@@ -172,7 +172,7 @@ async def test_a_shoot_is_admitted_while_its_quota_is_edited_without_pause(one: 
 async def test_who_queues_for_an_object_does_not_hold_up_the_end(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("admission.quota.scheduler.STARVING_SECONDS", -1.0)
+    monkeypatch.setattr("admission.quota.batching.scheduler.STARVING_SECONDS", -1.0)
     async with replica(MemoryBackend()) as one:
         await prepare(one)
         async with one.stack.transactor.lock_object(QUOTA):

@@ -6,7 +6,7 @@ import pytest
 
 from admission.interface import ObjectWrite
 from admission.quota.dependencies import Dependencies
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer, quota_figures
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import encode_body

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from admission.quota.usage import decode, rate_of, without_adjustments
+from admission.quota.model.usage import decode, rate_of, without_adjustments
 from admission.shoots.kind import SHOOT_KIND, repriced_header
 from apis.meta.storage.record import Record
 from apis.meta.values import Object

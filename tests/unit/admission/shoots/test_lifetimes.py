@@ -3,7 +3,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from admission.quota.views import QuotaLifetime, lifetime_of
+from admission.quota.model.views import QuotaLifetime, lifetime_of
 from admission.shoots.lifetimes import ExpirationDecision, on_create, on_update
 from apis.garden.v1beta1.shoot import CREATION_TIME, EXPIRATION
 from tests.admission_examples import a_quota

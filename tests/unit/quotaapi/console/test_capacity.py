@@ -2,7 +2,7 @@
 
 import pytest
 
-from admission.quota.usage import decode
+from admission.quota.model.usage import decode
 from quotaapi.console.capacity import capacities_of
 from tests.builders import a_meter, a_metered_cluster, an_entry
 

@@ -4,8 +4,8 @@ from dataclasses import asdict
 
 import pytest
 
-from admission.quota.refusal import exceeded
-from admission.quota.usage import limits_of
+from admission.quota.model.refusal import exceeded
+from admission.quota.model.usage import limits_of
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
 from quotaapi.console.plugin.view import View

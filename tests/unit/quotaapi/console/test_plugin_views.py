@@ -9,7 +9,7 @@ from typing import cast
 import pytest
 from rich.console import Console
 
-from admission.quota.usage import decode
+from admission.quota.model.usage import decode
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.usagereport import RawUsageRow
 from apis.meta.types.quantity import NANOS

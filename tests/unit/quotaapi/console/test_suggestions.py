@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.quota.usage import decode
+from admission.quota.model.usage import decode
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.encoding.codec import decode_yaml_stream

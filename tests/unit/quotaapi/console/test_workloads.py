@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from admission.meter_pricing.quote import quote
-from admission.quota.usage import encode
+from admission.quota.model.usage import encode
 from apis.meta.encoding.codec import Decoded, decode_json
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object

@@ -9,9 +9,9 @@ from unittest.mock import patch
 import pytest
 import pytest_asyncio
 
-from admission.quota import history
-from admission.quota.history import KEPT_DAYS
-from admission.quota.month_records import days_in
+from admission.quota.history import spending_history
+from admission.quota.history.month_records import days_in
+from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.storage_keys import (
     ACCOUNT_INDEX,
     CORRECTED,
@@ -155,7 +155,7 @@ async def test_days_that_overflow_can_be_corrected_verified_and_pruned(past: Pas
     leader = past.leader
     first = leader.backend.revision
     await leader.one.put(a_claim(metrics={"cpu": "1"}))
-    with patch.object(history, "MAX_MONTH_BYTES", 0):
+    with patch.object(spending_history, "MAX_MONTH_BYTES", 0):
         for later in (1, 3):
             past.go_to(WRITTEN_DAYS + later)
             await past.keep_books()

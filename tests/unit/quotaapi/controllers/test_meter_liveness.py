@@ -11,7 +11,7 @@ import pytest_asyncio
 
 from admission.enforcement.condition import judge
 from admission.enforcement.heartbeats import Progress, Sender
-from admission.quota.history import KEPT_DAYS
+from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.storage_keys import GAPS, HEARTBEATS, RETIRED_HEARTBEATS
 from apis.garden.v1beta1.heartbeat import ALL_NAMESPACES, INTERVAL_SECONDS
 from apis.garden.v1beta1.meter_status import ready_condition

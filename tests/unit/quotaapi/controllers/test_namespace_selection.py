@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 import pytest_asyncio
 
-from admission.quota.selection import MAX_QUOTAS, Selection, Selectors
+from admission.quota.model.selection import MAX_QUOTAS, Selection, Selectors
 from admission.quota.write_rules.namespace_change import NamespaceChange
 from apis.garden.storage_keys import (
     NAMESPACE_LEDGERS,

@@ -7,8 +7,8 @@ from unittest.mock import Mock
 import pytest
 
 from admission.enforcement.heartbeats import Heartbeat
-from admission.quota.books import Books, Owners
-from admission.quota.spending import millis_of
+from admission.quota.model.books import Books, Owners
+from admission.quota.model.spending import millis_of
 from apis.garden.storage_keys import HEARTBEATS, NAMESPACE_LEDGERS, resource_prefix
 from quotaapi.quotaserver.newest_time import newest_time
 

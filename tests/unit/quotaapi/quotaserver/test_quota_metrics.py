@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from admission.quota.charge_targets import usage_name
+from admission.quota.model.charge_targets import usage_name
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object

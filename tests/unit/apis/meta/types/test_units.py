@@ -1,9 +1,9 @@
 """Units convert exactly, and mypy refuses to mix them."""
 
-from admission.quota.books import Books, Day
-from admission.quota.spending import Spending, added
-from admission.quota.usage import left_of
-from admission.quota.views import QuotaBudget
+from admission.quota.model.books import Books, Day
+from admission.quota.model.spending import Spending, added
+from admission.quota.model.usage import left_of
+from admission.quota.model.views import QuotaBudget
 from apis.garden.v1beta1.period import Period
 from apis.meta.types.quantity import NANOS, nano_hours_of
 from apis.meta.types.units import ZERO, spent_during, to_nano_hours, to_nano_millis

@@ -2,7 +2,7 @@
 
 import pytest
 
-from admission.quota.selection import Selection
+from admission.quota.model.selection import Selection
 from apis.garden.storage_keys import (
     binding_ledger_key,
     namespace_ledger_key,

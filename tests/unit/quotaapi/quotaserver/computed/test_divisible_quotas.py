@@ -3,7 +3,7 @@
 from base64 import urlsafe_b64decode
 from dataclasses import replace
 
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.view_cache import ViewCache
 from apis.garden.v1beta1.register import DIVISIBLE_QUOTA
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.endpoints.request.list_options import list_query

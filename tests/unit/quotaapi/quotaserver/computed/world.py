@@ -8,8 +8,8 @@ from datetime import UTC, datetime, timedelta
 from urllib.parse import parse_qsl, urlencode
 
 from admission.interface import FencingToken
-from admission.quota.spending import millis_of
-from admission.quota.view_cache import ViewCache
+from admission.quota.model.spending import millis_of
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.namespace_change import NamespaceChange
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding.codec import Decoded

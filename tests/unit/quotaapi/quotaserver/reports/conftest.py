@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 import pytest
 import pytest_asyncio
 
-from admission.quota import history
+from admission.quota.history import spending_history
 from tests.builders import a_quota
 from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
 from tests.unit.quotaapi.quotaserver.reports.departments import a_team
@@ -39,7 +39,7 @@ def later(
 ) -> Callable[[int], Awaitable[None]]:
     """Lets days pass, with or without a leader that records them. No bill may depend on that."""
     if request.param == "in overflow records":
-        monkeypatch.setattr(history, "MAX_MONTH_BYTES", 0)
+        monkeypatch.setattr(spending_history, "MAX_MONTH_BYTES", 0)
 
     async def wait(days: int) -> None:
         world.wait(days=days)

@@ -8,8 +8,8 @@ from unittest.mock import patch
 
 import pytest
 
-from admission.quota.books import Books
-from admission.quota.history import books_of
+from admission.quota.history.spending_history import books_of
+from admission.quota.model.books import Books
 from apis.garden.storage_keys import DAYS
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 import pytest_asyncio
 
-from admission.quota.usage import decode
+from admission.quota.model.usage import decode
 from apis.garden.v1beta1.groupings import Groupings
 from apis.garden.v1beta1.metric_names import measured
 from apis.garden.v1beta1.usagereport import USAGE_REPORT

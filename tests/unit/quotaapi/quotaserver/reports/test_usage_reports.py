@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 import pytest_asyncio
 
-from admission.quota.charge_targets import usage_name
+from admission.quota.model.charge_targets import usage_name
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.errors import StatusError
 from apis.meta.values import Object

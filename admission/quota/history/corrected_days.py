@@ -1,0 +1,211 @@
+"""Finds the spending that a Correction refers to, and works out how much of it can still be credited.
+
+This module does no I/O.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import date, timedelta
+
+from admission.quota.history.bookings import AccountEntry, Amounts, CorrectedMonth, Entries, negated
+from admission.quota.history.month_records import days_in
+from admission.quota.history.spending_history import account_of, books_of
+from admission.quota.model.books import Day, Owners
+from admission.quota.model.spending import added
+from apis.garden.storage_keys import DAYS, parse_month_key
+from apis.garden.v1beta1.amounts import PlainUnit, decimal_text
+from apis.garden.v1beta1.correction import days_of
+from apis.garden.v1beta1.metric_names import COST, canonical_metric
+from apis.meta import field_errors
+from apis.meta.field_errors import FieldError
+from apis.meta.storage.record import Record
+from apis.meta.types.quantity import nano_hours_of
+from apis.meta.types.units import ZERO, NanoHours
+
+
+class CorrectedDays:
+    """The spending of a namespace's accounts on a day or in a month. `when` is the Correction's `spec.date`.
+
+    `records` has the accounts' ledgers and their history for the whole month. Ledgers are read as of `now_millis`.
+    `current` are the namespace's present owners, which are only used if it has spent nothing in the whole month.
+    """
+
+    def __init__(
+        self,
+        namespace: str,
+        when: str,
+        records: Iterable[Record],
+        earlier: CorrectedMonth,
+        now_millis: int,
+        current: Owners,
+    ) -> None:
+        self._current = current
+        self.namespace = namespace
+        self.earlier = earlier
+        self._when = when
+        self._month = when[: len("YYYY-MM")]
+        self._days: defaultdict[str, dict[date, Day]] = defaultdict(dict)
+        for record in records:
+            if record.key.startswith(DAYS):
+                _, account = parse_month_key(record.key)
+                self._days[account].update((day.date, day) for day in days_in(record))
+            elif (books := books_of(record)) is not None:
+                for day in books.advanced(now_millis).days(*days_of(self._month)):
+                    # As in the bill, the history's copy of a day wins.
+                    self._days[account_of(record.key)].setdefault(day.date, day)
+
+    def days(self, account: str) -> list[Day]:
+        """Returns the corrected days on which an account has spent anything, in order."""
+        return self._within(account, self._when)
+
+    def owners(self) -> dict[str, list[Owners]]:
+        """Returns the owners of each corrected day, for the namespace and all other accounts that have spent anything.
+
+        A time without spending, such as a gap, gets the owners of the month's nearest day that has some.
+        """
+        first, _ = days_of(self._when)
+        nearest = min(self._within(self.namespace, self._month), key=lambda day: abs(day.date - first), default=None)
+        found = {self.namespace: [nearest.owners if nearest else self._current]}
+        for account in sorted(self._days):
+            if days := self.days(account):
+                found[account] = [day.owners for day in days]
+        return found
+
+    def former_quotas(self) -> list[str]:
+        """Returns the quotas that the namespace has left on the first corrected day, if the day before shows them."""
+        if not (days := self.days(self.namespace)):
+            return []
+        first = days[0]
+        previous = self._days[self.namespace].get(first.date - timedelta(1))
+        kept = {quota.name for quota in first.owners.quotas}
+        return [quota.name for quota in previous.owners.quotas if quota.name not in kept] if previous else []
+
+    def net(self, account: str) -> Amounts:
+        """Returns an account's spending on the corrected days, including the earlier Corrections for them."""
+        return self._net(account, self._when)
+
+    def remaining(self, account: str) -> Amounts:
+        """Returns the largest possible credit. For a day, it is less than `net` if the whole month has less left."""
+        of_month = self._net(account, self._month)
+        return {
+            metric: max(min(amount, of_month.get(metric, ZERO)), ZERO) for metric, amount in self.net(account).items()
+        }
+
+    def entry(self, account: str, amounts: Amounts) -> AccountEntry:
+        """Returns an account's share of a Correction. A credit is limited to the account's remaining spending."""
+        remaining = self.remaining(account)
+        spent = {
+            metric: limited
+            for metric, amount in amounts.items()
+            if (limited := max(amount, -remaining.get(metric, ZERO)))
+        }
+        return AccountEntry(spent, self.owners()[account][-1])
+
+    def shares(self, entries: Entries) -> tuple[Entries, ...]:
+        """Divides a Correction among the owners of the corrected days, in proportion to what each was billed.
+
+        Returns no shares if the owners never changed.
+        """
+        stretches = self._stretches(entries)
+        if len(stretches) < 2:
+            return ()
+        shares: list[dict[str, AccountEntry]] = [{} for _ in stretches]
+        for account, entry in entries.items():
+            numbers = [number for number, stretch in enumerate(stretches) if account in stretch]
+            billed = [stretches[number][account] for number in numbers]
+            for number, share in zip(numbers, _divided(entry.spent, billed), strict=True):
+                shares[number][account] = share
+        return tuple(shares)
+
+    def _stretches(self, accounts: Iterable[str]) -> list[dict[str, AccountEntry]]:
+        """Returns the accounts' spending for each stretch of corrected days in which no account changed its owners."""
+        by_date: defaultdict[date, dict[str, Day]] = defaultdict(dict)
+        for account in accounts:
+            for day in self.days(account):
+                by_date[day.date][account] = day
+        stretches: list[dict[str, AccountEntry]] = [{}]
+        for when, days in sorted(by_date.items()):
+            if any(
+                not _are_same(days[name].owners, stretches[-1][name].owners) for name in days.keys() & stretches[-1]
+            ):
+                stretches.append({})
+            stretch = stretches[-1]
+            for account, day in days.items():
+                so_far = stretch[account].spent if account in stretch else {}
+                stretch[account] = AccountEntry(added(so_far, self._net(account, when.isoformat())), day.owners)
+        return stretches
+
+    def date_errors(self, amounts: Amounts) -> Iterator[FieldError]:
+        """Yields an error for a credit if the namespace has neither spending nor charges at the corrected time."""
+        if min(amounts.values()) < 0 and not (self.days(self.namespace) or self.net(self.namespace)):
+            first, last = days_of(self._when)
+            detail = (
+                f"namespace {self.namespace} has no spending at that time; "
+                f"to see which namespaces do, run `kubectl quota report -A --from {first} --to {last}`"
+            )
+            yield field_errors.invalid("spec.date", self._when, detail)
+
+    def credit_errors(self, metrics: Mapping[str, str], *, may_round: bool) -> Iterator[FieldError]:
+        """Yields an error for each credit in `spec.metrics` that exceeds the namespace's remaining spending.
+
+        With `may_round`, a credit can also be that spending rounded up to two decimals, as a bill may show it.
+        """
+        remaining = self.remaining(self.namespace)
+        for name, written in metrics.items():
+            metric = canonical_metric(name) or name
+            available = remaining.get(metric, ZERO)
+            credit = -nano_hours_of(written)
+            if credit <= available or (may_round and credit == _rounded_up(available, metric, written)):
+                continue
+            detail = (
+                f"is more than namespace {self.namespace} has spent; after earlier corrections, "
+                f"you can credit at most {amount_text(available, metric)} for {self._when}"
+            )
+            if not available and not any(metric in day.spent for day in self.days(self.namespace)):
+                detail = (
+                    f"namespace {self.namespace} has no spending of {metric} to credit for {self._when}; "
+                    "name the metric as the bill does, for example requests.nvidia.com/gpu for the GPUs of pods"
+                )
+            elif (of_month := self._net(self.namespace, self._month).get(metric, ZERO)) > available:
+                detail += f", or {amount_text(of_month, metric)} with the date {self._month}"
+            yield field_errors.invalid(f"spec.metrics[{name}]", written, detail)
+
+    def _within(self, account: str, when: str) -> list[Day]:
+        first, last = days_of(when)
+        days = self._days.get(account, {})
+        return [days[day] for day in sorted(days) if first <= day <= last]
+
+    def _net(self, account: str, when: str) -> Amounts:
+        net = self.earlier.sum_within(account, when)
+        for day in self._within(account, when):
+            net = added(net, day.spent)
+        return net
+
+
+def _are_same(first: Owners, second: Owners) -> bool:
+    return set(first.quotas) == set(second.quotas) and first.labels == second.labels
+
+
+def _divided(amounts: Amounts, billed: Sequence[AccountEntry]) -> Iterator[AccountEntry]:
+    """Yields a proportional share for each entry of `billed`. The last one gets any metric that none of them has."""
+    rest = dict(amounts)
+    for number, entry in enumerate(billed[:-1]):
+        share = {}
+        for metric in rest.keys() & entry.spent:
+            weight = sum((later.spent.get(metric, ZERO) for later in billed[number:]), ZERO)
+            if amount := int(rest[metric]) * int(entry.spent[metric]) // int(weight):
+                share[metric] = NanoHours(amount)
+        rest = added(rest, negated(share))
+        yield AccountEntry(share, entry.owners)
+    yield AccountEntry(rest, billed[-1].owners)
+
+
+def _rounded_up(amount: NanoHours, metric: str, written: str) -> NanoHours:
+    """Rounds up to hundredths of the bill's unit. A custom metric is a size if its amount is `written` like one."""
+    step = PlainUnit.of(metric, in_bytes=str(written).endswith("i")).nanos // 100
+    return NanoHours(-(-int(amount) // step) * step)
+
+
+def amount_text(amount: NanoHours, metric: str) -> str:
+    """Formats spending for a message. Money is rounded to cents."""
+    return decimal_text(PlainUnit.of(COST).rounded(amount) if metric == COST else amount)

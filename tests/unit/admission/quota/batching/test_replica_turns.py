@@ -1,0 +1,81 @@
+"""Replicas that write the same ledger take turns, however slow etcd is. The tests run in virtual time."""
+
+import asyncio
+import random
+from collections.abc import Awaitable, Callable
+from itertools import count
+
+import pytest
+
+from apis.meta.storage.transaction import Committed, Transaction, TransactionConflict
+from tests.fakes.memory_backend import MemoryBackend
+from tests.unit.admission.quota.batching.test_write_rate import VirtualLoop, now
+from tests.unit.admission.quota.replica import Replica, replica
+from tests.unit.admission.quota.test_evaluator import nth_shoot, prepare
+
+SLOWEST_COMMIT = 1.4
+"""As a multiple of the mean."""
+
+_NUMBERS = count()
+
+
+def simulate(scenario: Callable[[Replica, Replica], Awaitable[None]], commit_seconds: float) -> None:
+    """Runs a scenario with two replicas. As with etcd, a conflict takes a second round trip."""
+    chance = random.Random(0)
+    backend = MemoryBackend()
+
+    async def commit(transaction: Transaction) -> Committed:
+        await asyncio.sleep(commit_seconds * chance.uniform(0.6, SLOWEST_COMMIT))
+        try:
+            return await backend.commit(transaction)
+        except TransactionConflict:
+            await asyncio.sleep(commit_seconds)
+            raise
+
+    async def run() -> None:
+        async with (
+            replica(backend, commit, jitter=chance.random) as one,
+            replica(backend, commit, jitter=chance.random) as two,
+        ):
+            await prepare(one, cpus="1M")
+            await two.stack.reflector.wait_for_revision(backend.revision, 5)
+            await scenario(one, two)
+
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        runner.run(run())
+
+
+async def create(server: Replica, delay: float = 0) -> float:
+    """Creates a Shoot after `delay` seconds, and returns the seconds that it took."""
+    await asyncio.sleep(delay)
+    started = now()
+    await server.put(nth_shoot(next(_NUMBERS)))
+    return now() - started
+
+
+@pytest.mark.parametrize("commit_seconds", [0.01, 0.25])
+def test_two_busy_replicas_rarely_conflict_and_neither_starves(commit_seconds: float, counted) -> None:
+    async def scenario(*servers: Replica) -> None:
+        waits = await asyncio.gather(
+            *(create(server, number * commit_seconds) for number in range(100) for server in servers)
+        )
+
+        assert counted("quotaapi_admission_conflicts_total") < counted("quotaapi_admission_batches_total") / 5
+        assert max(waits[len(waits) // 2 :]) < 6 * commit_seconds
+
+    simulate(scenario, commit_seconds)
+
+
+def test_a_replica_stops_waiting_once_the_other_is_idle() -> None:
+    commit_seconds = 0.01
+
+    async def scenario(one: Replica, two: Replica) -> None:
+        first, second = await asyncio.gather(create(one), create(two))
+        loser = one if first > second else two
+
+        waits = [await create(loser) for _ in range(5)]
+
+        has_waited = [wait > SLOWEST_COMMIT * commit_seconds for wait in waits]
+        assert has_waited == [True, True, False, False, False]
+
+    simulate(scenario, commit_seconds)
