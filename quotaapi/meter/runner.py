@@ -11,11 +11,11 @@ from apis.meta.unstructured import text_at
 from quotaapi.kube.discovery import GroupResources, discover_group, versions_of
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.informer import RetryPauses
-from quotaapi.meter.cluster_status import ClusterStatus, Readiness
-from quotaapi.meter.controller import ClaimController
-from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import ApiResource
-from quotaapi.meter.reporter import Reporter
+from quotaapi.meter.api_resources import ApiResource
+from quotaapi.meter.controller.claim_sync import ClaimController
+from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.status.cluster_status import ClusterStatus, Readiness
+from quotaapi.meter.status.reporter import Reporter
 
 _NO_NAMESPACES: Final = Readiness(True, SKIPPED, "cluster-scoped resources are metered only in Shoots")
 _ABSENT: Final = Readiness(

@@ -14,19 +14,19 @@ from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
-from quotaapi.meter.cluster_status import ClusterStatus
-from quotaapi.meter.context import MeterContext, reduced_meter
-from quotaapi.meter.failure_policy import NamespaceLabel, open_namespaces
-from quotaapi.meter.heartbeats import Heartbeats
-from quotaapi.meter.hub import explain_outage
-from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import METERS
-from quotaapi.meter.namespace_check import NamespaceCheck
-from quotaapi.meter.reporter import Reporter
+from quotaapi.meter.api_resources import METERS
+from quotaapi.meter.cluster.context import MeterContext, reduced_meter
+from quotaapi.meter.cluster.hub import explain_outage
+from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.runner import MeterRunner
 from quotaapi.meter.settings import MeterSettings
-from quotaapi.meter.update_conditions import update_condition
-from quotaapi.meter.webhook import Webhook
+from quotaapi.meter.status.cluster_status import ClusterStatus
+from quotaapi.meter.status.heartbeats import Heartbeats
+from quotaapi.meter.status.namespace_check import NamespaceCheck
+from quotaapi.meter.status.reporter import Reporter
+from quotaapi.meter.webhook.failure_policy import NamespaceLabel, open_namespaces
+from quotaapi.meter.webhook.handler import Webhook
+from quotaapi.meter.webhook.update_conditions import update_condition
 
 _log = logging.getLogger(__name__)
 

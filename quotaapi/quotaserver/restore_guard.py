@@ -6,7 +6,7 @@ running, but their claims are lost. The meters repair this as follows:
 
 1. Each replica of the server notices the restore, reloads its cache, and expires the watches that it serves.
 2. A meter sees its watch expire, and lists the claims again.
-3. The meter refuses new pods until it has recreated the missing claims (`quotaapi.meter.backlog`).
+3. The meter refuses new pods until it has recreated the missing claims (`quotaapi.meter.inventory.backlog`).
 
 It can take a few seconds until a meter's watch expires. In the meantime, the meter could reserve quota
 through another replica, which has already reloaded its cache.

@@ -10,9 +10,9 @@ from datetime import UTC, datetime, timedelta
 from apis.garden.v1beta1.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.types.quantity import nanos_of
 from quotaapi.kube.keys import Key
-from quotaapi.meter.claim_format import RESERVATIONS, claim_name, reservations_annotation
-from quotaapi.meter.keys import ApiResource
-from quotaapi.meter.rule import AdmittedRequest, Version
+from quotaapi.meter.api_resources import ApiResource
+from quotaapi.meter.claims.claim_format import RESERVATIONS, claim_name, reservations_annotation
+from quotaapi.meter.claims.rule import AdmittedRequest, Version
 from tests import builders
 from tests.formats.samples import NOW
 from tests.harness.api import Api, Object

@@ -38,8 +38,8 @@ from apis.meta.unstructured import text_at
 from quotaapi.cli.transfer.export_file import ExportWriter
 from quotaapi.cli.transfer.stores import is_exported
 from quotaapi.kube.keys import Key
-from quotaapi.meter import claim_format
-from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.api_resources import ApiResource
+from quotaapi.meter.claims import claim_format
 from quotaapi.quotaserver.workloads.records import read_workloads
 from storage.etcd import records
 from tests.formats.samples import exported_records, sample_folders, stored_pairs

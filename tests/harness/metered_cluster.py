@@ -18,8 +18,8 @@ from uuid import uuid4
 from apis.garden.v1beta1.cluster_reports import reports_for
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.meteredcluster import CHARGE_TO
+from quotaapi.meter.api_resources import RELEASE_FINALIZER
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
-from quotaapi.meter.keys import RELEASE_FINALIZER
 from tests.builders import a_core, a_meter, a_metered_cluster, a_pod, a_quota
 from tests.harness.api import Answer, Api, Object
 from tests.harness.meter import MeterProcess, cluster_in

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quotaapi.kube.keys import Key
-from quotaapi.meter.claim_format import ShownEviction
+from quotaapi.meter.claims.claim_format import ShownEviction
 from quotaapi.meter.eviction.notices import (
     MAX_GAP_SECONDS,
     Cause,

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from admission.quota.model.usage import Usage
 from apis.meta.types.units import Nanos
-from quotaapi.meter import rule
-from quotaapi.meter.rule import NOTHING, AdmittedRequest, ClaimState, Reservations, Version
+from quotaapi.meter.claims import rule
+from quotaapi.meter.claims.rule import NOTHING, AdmittedRequest, ClaimState, Reservations, Version
 
 RESERVATION_SECONDS = 45.0
 DEADLINE = 34.0

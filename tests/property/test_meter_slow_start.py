@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apis.meta.types.units import Nanos
-from quotaapi.meter.slow_start import (
+from quotaapi.meter.workloads.slow_start import (
     PendingCreate,
     Shape,
     SlowStart,

@@ -15,7 +15,7 @@ from quotaapi.cli.demo import story_requests
 from quotaapi.cli.demo.company import Workload
 from quotaapi.cli.demo.story_requests import StoryRequest
 from quotaapi.kube.keys import Key
-from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.api_resources import ApiResource
 
 _PODS: Final = ApiResource("", "v1", "pods")
 _FRIDAY: Final = 4

@@ -25,7 +25,7 @@ from quotaapi.cli.demo.company import ADMINISTRATOR, DEPARTMENTS, Team
 from quotaapi.cli.demo.pods import Pods
 from quotaapi.cli.demo.story_requests import StoryRequest
 from quotaapi.kube.keys import Key
-from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.api_resources import ApiResource
 
 DAYS: Final = 63
 """The length of the history in days. It covers all of last month, even on the 31st."""

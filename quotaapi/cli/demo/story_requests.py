@@ -16,8 +16,8 @@ from quotaapi import __version__
 from quotaapi.cli.demo.company import ALLOCATABLE, HUB, MEMBER, MEMBER_NAMESPACES
 from quotaapi.console.calls import path_of
 from quotaapi.kube.keys import Key
-from quotaapi.meter.claim_format import claim_name
-from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.api_resources import ApiResource
+from quotaapi.meter.claims.claim_format import claim_name
 
 METER_USER: Final = "system:serviceaccount:quotaapi:quotaapi-meter"
 

@@ -11,8 +11,8 @@ from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import NEEDS_WEBHOOK, Finding, error, skipped, warning
 from quotaapi.cli.doctor.state import METER, ClusterState
-from quotaapi.meter import hub
-from quotaapi.meter.membership import obstacle
+from quotaapi.meter.cluster import hub
+from quotaapi.meter.cluster.membership import obstacle
 
 _GUIDE: Final = "docs/tasks/clusters.md"
 _REMEDIES: Final = {

@@ -22,7 +22,7 @@ from quotaapi.kube.errors import KubeError, KubeUnavailable, NotFound
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find
-from quotaapi.meter.hub import HEALTH_PATH, NOT_READY
+from quotaapi.meter.cluster.hub import HEALTH_PATH, NOT_READY
 from quotaapi.meter.installation import configuration
 from quotaapi.meter.installation.reconciler import probe
 

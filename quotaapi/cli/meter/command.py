@@ -25,7 +25,8 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.objects import owner_references
-from quotaapi.meter import hub
+from quotaapi.meter.cluster import hub
+from quotaapi.meter.cluster.membership import ShootChanged
 from quotaapi.meter.eviction.evictor import Evictor
 from quotaapi.meter.installation.configuration import Installation, InstallationError
 from quotaapi.meter.installation.endpoints import Endpoints, Reviewer, ServingCertificate, listening
@@ -33,7 +34,6 @@ from quotaapi.meter.installation.reconciler import WebhookReconciler
 from quotaapi.meter.installation.uninstall import leave
 from quotaapi.meter.kueue.controller import WorkloadController
 from quotaapi.meter.kueue.webhook import WorkloadWebhook
-from quotaapi.meter.membership import ShootChanged
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
 

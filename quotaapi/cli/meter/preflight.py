@@ -23,11 +23,11 @@ from quotaapi.kube.errors import (
 from quotaapi.kube.informer import RetryPauses
 from quotaapi.kube.kubeconfig import Kubeconfig
 from quotaapi.kube.objects import find_by_list
-from quotaapi.meter.hub import refused_credential
+from quotaapi.meter.api_resources import CLUSTERS, METERS
+from quotaapi.meter.cluster.hub import refused_credential
 from quotaapi.meter.installation import configuration
 from quotaapi.meter.installation.configuration import Installation, InstallationError
 from quotaapi.meter.installation.uninstall import installed_for
-from quotaapi.meter.keys import CLUSTERS, METERS
 
 _log = logging.getLogger(__name__)
 

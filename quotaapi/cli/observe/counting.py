@@ -27,8 +27,8 @@ from quotaapi.cli.observe.preflight import NOUNS
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.console.calls import new_object, path_of
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
-from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import CLUSTERS, METERS
+from quotaapi.meter.api_resources import CLUSTERS, METERS
+from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.service import MeterService
 
 QUOTA_KEY: Final = ("observed", "cluster")

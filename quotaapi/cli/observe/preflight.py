@@ -11,7 +11,7 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.discovery import discover_group, versions_of
 from quotaapi.kube.errors import Forbidden, KubeError, NotFound, Unauthorized
 from quotaapi.kube.kube_api import ClusterAccessError
-from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.api_resources import ApiResource
 
 NOUNS: Final = {PODS: "pods", VOLUME_CLAIMS: "volumes", RESOURCE_CLAIMS: "DRA claims"}
 """Maps each Meter that `quotaapi observe` creates to the everyday name for its objects."""

@@ -16,9 +16,9 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.usagereport import RawUsageReport
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.kube.keys import Key
-from quotaapi.meter.context import MeterContext
+from quotaapi.meter.api_resources import APPLIED_QUOTAS, QUOTAS
+from quotaapi.meter.cluster.context import MeterContext
 from quotaapi.meter.eviction.notices import Cause
-from quotaapi.meter.keys import APPLIED_QUOTAS, QUOTAS
 
 MAX_SKEW_SECONDS: Final = 60
 

@@ -21,8 +21,9 @@ from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError, KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.kube.objects import find
-from quotaapi.meter.claim_format import ShownEviction
-from quotaapi.meter.context import MeterContext
+from quotaapi.meter.claims.claim_format import ShownEviction
+from quotaapi.meter.cluster.context import MeterContext
+from quotaapi.meter.cluster.hub import directions
 from quotaapi.meter.eviction import pod_api
 from quotaapi.meter.eviction.budgets import ClockSkew, Spent, read_spent, read_spent_in
 from quotaapi.meter.eviction.notices import (
@@ -36,8 +37,7 @@ from quotaapi.meter.eviction.notices import (
     shown,
 )
 from quotaapi.meter.eviction.spenders import Spenders
-from quotaapi.meter.hub import directions
-from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.inventory.cache import Inventory
 
 _log = logging.getLogger(__name__)
 

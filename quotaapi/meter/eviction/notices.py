@@ -41,7 +41,7 @@ from typing import Final, NamedTuple
 
 from apis.meta.values import valueclass
 from quotaapi.kube.keys import Key
-from quotaapi.meter.claim_format import ShownEviction
+from quotaapi.meter.claims.claim_format import ShownEviction
 
 MAX_GAP_SECONDS: Final = 120.0
 """The longest outage that a notice survives. If its budget can't be read for longer, the grace period

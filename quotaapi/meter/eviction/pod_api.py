@@ -13,8 +13,8 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Conflict, KubeError
 from quotaapi.kube.events import ClusterEvent
 from quotaapi.kube.keys import Key
+from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.eviction.notices import stop_seconds
-from quotaapi.meter.keys import ApiResource
 
 _log = logging.getLogger(__name__)
 

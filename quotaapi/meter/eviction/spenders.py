@@ -8,10 +8,10 @@ from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.meter import DENY, PODS, RESOURCE_CLAIMS
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
-from quotaapi.meter.evaluator import PricedObject
+from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.eviction.notices import Target
-from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.live_reads import read
+from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.inventory.evaluator import PricedObject
 
 
 class Spender(NamedTuple):

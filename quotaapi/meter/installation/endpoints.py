@@ -20,7 +20,7 @@ from quotaapi.https.listener import Listener
 from quotaapi.https.service_certificate import ServiceCertificate
 from quotaapi.https.serving_context import ServingContext, server_context
 from quotaapi.kube.api_client import MAX_OBJECT_BYTES
-from quotaapi.meter.hub import HubFault
+from quotaapi.meter.cluster.hub import HubFault
 from quotaapi.meter.installation.configuration import TIMEOUT_SECONDS
 
 MAX_REVIEW_BYTES: Final = 2 * MAX_OBJECT_BYTES

@@ -12,9 +12,9 @@ from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, NotFound
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find, find_by_list
+from quotaapi.meter.api_resources import CLAIMS, CLUSTERS, RELEASE_FINALIZER
+from quotaapi.meter.cluster.membership import belongs_elsewhere
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, InstallationError
-from quotaapi.meter.keys import CLAIMS, CLUSTERS, RELEASE_FINALIZER
-from quotaapi.meter.membership import belongs_elsewhere
 
 STILL_RUNNING: Final = "a meter is still running for this cluster: stop it, then uninstall again"
 

@@ -14,9 +14,9 @@ from apis.meta.types.times import parse_rfc3339
 from quotaapi.kube.errors import KubeError, KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.kube.listing import list_all
-from quotaapi.meter.hub import directions
-from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import APPLIED_QUOTAS
+from quotaapi.meter.api_resources import APPLIED_QUOTAS
+from quotaapi.meter.cluster.hub import directions
+from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.service import MeterService
 
 _MAX_EXPLAINED: Final = 2

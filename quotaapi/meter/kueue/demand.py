@@ -20,10 +20,10 @@ from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.errors import NotFound
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import list_all
-from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.api_resources import ApiResource
+from quotaapi.meter.cluster.live_reads import read
+from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.kueue.budgets import denying_inventory
-from quotaapi.meter.live_reads import read
 from quotaapi.meter.service import MeterService
 
 _LIMIT_RANGES: Final = ApiResource("", "v1", "limitranges")

@@ -15,8 +15,8 @@ from apis.garden.v1beta1.meter import PODS
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
 from quotaapi.kube.listing import list_all
-from quotaapi.meter.comparison import Comparison
-from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.inventory.comparison import Comparison
 from quotaapi.meter.kueue.workloads import PodOrigin, Workload, origin_of
 from quotaapi.meter.pricing.built_in import has_finished, is_gated
 

@@ -19,11 +19,11 @@ from apis.meta.values import Object
 from quotaapi.cli.meter.preflight import connect
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS
 from quotaapi.kube.keys import Key
-from quotaapi.meter.context import MeterContext, reduced_meter
-from quotaapi.meter.controller import ClaimController
-from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.cluster.context import MeterContext, reduced_meter
+from quotaapi.meter.controller.claim_sync import ClaimController
+from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.settings import MeterSettings
-from quotaapi.meter.webhook import Webhook
+from quotaapi.meter.webhook.handler import Webhook
 from tests.builders import a_core, a_meter, a_metered_claim, a_metered_cluster, a_pod, restored
 from tests.fakes import kube_apiserver
 from tests.harness.api import path_of

@@ -11,11 +11,11 @@ from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable, error_of
 from quotaapi.kube.kube_api import KubeResponse
-from quotaapi.meter.claim_format import parse_claim
-from quotaapi.meter.context import MeterContext
-from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.claims.claim_format import parse_claim
+from quotaapi.meter.cluster.context import MeterContext
+from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.settings import MeterSettings
-from quotaapi.meter.webhook import Webhook
+from quotaapi.meter.webhook.handler import Webhook
 from tests.builders import a_meter, a_metered_cluster, a_pod
 
 pytestmark = pytest.mark.slow

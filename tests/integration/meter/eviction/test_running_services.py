@@ -9,8 +9,8 @@ import pytest
 from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
 from apis.meta.types.times import format_rfc3339
 from quotaapi.kube.keys import Key
-from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.running_services import MEMORY_SECONDS
+from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.workloads.running_services import MEMORY_SECONDS
 from tests.builders import a_claim, a_meter, a_pod
 from tests.facts import mentions
 from tests.fakes.kube_apiserver import RESOURCES, Served

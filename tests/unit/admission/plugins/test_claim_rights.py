@@ -24,8 +24,8 @@ from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 from quotaapi.cli.register.roles import cluster_roles, roles
 from quotaapi.kube.keys import Key
-from quotaapi.meter.claim_format import claim_name
-from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.api_resources import ApiResource
+from quotaapi.meter.claims.claim_format import claim_name
 from tests.admission_examples import NAMESPACE, FakeLookups, a_binding
 from tests.builders import a_claim, a_metered_claim
 from tests.status_errors import raises_status

@@ -29,7 +29,7 @@ from quotaapi.console.hub import HubInfo
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key
-from quotaapi.meter import hub
+from quotaapi.meter.cluster import hub
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
 from tests.builders import a_meter, a_metered_cluster, a_quota, an_entry
 from tests.facts import mentions

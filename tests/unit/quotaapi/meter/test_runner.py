@@ -2,7 +2,7 @@
 
 import pytest
 
-from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.runner import absence
 from tests.facts import mentions
 

@@ -11,8 +11,8 @@ from admission.meter_pricing.keys import ObjectKey
 from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS, is_extended_resource
 from apis.meta.values import Object
+from quotaapi.meter.claims.rule import maximum
 from quotaapi.meter.pricing.pricer import Pricer
-from quotaapi.meter.rule import maximum
 from tests.builders import a_meter, a_pod
 from tests.documented import example
 from tests.prices import nanos

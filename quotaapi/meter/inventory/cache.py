@@ -1,0 +1,332 @@
+"""Watches the objects of one Meter and their claims, and notices which of them need attention.
+
+The inventory only keeps the caches up to date. `quotaapi.meter.inventory.comparison` compares them with each other, and
+`quotaapi.meter.controller.claim_sync` acts on the differences.
+"""
+
+import asyncio
+import math
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final
+
+from admission.meter_pricing.gpu_slices import GpuWeights
+from admission.meter_pricing.keys import ObjectKey
+from admission.meter_pricing.resource_claims import claims_of_pod
+from apis.garden.v1beta1.meter import DENY, PODS, fails_closed, group_and_resource
+from apis.garden.v1beta1.meter_status import MAX_CLASS_METRICS
+from apis.garden.v1beta1.metric_names import ACCELERATORS, DEVICES_OF_CLASS
+from apis.garden.v1beta1.wire.meter import RawMeter
+from apis.meta.types.quantity import NANOS
+from apis.meta.values import ReadOnlyObject
+from quotaapi.kube.errors import Forbidden, NotFound
+from quotaapi.kube.informer import Informer
+from quotaapi.kube.keys import Key
+from quotaapi.meter.api_resources import ApiResource
+from quotaapi.meter.claims.claim_format import Claim
+from quotaapi.meter.claims.client import ClaimStore
+from quotaapi.meter.claims.informer import ClaimInformer
+from quotaapi.meter.cluster.context import MeterContext
+from quotaapi.meter.cluster.namespace_scope import Scope
+from quotaapi.meter.cluster.nodes import Nodes
+from quotaapi.meter.inventory.backlog import Backlog
+from quotaapi.meter.inventory.changed_keys import Changes
+from quotaapi.meter.inventory.desired_claims import Charges
+from quotaapi.meter.inventory.evaluator import Evaluator, PricedObject
+from quotaapi.meter.inventory.node_prices import NodePrices
+from quotaapi.meter.inventory.pod_owners import Owners
+from quotaapi.meter.pricing.devices import Devices
+from quotaapi.meter.pricing.extended_resources import POD_RESOURCE, name_prefix, served_metric
+from quotaapi.meter.pricing.pricer import Pricer
+from quotaapi.meter.workloads.attribution import Attribution
+from quotaapi.meter.workloads.slow_start import SlowStart
+
+_RELEASE_MARGIN: Final = 1.1
+"""The factor by which slow start remembers a pending create for longer than its reservation lasts.
+
+The margin is needed because the claim is only released slightly after the reservation expires.
+"""
+
+_DEVICE_CLASSES: Final = ApiResource("resource.k8s.io", "v1", "deviceclasses")
+
+_GRANT: Final = (
+    ": give the meter permission to list and watch this resource; if the meter runs in the "
+    "cluster, create a ClusterRole with the label quota.garden.sapcloud.io/aggregate-to-meter: "
+    '"true"'
+)
+
+
+class Inventory:
+    """Caches the objects and claims for one generation of a Meter.
+
+    If a claim may need an update, its key is added to `changes`. `backlog` collects the existing objects that
+    have no claim yet. Whenever one is added, `enqueue_backlog` is called with its namespace.
+
+    Pods and ResourceClaims can stand for the same devices, so their inventories know each other. That of the
+    ResourceClaims is given `pods`, and that of the pods has the attribute `devices`. A pod can own an object of any
+    resource, so `inventories` has those of all Meters by name.
+    """
+
+    def __init__(self, meter: RawMeter, context: MeterContext, pods: "Inventory | None" = None) -> None:
+        self.meter = meter
+        self.context = context
+        self.pods = pods
+        self.devices: Inventory | None = None
+        self.inventories: Mapping[str, Inventory] = {}
+        self._dependents: defaultdict[ObjectKey, set[Key]] = defaultdict(set)
+        self.shoot = context.shoot
+        self.membership_fault = context.membership.fault
+        self.is_emergency = context.is_emergency
+        self.name = meter["metadata"]["name"]
+        settings = context.settings
+        spec = meter["spec"]
+        group, plural = group_and_resource(self.name)
+        self.resource = ApiResource(group, spec["version"], plural)
+        self.action = context.action_of(meter)
+        self.fails_closed = fails_closed(spec) and self.action == DENY
+        self.enqueue_backlog: Callable[[str], None] = lambda _namespace: None
+        self.backlog = Backlog()
+        self.slow_start = SlowStart(settings.reservation_seconds * _RELEASE_MARGIN)
+        self._is_listed = False
+        self.first_listed_at = math.inf
+        self.scope = Scope(meter, context)
+        self.changes = Changes(settings.reservation_seconds)
+
+        is_member = context.namespaces.is_member
+        self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot, is_member=is_member)
+        self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot, is_member=is_member)
+        self.labels = spec.get("labels", [])
+        pricer = Pricer(
+            meter,
+            self.shoot,
+            cluster=settings.cluster,
+            pods=pods.meter["spec"] if pods else None,
+            reads_device_classes=settings.reads_device_classes,
+        )
+        self.pricer = pricer
+        self.nodes = Nodes(context.cluster, pricer.prices.keys, self._nodes_changed)
+        self.node_prices = NodePrices(self.nodes, pricer, can_move=self.name != PODS)
+        self.charges = Charges(self.name, self.node_prices)
+        self.evaluator = Evaluator(context, pricer, self.nodes, self.labels, self.reference_changed, self._pod_version)
+        self.objects = Informer(
+            context.cluster,
+            self.resource.path(),
+            lambda obj: self.evaluator.cached(obj, settings.unix_time()),
+            self._object_changed,
+            listed=self._objects_listed,
+        )
+        self._device_classes = Informer(
+            context.cluster,
+            _DEVICE_CLASSES.path(),
+            served_metric,
+            expected=(Forbidden, NotFound),
+        )
+        self.claims = ClaimInformer(
+            context.server, self.store, self._claim_changed, lambda: self._find_backlog(self.objects.values)
+        )
+
+    async def run(self) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            references: list[Informer[Any]] = [*self.evaluator.informers.values()]
+            if self.name == PODS or self.pricer.prices.keys:
+                references.append(self.nodes.informer)
+            if self.name == PODS and self.context.settings.reads_device_classes:
+                references.append(self._device_classes)
+            tasks.create_task(self.claims.run())
+            for informer in references:
+                tasks.create_task(informer.run())
+            for informer in references:
+                await informer.tried.wait()  # Otherwise every object would be priced twice.
+            await self.claims.synced.wait()
+            await self.objects.run()
+
+    def retire(self) -> None:
+        """Records that the objects are no longer watched. Their services are remembered, as if the pods had ended."""
+        for found in self.objects.values.values():
+            self.context.running_services.update(found.use, None)
+
+    def shared_device_metrics(self, namespace: str, pod: ReadOnlyObject) -> set[str]:
+        """Returns the metrics that a pod would spend through ResourceClaims that already exist.
+
+        Call it on the inventory of pods. A ResourceClaim that isn't cached yet has only just passed the budgets itself.
+        """
+        devices = self.devices
+        if devices is None or devices.action not in (DENY, self.action):
+            return set()
+        metrics: set[str] = set()
+        for name in claims_of_pod(pod):
+            key = Key(namespace, name)
+            if (found := devices.objects.values.get(key)) and devices.is_selected(key):
+                metrics |= devices.pricer.device_metrics(found.price)
+        return metrics & self.context.limited
+
+    def gpus_through_dra(self) -> list[str]:
+        """Returns the metrics of pods that a DeviceClass also counts toward. Only the inventory of pods knows them."""
+        classes = {key.name + DEVICES_OF_CLASS: resource for key, resource in self._device_classes.values.items()}
+        served = {metric: resource for metric, resource in classes.items() if resource}
+        devices = Devices(GpuWeights(self.meter["spec"]), self.pricer.prices, served)
+        relevant = {*ACCELERATORS, *self.context.limited, *self.pricer.prices.metrics}
+        metrics = relevant.intersection(devices.resources(dict.fromkeys(classes, NANOS)))
+        return sorted(metrics, key=lambda metric: (metric not in ACCELERATORS, metric))[:MAX_CLASS_METRICS]
+
+    def attribution(self, own: Attribution, owner: Key | None, claim: Claim | None) -> Attribution:
+        """Returns the workload and labels for an object's claim, given its own and the pod that owns it."""
+        if owner is None or (pods := self.inventories.get(PODS)) is None:
+            return own
+        return Owners(pods.objects.values, pods.claims.values).attribution(own, owner, claim)
+
+    @property
+    def fault(self) -> str:
+        """The reason why the inventory is incomplete or may be stale, or an empty string if it is current."""
+        optional = (informer for informer in self.evaluator.informers.values() if not informer.missing)
+        faults = [informer.fault for informer in (*self.context.informers, self.claims)]
+        nodes = [self.nodes.informer] if self.pricer.prices.keys else []
+        in_cluster: list[Informer[Any]] = [*optional, *nodes, self.objects]
+        faults += (informer.fault + (_GRANT if informer.forbidden else "") for informer in in_cluster)
+        return next(filter(None, faults), "")
+
+    def is_selected(self, key: Key) -> bool:
+        labels = self.context.labels(key.namespace)
+        return self.scope.selects(key.namespace, labels, has_claim=key in self.claims.values)
+
+    def charged_in(self, key: Key) -> str:
+        """Returns the hub's namespace that has an object's claim, or that will get it."""
+        claim = self.claims.values.get(key)
+        return claim.namespace if claim else self.context.namespaces.charged_to(key.namespace)
+
+    def misplaced_claims(self, key: Key) -> list[Claim]:
+        """Returns the claims of an object that have to move to another namespace on the hub."""
+        target = self.context.namespaces.charged_to(key.namespace)
+        claims = [claim for claim in self.claims.of(key) if claim.namespace != target and not claim.is_released]
+        # Without the namespace's labels, the target is only a guess.
+        is_known = self.context.labels(key.namespace) is not None
+        return claims if claims and is_known and self.is_selected(key) else []
+
+    def repriced(self, key: Key, found: PricedObject) -> None:
+        """Replaces the cached price of an object, unless the cache contains a different version of the object."""
+        if (cached := self.objects.values.get(key)) and cached.version == found.version:
+            self.objects.values[key] = found
+            self._index_references(key, cached, found)
+            self.context.running_services.update(cached.use, found.use)
+
+    def is_taking_over(self, pod: Key) -> bool:
+        """Reports whether the ResourceClaim that the scheduler has created for a pod still needs the controller.
+
+        When a pod ends, that ResourceClaim has to be charged for the devices before the pod's quota is released.
+        Otherwise, a new pod could take the quota while the devices are still in use.
+        """
+        prefix = name_prefix(pod.name)
+        keys = (key for key in self.changes.unsettled_in(pod.namespace) if key.name.startswith(prefix))
+        return any(key in self.objects.values and key in self.claims.values for key in keys) and not self.fault
+
+    def relabelled(self, namespace: str) -> None:
+        keys = [key for key in self.objects.values if key.namespace == namespace]
+        self._find_backlog(keys)
+        for key in {*keys, *self.changes.unsettled_in(namespace)}:
+            self._touch(key)
+
+    def knows_backlog(self, key: Key) -> bool:
+        """Reports whether the inventory has already looked for uncharged objects in the object's namespace.
+
+        Until it has, `backlog` might be missing some of them. For example, a namespace gets a label that the
+        Meter selects. kube-apiserver starts calling the webhook at once, possibly before this replica has
+        seen the label.
+        """
+        has_tried = self._is_listed or self.objects.missing or self.objects.forbidden
+        return has_tried and self.claims.is_watching and self.is_selected(key)
+
+    def end_backlog(self, key: Key) -> None:
+        """Removes a key from the backlog, so that the controller handles it like any other key from now on."""
+        self.backlog.discard(key)
+        self._touch(key)
+
+    def _objects_listed(self) -> None:
+        if not self._is_listed:
+            self._is_listed = True
+            self.first_listed_at = time.monotonic()
+            self._find_backlog(self.objects.values)
+
+    def _find_backlog(self, keys: Iterable[Key]) -> None:
+        for key in filter(self._lacks_claim, keys):
+            amounts = self.objects.values[key].amounts(self.context.limited)
+            if not isinstance(amounts, str):
+                self.backlog.add(key, amounts)
+                self.changes.doubt(key)
+                self.enqueue_backlog(key.namespace)
+
+    def _lacks_claim(self, key: Key) -> bool:
+        claim = self.claims.stored_in(self.context.namespaces.charged_to(key.namespace), key)
+        is_charged = claim is not None and bool(claim.state.charged)
+        return not is_charged and key in self.objects.values and self.is_selected(key)
+
+    def limits_changed(self) -> None:
+        for key, found in self.objects.values.items():
+            if found.price.dynamic:
+                self._touch(key)
+
+    def reference_changed(self, reference: ObjectKey) -> None:
+        for key in self._dependents.get(reference, ()):
+            self._touch(key)
+
+    def _index_references(self, key: Key, before: PricedObject | None, after: PricedObject | None) -> None:
+        for reference in _dependencies(before):
+            self._dependents[reference].discard(key)
+            if not self._dependents[reference]:
+                del self._dependents[reference]
+        for reference in _dependencies(after):
+            self._dependents[reference].add(key)
+
+    def _pod_version(self, key: Key) -> str | None:
+        if self.pods is None or not self.pods.is_selected(key):
+            return None
+        if found := self.pods.objects.values.get(key):
+            return found.version.resource_version
+        # No pod has this version, so it is read from the cluster until the cache can tell.
+        return "" if self.pods.objects.synced.is_set() else "unknown"
+
+    def _nodes_changed(self, has_changed: Callable[[str], bool]) -> None:
+        for key, found in self.objects.values.items():
+            if (node := found.price.node or found.terminating_on) and has_changed(node):
+                self._touch(key)
+
+    def _object_changed(self, key: Key, before: PricedObject | None) -> None:
+        found = self.objects.values.get(key)
+        self._index_references(key, before, found)
+        self.context.running_services.update(before.use if before else None, found.use if found else None)
+        if self.devices:
+            self.devices.reference_changed(ObjectKey(POD_RESOURCE, *key))
+        self._touch_owned(key, before, found)
+        if self._is_listed and (last := found or before):
+            self.changes.record_event(key, last.version.uid)
+        if (before and before.version.uid) != (found and found.version.uid):
+            if before:
+                self.changes.record_deletion(before.version.uid)
+            if found and found.workload and self._is_listed:
+                self.slow_start.record_stored(found.workload, key.name, time.monotonic())
+        self._touch(key)
+
+    def _claim_changed(self, key: Key, before: Claim | None) -> None:
+        self._touch_owned(key, before, self.claims.values.get(key))
+        self._touch(key)
+
+    def _touch_owned(self, key: Key, before: PricedObject | Claim | None, after: PricedObject | Claim | None) -> None:
+        """Queues the objects that a pod owns, if the pod or its claim has a new workload or new labels."""
+        if self.name == PODS and after and (before is None or before.attribution != after.attribution):
+            for inventory in self.inventories.values():
+                inventory.reference_changed(ObjectKey(POD_RESOURCE, *key))
+
+    def _touch(self, key: Key) -> None:
+        if key in self.backlog and not self._lacks_claim(key):
+            self.backlog.discard(key)
+        self.changes.add(key)
+
+
+def _dependencies(found: PricedObject | None) -> set[ObjectKey]:
+    """Returns the other objects that an object's claim depends on."""
+    if found is None:
+        return set()
+    keys = {key for key, _ in found.references}
+    if found.owning_pod:
+        keys.add(ObjectKey(POD_RESOURCE, *found.owning_pod))
+    return keys

@@ -1,0 +1,101 @@
+"""Compares a member's namespaces with those on the hub, for the status of its MeteredCluster.
+
+Most members carry few of the hub's labels, and that is no mistake. So the check adds the member's labels to those of
+the hub's namespace, and looks for quotas that only select the result.
+"""
+
+import asyncio
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NoReturn
+
+from apis.garden.v1beta1.common import some_names
+from apis.garden.v1beta1.member_namespaces import MAX_LISTED, NAMESPACES_MATCH, NamespaceReason
+from apis.garden.v1beta1.meter import FAILURE_POLICY_LABEL, IGNORE, NODES
+from apis.garden.v1beta1.meteredcluster import CHARGE_TO
+from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
+from quotaapi.kube.controller_loop import Again, ControllerLoop
+from quotaapi.meter.cluster.context import MeterContext
+from quotaapi.meter.cluster.namespace_scope import Scope
+from quotaapi.meter.cluster.namespaces import NAME_LABEL, Labels
+from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.status.cluster_status import ClusterStatus, Readiness
+
+_ROUND_SECONDS: Final = 2.0
+
+_MISTAKES: Final = {
+    NamespaceReason.LABELS_DIFFER: "quotas would select {} by the labels here, but only the hub's labels count: "
+    "label the hub's namespaces in the same way",
+    NamespaceReason.MISSING: f"the hub has no namespace for {{}}: create it there, or set the label {CHARGE_TO} here",
+    NamespaceReason.TERMINATING: f"the hub's namespace for {{}} is being deleted: set the label {CHARGE_TO} here, "
+    "or delete the namespace here too",
+    NamespaceReason.NOT_METERED: "a Meter selects the hub's namespace for {}, but not the one here: add its label here",
+}
+
+
+class NamespaceCheck:
+    """Keeps `status.namespaces` and its condition up to date while `run` runs. It does nothing outside a member."""
+
+    def __init__(self, context: MeterContext, inventories: Mapping[str, Inventory], status: ClusterStatus) -> None:
+        self._context = context
+        self._inventories = inventories
+        self._status = status
+        self._loop: ControllerLoop[str] = ControllerLoop("namespace-check", self._reconcile, expected=())
+        self._checked: object = None
+
+    async def run(self) -> NoReturn:
+        if self._context.namespaces.is_member:
+            self._loop.add(self._context.settings.cluster)
+        await self._loop.run()
+
+    async def _reconcile(self, _cluster: str) -> Again:
+        namespaces = self._context.namespaces
+        scopes = [inventory.scope for name, inventory in self._inventories.items() if name != NODES]
+        inputs = scopes, dict(self._context.quotas), [dict(informer.values) for informer in namespaces.informers]
+        if inputs == self._checked:
+            return _ROUND_SECONDS
+        found: list[RawMemberNamespace] = []
+        for name, labels in sorted(namespaces.active()):
+            found += self._findings(name, labels, scopes)
+            await asyncio.sleep(0)  # Admission reviews must not wait while every quota is matched.
+        ranked = [finding for reason in NamespaceReason for finding in found if finding["reason"] == reason]
+        self._status.namespaces = ranked[:MAX_LISTED]
+        self._status.conditions[NAMESPACES_MATCH] = _condition(found)
+        self._checked = inputs
+        return _ROUND_SECONDS
+
+    def _findings(self, name: str, labels: Labels, scopes: Sequence[Scope]) -> Iterator[RawMemberNamespace]:
+        context = self._context
+        on_hub = context.namespaces.on_hub(name)
+
+        def finding(reason: NamespaceReason) -> RawMemberNamespace:
+            return {"name": name, "chargedTo": context.namespaces.charged_to(name), "reason": reason.value}
+
+        idle = [scope for scope in scopes if not scope.selects(name, labels, has_claim=False)]
+        if on_hub and any(scope.selects(name, on_hub.labels, has_claim=False) for scope in idle):
+            yield finding(NamespaceReason.NOT_METERED)
+        if len(idle) == len(scopes):
+            return
+        if on_hub is None or on_hub.is_terminating:
+            yield finding(NamespaceReason.TERMINATING if on_hub else NamespaceReason.MISSING)
+            return
+        if labels.get(FAILURE_POLICY_LABEL) == IGNORE:
+            yield finding(NamespaceReason.FAILS_OPEN)
+        added = {key: value for key, value in labels.items() if key not in (NAME_LABEL, CHARGE_TO)}
+        combined = {**on_hub.labels, **added}
+        for quota in sorted(context.quotas) if combined != on_hub.labels else ():
+            if context.quota_selects(quota, combined) and not context.quota_selects(quota, on_hub.labels):
+                yield {
+                    **finding(NamespaceReason.LABELS_DIFFER),
+                    "quotaRef": {"namespace": quota.namespace, "name": quota.name},
+                }
+
+
+def _condition(found: Sequence[RawMemberNamespace]) -> Readiness:
+    messages = {
+        reason.value: template.format(some_names(names))
+        for reason, template in _MISTAKES.items()
+        if (names := {finding["name"] for finding in found if finding["reason"] == reason})
+    }
+    if not messages:
+        return Readiness(True, "AsExpected", "no metered namespace is known to differ from its namespace on the hub")
+    return Readiness(False, next(iter(messages)), "; ".join(messages.values()))

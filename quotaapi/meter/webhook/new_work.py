@@ -1,0 +1,64 @@
+"""Decides whether an API request starts new work, or keeps a service running. `running_services` explains the rule."""
+
+from dataclasses import replace
+
+from admission.meter_pricing.quote import wants_quote
+from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
+from apis.meta.types.names import dns1123_subdomain
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+from quotaapi.kube.keys import Key
+from quotaapi.meter.claims.rule import AdmittedRequest
+from quotaapi.meter.cluster.live_reads import read
+from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.pricing.built_in import is_gated
+from quotaapi.meter.workloads.running_services import MEMORY_SECONDS, owning_pod, service_of
+from quotaapi.meter.workloads.slow_start import Workload, workload_of
+
+
+async def with_service(
+    admitted: AdmittedRequest, request: Object, inventory: Inventory, pods: Inventory | None
+) -> AdmittedRequest:
+    """Fills in `for_service` and `budget_note` for the `request` of an AdmissionReview. Raises KubeError.
+
+    `inventory` belongs to the object's own Meter, and `pods` to the Meter `pods`.
+    """
+    service = await _service(request, inventory, pods)
+    if service is None:
+        return admitted
+    # The scheduler's ResourceClaim only stands for devices that its pod has been admitted with.
+    metrics = () if admitted.for_pod else (*admitted.amounts, *admitted.increased)
+    unused = inventory.context.running_services.unused(service, {PODS, *metrics})
+    if not unused:
+        note = "the budget also stops running services, because its whenSpent is not Deny"
+        return replace(admitted, for_service=True, budget_note=note)
+    lack = "has had no running pod" if PODS in unused else f"has not used {', '.join(sorted(unused))}"
+    note = f"this counts as new work, because the {service.kind} {lack} in the last {MEMORY_SECONDS // 60} minutes"
+    return replace(admitted, budget_note=note)
+
+
+async def _service(request: Object, inventory: Inventory, pods: Inventory | None) -> Workload | None:
+    """Returns the service for which a request adds a pod, or a pod's ResourceClaim or ephemeral volume."""
+    new = request["object"]
+    old = request.get("oldObject")
+    if inventory.name == PODS:
+        return service_of(new) if old is None or is_gated(old) else None
+    if old or pods is None or inventory.name not in (RESOURCE_CLAIMS, VOLUME_CLAIMS):
+        return None
+    owner = workload_of(new)
+    if owner and (uid := owning_pod(new)):
+        return await _service_of_pod(pods, Key(owner.namespace, owner.name), uid)
+    # `kubectl quota why` asks about a pod that doesn't exist yet, so it names the pod's controller instead.
+    return owner if wants_quote(request) else None
+
+
+async def _service_of_pod(pods: Inventory, key: Key, uid: str) -> Workload | None:
+    cached = pods.objects.values.get(key)
+    if cached and cached.version.uid == uid:
+        return cached.service
+    # Kubernetes accepts any text as an owner's name, even if it is too long for a URL.
+    if dns1123_subdomain(key.name) or pods.objects.forbidden:
+        return None
+    # The pod is usually milliseconds old, so the watch may not have reported it.
+    pod = (await read(pods.context.cluster, pods.resource, key)).obj
+    return service_of(pod) if pod and text_at(pod, "metadata", "uid") == uid else None

@@ -1,0 +1,105 @@
+"""What a meter tells the server while it is in trouble."""
+
+import asyncio
+from typing import Any
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from apis.garden.v1beta1.heartbeat import INTERVAL_SECONDS
+from apis.garden.v1beta1.meter_status import MAX_UNCOUNTED, is_partly_ready
+from apis.garden.v1beta1.meteredcluster import MAX_CONTENT_BYTES
+from apis.meta.encoding.codec import encode
+from quotaapi.kube.errors import KubeUnavailable
+from quotaapi.kube.keys import Key
+from quotaapi.meter.inventory.backlog import Backlog
+from quotaapi.meter.status import reporter
+from quotaapi.meter.status.cluster_status import within_size_limit
+from quotaapi.meter.status.heartbeats import Heartbeats
+from tests.background import run_during_test
+from tests.builders import an_entry
+from tests.fakes.clock import Clock
+
+
+def an_inventory(action: str, backlog: list[Key]) -> Mock:
+    inventory = Mock(action=action, is_emergency=False, fault="", backlog=Backlog())
+    inventory.meter = {"metadata": {"generation": 1, "uid": "1"}, "spec": {"action": action}}
+    inventory.changes.unsettled.return_value = backlog
+    inventory.claims.values = {}
+    inventory.context.membership.entry.return_value = {"name": "pods"}
+    inventory.context.namespaces.reported_name = lambda namespace: namespace
+    inventory.context.labels.return_value = {}
+    inventory.context.settings = Mock(shoot=None, reservation_seconds=45, excluded_namespaces=())
+    inventory.context.settings.unix_time.return_value = 0
+    for key in backlog:
+        inventory.backlog.add(key, ["pods"])
+    return inventory
+
+
+@pytest.mark.parametrize(
+    ("action", "namespaces", "seconds", "is_confined"),
+    [
+        ("Deny", 1, 100, True),
+        ("Deny", 1000, 100, True),
+        ("Deny", 1, 60, False),
+        ("Deny", MAX_UNCOUNTED + 1, 100, False),
+        ("Observe", 1, 100, False),
+    ],
+)
+async def test_a_long_backlog_is_confined_to_its_namespaces(
+    monkeypatch, action, namespaces, seconds, is_confined
+) -> None:
+    clock = Clock()
+    entries = asyncio.Queue[Any]()
+    monkeypatch.setattr(reporter, "time", Mock(monotonic=clock))
+    monkeypatch.setattr(reporter, "ROUND_SECONDS", 0)
+    monkeypatch.setattr(reporter, "count_objects", AsyncMock(return_value=(1, {}, {})))
+    monkeypatch.setattr(reporter.Reporter, "_write", entries.put_nowait)
+    backlog = [Key(f"team-{number}", "pod") for number in range(namespaces)]
+    reporting = reporter.Reporter(an_inventory(action, backlog), {}, Mock(), ())
+    reporting.set_in_force(1, "")
+
+    async with asyncio.TaskGroup() as tasks:
+        running = tasks.create_task(reporting.run())
+        await entries.get()
+        clock.now += seconds
+        entry = await entries.get()
+        running.cancel()
+
+    assert is_partly_ready(entry) == is_confined
+    assert entry["conditions"][0]["reason"] == ("NotCharged" if is_confined else "Charging")
+    if is_confined:
+        assert entry["uncountedNamespaces"] == [{"name": key.namespace, "labels": {}} for key in sorted(backlog)]
+
+
+async def test_heartbeats_name_what_works_and_stop_if_the_cluster_is_unreachable(monkeypatch) -> None:
+    clock = Clock.of_event_loop(monkeypatch)
+    context = Mock(cluster=AsyncMock(), server=AsyncMock())
+    context.server.request.side_effect = lambda _method, _path, body: Mock(body=body)
+    inventory = an_inventory("Deny", [])
+    monkeypatch.setattr(reporter, "find_delays", lambda *_: {})
+    reporting = reporter.Reporter(inventory, {}, Mock(), ())
+    run_during_test(Heartbeats(context, lambda: {"pods": reporting}).run())
+
+    async def next_heartbeat() -> object:
+        context.server.reset_mock()
+        await clock.advance(INTERVAL_SECONDS + 1)
+        call = context.server.request.call_args
+        return call and (call.args[2]["meters"], call.args[2]["delays"])
+
+    assert await next_heartbeat() == (["pods"], [])
+    inventory.fault = "cannot read the pods"
+    assert await next_heartbeat() == ([], [{"meter": "pods", "namespaces": []}])
+    context.cluster.request.side_effect = KubeUnavailable("no response")
+    assert await next_heartbeat() is None
+
+
+def test_the_largest_entries_are_shortened_to_what_the_server_accepts() -> None:
+    large = an_entry("NotCharged", uncountedNamespaces=[{"name": "x" * 63}] * MAX_UNCOUNTED)
+    small = an_entry("NotCharged", uncountedNamespaces=[{"name": "shop"}])
+
+    entries = within_size_limit([small, large, large, large])
+
+    assert len(encode(entries)) < MAX_CONTENT_BYTES
+    assert entries[0] == small
+    assert not is_partly_ready(entries[1])

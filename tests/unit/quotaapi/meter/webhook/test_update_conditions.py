@@ -1,0 +1,40 @@
+"""Which updates reach the meter. `tests/e2e/test_meter_updates.py` lets kube-apiserver evaluate the same conditions."""
+
+import pytest
+
+from admission.meter_pricing.program import Program
+from admission.policy.cel.compiler import compile_expression
+from admission.policy.cel.evaluation import Frame
+from apis.meta.patch.patches import merge
+from quotaapi.meter.pricing.pricer import Pricer
+from quotaapi.meter.webhook.update_conditions import update_condition
+from tests.builders import a_meter
+from tests.update_examples import UPDATES, Update
+
+GROWN_VOLUME = UPDATES["class"]._replace(patch={"spec": {"resources": {"requests": {"storage": "2Gi"}}}})
+"""kube-apiserver accepts this only for a claim that is bound."""
+
+
+@pytest.mark.parametrize("update", [*UPDATES.values(), GROWN_VOLUME], ids=[*UPDATES, "size"])
+def test_an_update_skips_the_meter_only_if_the_price_stays(update: Update) -> None:
+    new = merge(update.old, update.patch)
+    condition = update_condition(update.resource, update.meter_spec) or "false"
+    scope = {"object": lambda _frame: new, "oldObject": lambda _frame: update.old}
+
+    assert compile_expression(condition, scope)(Frame({}, 100_000)) is update.reaches_meter
+    if not update.reaches_meter:
+        price = Pricer(a_meter(update.resource, **update.meter_spec)).price
+        assert price(new, 0, lambda _key: None) == price(update.old, 0, lambda _key: None)
+
+
+@pytest.mark.parametrize(
+    ("expression", "paths"),
+    [
+        ("object.spec.?a['b'].size()", {("spec", "a", "b")}),
+        ("object.metadata.labels[object.spec.key]", {("metadata", "labels"), ("spec", "key")}),
+        ("object.spec.items[0].size", {("spec", "items")}),
+        ("[object].map(o, o.spec)[0].size", {()}),
+    ],
+)
+def test_a_path_ends_where_its_names_are_no_longer_literals(expression, paths) -> None:
+    assert Program({"variables": [{"name": "v", "expression": expression}]}).paths == paths
