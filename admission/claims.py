@@ -40,7 +40,7 @@ cost on the bill (`admission.quota.model.line_items`).
 be added later without recounting the claims. A claim has at most 32 metric names, and
 `admission.quota.write_rules.metric_bounds` limits the number of names in a ledger.
 
-**Expiration** is an ordinary delete by the leader (`quotaapi.controllers.claim_expiration`). A claim is
+**Expiration** is an ordinary delete by the leader (`quotaapi.controllers.quotas.claim_expiration`). A claim is
 charged until it is gone, so exact accounting does not depend on any clock.
 """
 

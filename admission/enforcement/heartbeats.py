@@ -21,7 +21,7 @@ time along with the old claims, so the gap covers exactly what was lost.
 
 The time has a hidden record of its own, because a field in the MeteredCluster would wake its watchers. Readers compare
 it with their clock, so they notice a silence even while nothing can be written. The leader only copies the result
-into the conditions (`quotaapi.controllers.meter_liveness`).
+into the conditions (`quotaapi.controllers.metering.meter_liveness`).
 """
 
 from collections.abc import Iterable, Mapping

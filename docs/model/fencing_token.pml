@@ -1,6 +1,6 @@
 /* Controllers: the leader's writes, which rest on values that it read earlier.
  *
- *   Replica   quotaapi/controllers/leader_election.py, resync.py, expiration.py
+ *   Replica   quotaapi/controllers/runtime/leader_election.py, resync.py, expiration.py
  *   Lease     etcd's lease: it may end at any time, and its key is deleted with it
  *   Clients   create and delete shoots, each with its charge in the same transaction, and extend one's lifetime
  *   Corrupter writes a ledger without the server

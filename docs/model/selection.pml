@@ -2,7 +2,7 @@
  *
  *   Writer    creates and deletes objects: admission/quota/write_rules/charged_change.py. A first write resolves the
  *             selection: quotaapi/quotaserver/namespace_resolver.py
- *   Leader    quotaapi/controllers/namespace_selection.py, admission/quota/write_rules/namespace_change.py, readiness.py
+ *   Leader    quotaapi/controllers/quotas/namespace_selection.py, admission/quota/write_rules/namespace_change.py, readiness.py
  *   Operator  changes the selector of the quota, and the label of namespace 1
  *
  * There is one quota of scope `shared`. Labels are in another store, so no transaction guards them.

@@ -12,30 +12,30 @@ from apis.garden.v1beta1.register import QUOTA, QUOTA_REQUEST, QUOTA_USAGE
 from apis.meta.storage.transaction import Committed
 from quotaapi.apiserver.registry.metadata import new_uid
 from quotaapi.apiserver.registry.store import Store
-from quotaapi.controllers.bookkeeping import bookkeeping
-from quotaapi.controllers.budget_deadlines import budget_deadlines
-from quotaapi.controllers.budget_refresh import budget_refresh
-from quotaapi.controllers.claim_expiration import claim_expiration
-from quotaapi.controllers.claim_release import claim_release, cluster_retirement
-from quotaapi.controllers.condition_events import condition_events
-from quotaapi.controllers.context import ControllerContext
-from quotaapi.controllers.controller import Controller
-from quotaapi.controllers.due_events import limit_event, request_event
-from quotaapi.controllers.expiration import shoot_expiration
-from quotaapi.controllers.garbage_collector import garbage_collector
-from quotaapi.controllers.grant_expiration import grant_expiration
-from quotaapi.controllers.history_pruning import deleted_quota_pruning, history_pruning
-from quotaapi.controllers.leader_election import LeaderElector, LeaderTask
-from quotaapi.controllers.lifetime_shortening import lifetime_shortening
-from quotaapi.controllers.meter_liveness import meter_liveness
-from quotaapi.controllers.meter_summary import meter_summary
-from quotaapi.controllers.namespace_selection import namespace_selection
-from quotaapi.controllers.orphaned_objects import report_orphaned_objects
-from quotaapi.controllers.protection import protection
-from quotaapi.controllers.repricing import repricing
-from quotaapi.controllers.request_cleanup import request_cleanup
-from quotaapi.controllers.resync import resync
-from quotaapi.controllers.usage_refresh import usage_refresh
+from quotaapi.controllers.billing.bookkeeping import bookkeeping
+from quotaapi.controllers.billing.history_pruning import deleted_quota_pruning, history_pruning
+from quotaapi.controllers.events.condition_events import condition_events
+from quotaapi.controllers.events.due_events import limit_event, request_event
+from quotaapi.controllers.metering.claim_release import claim_release, cluster_retirement
+from quotaapi.controllers.metering.meter_liveness import meter_liveness
+from quotaapi.controllers.metering.meter_summary import meter_summary
+from quotaapi.controllers.orphans.garbage_collector import garbage_collector
+from quotaapi.controllers.orphans.orphaned_objects import report_orphaned_objects
+from quotaapi.controllers.quotas.budget_refresh import budget_refresh
+from quotaapi.controllers.quotas.claim_expiration import claim_expiration
+from quotaapi.controllers.quotas.grant_expiration import grant_expiration
+from quotaapi.controllers.quotas.namespace_selection import namespace_selection
+from quotaapi.controllers.quotas.protection import protection
+from quotaapi.controllers.quotas.request_cleanup import request_cleanup
+from quotaapi.controllers.quotas.resync import resync
+from quotaapi.controllers.quotas.usage_refresh import usage_refresh
+from quotaapi.controllers.runtime.context import ControllerContext
+from quotaapi.controllers.runtime.controller import Controller
+from quotaapi.controllers.runtime.leader_election import LeaderElector, LeaderTask
+from quotaapi.controllers.shoots.budget_deadlines import budget_deadlines
+from quotaapi.controllers.shoots.expiration import shoot_expiration
+from quotaapi.controllers.shoots.lifetime_shortening import lifetime_shortening
+from quotaapi.controllers.shoots.repricing import repricing
 from quotaapi.kube.events import EventRecorder
 from quotaapi.quotaserver.server import QuotaServer
 from storage.etcd.leases import EtcdLeases
@@ -130,6 +130,6 @@ def _controllers(
         yield condition_events(context, QUOTA_REQUEST.plural, request_event, recorder)
     if (delegated := server.generic.serving.delegated) and (quotas := server.resource_quotas):
         # Imported here, so that a stand-alone server does not load the kubernetes client.
-        from quotaapi.controllers.resource_quota_status import resource_quota_status
+        from quotaapi.controllers.quotas.resource_quota_status import resource_quota_status
 
         yield resource_quota_status(context, delegated.client, quotas)

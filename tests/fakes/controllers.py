@@ -7,8 +7,8 @@ from unittest.mock import NonCallableMock
 
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.store import Store
-from quotaapi.controllers.context import ControllerContext, WriteRunner
-from quotaapi.controllers.controller import Controller, for_each
+from quotaapi.controllers.runtime.context import ControllerContext, WriteRunner
+from quotaapi.controllers.runtime.controller import Controller, for_each
 from quotaapi.kube.controller_loop import Again
 from tests.background import run_during_test
 from tests.waiting import idle

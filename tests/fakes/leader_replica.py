@@ -12,8 +12,8 @@ from quotaapi.apiserver.registry.store import Store
 from quotaapi.cli.verify.revisions import RevisionRange, verify
 from quotaapi.cli.verify.stored_objects import LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
-from quotaapi.controllers.context import ControllerContext, WriteRunner
-from quotaapi.controllers.leader_election import KEY
+from quotaapi.controllers.runtime.context import ControllerContext, WriteRunner
+from quotaapi.controllers.runtime.leader_election import KEY
 from tests import builders
 from tests.fakes.controllers import context_of, directly
 from tests.fakes.memory_backend import MemoryBackend

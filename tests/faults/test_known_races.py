@@ -9,7 +9,7 @@ import pytest
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import Header
 from apis.meta.storage.transaction import Committed, Transaction, TransactionConflict, Unavailable
-from quotaapi.controllers.resync import recount_and_repair
+from quotaapi.controllers.quotas.resync import recount_and_repair
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.fakes.leader_replica import QUOTA, leader_replica
 from tests.fakes.memory_backend import MemoryBackend

@@ -16,7 +16,7 @@ does not depend on the number of namespaces.
 **A change of the selection** moves the whole sum from the quotas that no longer apply to the ones that now
 do, in one transaction (`write_rules/namespace_change.py`). No limit can refuse this, because the objects
 already exist. The leader makes these changes when labels or selectors change
-(`quotaapi.controllers.namespace_selection`), and then reports the quota
+(`quotaapi.controllers.quotas.namespace_selection`), and then reports the quota
 as `Ready` (`write_rules/readiness.py`).
 
 **The first request** in a namespace cannot wait for the leader. Otherwise, objects that are created right

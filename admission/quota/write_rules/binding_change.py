@@ -9,7 +9,7 @@ A binding's ledger has the number of objects that refer to the binding, and the 
   into a new quota.
 * If a new quota limits the lifetime of clusters, that also applies to the binding's existing Shoots. The
   transaction stores a work item, which tells the leader to
-  update them (`quotaapi.controllers.lifetime_shortening`).
+  update them (`quotaapi.controllers.shoots.lifetime_shortening`).
 
 **Missing quotas.** A binding's quotas must exist. The exception is a binding that has the annotation
 `ALLOW_MISSING` and that no object uses yet. The transaction is conditional on both the quotas and the

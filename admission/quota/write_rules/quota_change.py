@@ -7,7 +7,7 @@ header, outside the API object. `status.used` shows only the metrics that the qu
 added, renamed and removed freely. Lowering a limit below the current usage evicts nothing.
 
 If `clusterLifetimeDays` is added or lowered, it also applies to existing Shoots. The transaction stores a
-work item, which tells the leader to update them (`quotaapi.controllers.lifetime_shortening`).
+work item, which tells the leader to update them (`quotaapi.controllers.shoots.lifetime_shortening`).
 
 A request that sets, changes or deletes a selector or a parent also writes the key `SELECTORS`
 (`admission.quota.model.selection`). This keeps anyone from storing a namespace's list of quotas that was computed

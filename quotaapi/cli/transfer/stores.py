@@ -11,7 +11,7 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import TransactionError
 from quotaapi import __version__
 from quotaapi.cli.transfer.export_file import ExportWriter, Summary, read_records
-from quotaapi.controllers import leader_election
+from quotaapi.controllers.runtime import leader_election
 from storage.etcd import bulk_load
 from storage.etcd.compaction import postpone_compaction
 from storage.etcd.store import EtcdStore

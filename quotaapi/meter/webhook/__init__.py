@@ -1,6 +1,6 @@
 """The admission webhook, which reserves quota before an object is stored. Start with `handler`.
 
-    which requests arrive   update_conditions, scale
-    what is admitted        new_work, failure_policy
-    what users are told     refusals
+which requests arrive   update_conditions, scale
+what is admitted        new_work, failure_policy
+what users are told     refusals
 """

@@ -15,7 +15,7 @@ import requests
 from quotaapi.cli.verify.revisions import RevisionRange, verify
 from quotaapi.cli.verify.stored_objects import Change
 from quotaapi.cli.verify.verifier import Verifier
-from quotaapi.controllers.leader_election import TTL_SECONDS
+from quotaapi.controllers.runtime.leader_election import TTL_SECONDS
 from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
 from tests.harness.backend import open_backend

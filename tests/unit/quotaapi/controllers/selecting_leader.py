@@ -10,7 +10,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.quota import ready_condition
 from apis.meta.values import Object
-from quotaapi.controllers.namespace_selection import namespace_selection
+from quotaapi.controllers.quotas.namespace_selection import namespace_selection
 from tests.builders import a_quota, a_shoot
 from tests.fakes.controllers import reconcile_again
 from tests.fakes.leader_replica import LeaderReplica

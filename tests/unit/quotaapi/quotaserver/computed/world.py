@@ -17,8 +17,8 @@ from apis.meta.storage.transaction import Put, Transaction
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.request.list_options import list_query
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
-from quotaapi.controllers.bookkeeping import record_days
-from quotaapi.controllers.context import ControllerContext
+from quotaapi.controllers.billing.bookkeeping import record_days
+from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.quotaserver.reports.registry import reports
 from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
 from storage.interface import Page

@@ -1,0 +1,1 @@
+"""Kubernetes Events: `due_events` decides which are due, and `condition_events` creates those about conditions."""

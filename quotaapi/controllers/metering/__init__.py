@@ -1,0 +1,5 @@
+"""The controllers for Meters and MeteredClusters.
+
+`meter_liveness` notices silent meters, `meter_summary` derives each Meter's status, and `claim_release` releases
+the claims of whatever was deleted.
+"""

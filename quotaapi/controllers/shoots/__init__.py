@@ -1,0 +1,5 @@
+"""The controllers for Shoots.
+
+`expiration` deletes a Shoot at its deadline, which `lifetime_shortening` and `budget_deadlines` can bring forward.
+`repricing` follows the prices in its CloudProfile. `shoot_updates` writes their changes.
+"""
